@@ -31,7 +31,7 @@ const inbox = 'src/replication/replica/inbox.ts';
 export const plantedBugs: readonly PlantedBug[] = [
   {
     id: 'archive-cut-by-flag',
-    name: 'each leader ends the files of the archive by its own settings',
+    name: 'each leader chooses archive file boundaries from its own settings',
     from: 'rule J1',
     file: archiver,
     find: 'settingsAt(journal.entries, first) ?? this.#options.settings',
@@ -40,7 +40,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'archive-repeated',
-    name: 'an archive entry does not look at the one before',
+    name: 'an archive entry is not checked against the previous one',
     from: 'rule J2',
     file: 'src/replication/replica/control-proposer.ts',
     find: 'if (after !== newest || this.#isSettling) return',
@@ -58,7 +58,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'deletions-forgotten',
-    name: 'a node that starts again does not know which traces were deleted',
+    name: 'a restarted node loses track of which traces were deleted',
     from: 'invariant Y1',
     file: 'src/store/log/log-metadata.ts',
     find: 'this.#now = mergeFacts(this.#now, facts);',
@@ -67,7 +67,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'bucket-not-swept',
-    name: 'nobody deletes files of the archive that came late',
+    name: 'archive files that were uploaded late are never deleted',
     from: 'rule J4',
     file: 'src/archive/archive-purger.ts',
     find: 'await this.#sweep(archive, !isDone);',
@@ -76,7 +76,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'sweep-deletes-named-file',
-    name: 'the sweep deletes a file that the log still names',
+    name: 'the sweep deletes a file that the log still references',
     from: 'rule J4',
     file: 'src/archive/sweep.ts',
     find: 'if (!isOld || names.has(name)) return false;',
@@ -85,7 +85,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'only-files-found-at-first',
-    name: 'a deletion cleans only the files that the log named when it came',
+    name: 'a deletion purges only the files that the log referenced at the time',
     from: 'invariant V4',
     file: 'src/archive/archive-purger.ts',
     find: 'uncleanFiles(entries, erasedTo);',
@@ -94,7 +94,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'upload-counts-as-clean',
-    name: 'a file that was being uploaded when a deletion came counts as clean',
+    name: 'a file that was being uploaded during a deletion counts as purged',
     from: 'invariant V4',
     file: 'src/archive/archiver.ts',
     find: "{ what: 'files', first: range.first, to: range.last, files }",
@@ -104,7 +104,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'cleaned-file-keeps-name',
-    name: 'a file that is written again without deleted traces keeps its name',
+    name: 'a file that is rewritten without deleted traces keeps its name',
     from: 'rule J4',
     file: 'src/archive/file-name.ts',
     find: 'name.replace(/(?:-c\\d+)?$/, cleanPart(cleanTo));',
@@ -113,7 +113,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'retry-keeps-name',
-    name: 'an upload that is repeated after a deletion has the name of the first try',
+    name: 'an upload that is retried after a deletion reuses the name of the first attempt',
     from: 'rule J4',
     file: 'src/archive/file-name.ts',
     find: '${digits(last)}${cleanPart(cleanTo)}',
@@ -122,7 +122,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'repair-brings-trace-back',
-    name: 'a repair stores the copy of a node that still has deleted traces',
+    name: 'a repair stores a copy that still contains deleted traces',
     from: 'invariant Y2',
     file: 'src/store/log/log-reader.ts',
     find: 'const written = await cleaned(entry);',
@@ -131,7 +131,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'late-block-not-cleaned',
-    name: 'a block that is applied after the deletion of its traces is not cleaned',
+    name: 'a block that is applied after the deletion of its traces is not purged',
     from: 'invariant Y2',
     file: 'src/replication/unpurged-blocks.ts',
     find: 'platform.codec)) this.#blocks.add(index);',
@@ -140,7 +140,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'clean-after-restart',
-    name: 'a node that starts again does not look for traces that came back just before',
+    name: 'a restarted node does not check for deleted traces that were resent just before',
     from: 'invariant Y2',
     file: 'src/replication/unpurged-blocks.ts',
     find: 'await this.#lookFor(erased.asOf(await cleanTo()), emptyLog.index);',
@@ -149,7 +149,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'mark-not-checked',
-    name: 'a rewritten payload is trusted without a look at the hash in its mark',
+    name: 'a rewritten payload is not verified against the hash in its mark',
     from: 'invariant X7',
     file: 'src/store/log/entry.ts',
     find: 'if (payloadHashOf(entry.payload) !== (rewritten?.payloadHash ?? payloadHash))',
@@ -158,7 +158,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'rewritten-entry-refused',
-    name: 'a node that catches up refuses a rewritten entry',
+    name: 'a node that is catching up rejects a rewritten entry',
     from: 'invariant L1',
     file: 'src/replication/transport/codec.ts',
     find: '    verifyEntry(entry);',
@@ -167,7 +167,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'rewritten-copy-refused',
-    name: 'a repair refuses a copy that was rewritten',
+    name: 'a repair rejects a rewritten copy',
     from: 'rule A4',
     file: 'src/store/log/log-reader.ts',
     find: 'const fault = faultOf(entry) ?? (known',
@@ -176,7 +176,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'trim-forgets-deletions',
-    name: 'a trim does not say which traces were deleted before it',
+    name: 'a trim does not record which traces were deleted before it',
     from: 'invariant Y3',
     file: 'src/replication/replica/control-proposer.ts',
     find: 'facts: factsToStore(facts.now) })',
@@ -185,7 +185,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'erase-journal-not-given',
-    name: 'no node gives a newcomer an erase entry that the log has trimmed',
+    name: 'trimmed erase entries are not served to a new node',
     from: 'invariant L1',
     file: 'src/store/log/log-reader.ts',
     find: "const entry = await log.journal.read(index, 'erase');",
@@ -194,7 +194,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'hold-overlooked',
-    name: 'files expire although a trace in them was held while they were looked at',
+    name: 'a file expires although a hold on one of its traces was placed during the check',
     from: 'rule J2',
     file: archiver,
     find: '!this.#propose(group, archive, {',
@@ -203,7 +203,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'archive-looks-back',
-    name: 'spans expire at which the next file of the archive still looks back',
+    name: 'retention trims spans that the next archive file still needs to read',
     from: 'rule J1',
     file: 'src/replication/maintenance/retention.ts',
     find: 'if (follow === false) return end;',
@@ -212,7 +212,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'ack-before-sync',
-    name: 'a follower acknowledges before its sync',
+    name: 'a follower acknowledges entries before syncing them',
     from: 'bug e16',
     file: core,
     find: 'const match = asIndex(Math.min(this.#matched, this.#log.durable));',
@@ -230,7 +230,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'vote-before-ballot',
-    name: 'messages do not wait for their ballot to be durable',
+    name: 'messages are sent before their term and vote are durable',
     from: 'bug e3',
     file: replica,
     find: 'this.#held.findIndex(({ ballot }) => ballot > this.#ballotDurable)',
@@ -239,7 +239,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'older-term-counted',
-    name: 'an entry of an older term is committed by counting',
+    name: 'an entry of an older term is committed by counting replicas',
     from: 'bug e1',
     file: leader,
     find: 'if (reached <= log.commit || log.termAt(reached) !== term) return;',
@@ -248,7 +248,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'leader-counts-unsynced',
-    name: 'the leader counts its own entry before its sync',
+    name: 'the leader counts its own copy of an entry before syncing it',
     from: 'bug e10',
     file: leader,
     find: 'voter === self ? log.durable :',
@@ -257,7 +257,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'read-without-round',
-    name: 'a read does not wait for a round',
+    name: 'a read does not wait for a heartbeat round',
     from: 'bug r3',
     file: leader,
     find: 'if (!this.#reads.add(requestId, from, committedInTerm ? log.commit : null))',
@@ -266,7 +266,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'round-kept-by-peer',
-    name: 'the peer keeps the maximum of the read rounds',
+    name: 'a follower echoes the highest read round that it has ever seen',
     from: 'bug r2, rule D1',
     file: core,
     find: 'round: message.round,',
@@ -275,7 +275,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'promise-overwritten',
-    name: 'the promise is overwritten with the shorter log',
+    name: 'the durable tail is overwritten with the end of the shorter log',
     from: 'bug d5, rule A2',
     file: replica,
     find: 'return lostPromise === null || RaftLog.upToDate(this.#durableTail, lostPromise) ? this.#durableTail : lostPromise;',
@@ -284,7 +284,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'found-batch-unpromised',
-    name: 'a batch found after a crash is acknowledged without having been promised',
+    name: 'a batch found after a crash is acknowledged before the durable tail covers it',
     from: 'Quorate',
     file: replica,
     find: 'await replica.#writeHardState();',
@@ -293,7 +293,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'persisted-commit-ahead',
-    name: 'the persisted commit index names entries that are about to be replaced',
+    name: 'the persisted commit index covers entries that are about to be replaced',
     from: 'Quorate, rule A1',
     file: replica,
     find: 'Math.min(this.#core.commit, this.#core.durable)',
@@ -302,7 +302,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'truncate-without-conflict',
-    name: 'an append truncates without a conflict',
+    name: 'an append truncates the log without a conflict',
     from: 'bug e13',
     file: 'src/raft/log.ts',
     find: 'const firstNew = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);',
@@ -311,7 +311,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'fallen-back-log-believed',
-    name: 'a log that fell back to replaced entries is believed up to the persisted commit index',
+    name: 'a log that reverted to replaced entries is trusted up to the persisted commit index',
     from: 'Quorate',
     file: 'src/replication/replica/restore-core.ts',
     find: 'commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,',
@@ -320,7 +320,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'founding-unfinished',
-    name: 'a founding cut short is not finished',
+    name: 'an interrupted bootstrap is not completed',
     from: 'Quorate, rule B1',
     file: 'src/replication/log-group-starter.ts',
     find: '    await this.#finishFounding();',
@@ -329,7 +329,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'vote-by-what-is-left',
-    name: 'a recovering voter judges candidates by the log it has left',
+    name: 'a recovering voter compares candidates with its remaining log',
     from: 'rule A2',
     file: core,
     find: 'return this.#lostPromise ?? this.#log.last;',
@@ -347,7 +347,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'transfer-not-caught-up',
-    name: 'a leader hands over before its successor has caught up',
+    name: 'a leader transfers leadership before the target has caught up',
     from: 'bug l10, rule G2',
     file: leader,
     find: 'if (this.#progress.get(target)?.match !== lastIndex) return;',
@@ -356,7 +356,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'transfer-marked-always',
-    name: 'every candidate says that the leader asked for it',
+    name: 'every vote request is marked as a leadership transfer',
     from: 'thesis 4.2.3',
     file: core,
     find: 'this.#becomeCandidate({ transfer: false })',
@@ -365,7 +365,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'transfer-takes-proposals',
-    name: 'a leader goes on taking proposals while it hands over',
+    name: 'a leader keeps accepting proposals during a leadership transfer',
     from: 'bug l10',
     file: core,
     find: "if (this.transferTarget !== null) return 'busy';",
@@ -374,7 +374,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'transfer-never-given-up',
-    name: 'a leader whose hand-over failed takes no proposals any more',
+    name: 'a leader never accepts proposals again after a failed leadership transfer',
     from: 'bug l10',
     file: leader,
     find: 'if (this.#transfer.ticksLeft <= 0) this.#transfer = null;\n    else this.#handOver();',
@@ -383,7 +383,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'vote-forgotten',
-    name: 'a vote is forgotten when its voter steps down in the same term',
+    name: 'a vote is cleared when the voter steps down in the same term',
     from: 'bug e4',
     file: core,
     find: 'if (term > this.#term) this.#setBallot(term, null);',
@@ -392,7 +392,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'no-election-restriction',
-    name: 'a vote goes to any log',
+    name: 'votes are granted without comparing logs',
     from: 'bug e5',
     file: 'src/raft/log.ts',
     find: 'return candidate.term > tail.term || (candidate.term === tail.term && candidate.index >= tail.index);',
@@ -410,7 +410,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'read-before-apply',
-    name: 'a follower answers a read before it has applied its index',
+    name: 'a follower serves a read before it has applied the read index',
     from: 'thesis 6.4',
     file: 'src/replication/replica/read-index-queue.ts',
     find: 'this.#waiting[0].index <= applied',
@@ -428,7 +428,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'commit-beyond-match',
-    name: 'a follower takes the commit index for its own log beyond what was matched',
+    name: 'a follower advances its commit index beyond the matched part of its log',
     from: 'bug e15',
     file: core,
     find: 'const index = Math.min(Math.max(commit, this.#readIndex), this.#matched);',
@@ -437,7 +437,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'lost-voter-returns',
-    name: 'a lost hard state comes back as the voter that it was',
+    name: 'a node that lost its hard state returns as the same voter',
     from: 'bug e15, rules A3, B2',
     file: 'src/replication/data-directory.ts',
     find: "      incarnation: Buffer.from(random.bytes(16)).toString('hex'),",
@@ -447,7 +447,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'wiped-voter-returns',
-    name: 'a wiped disk comes back as the voter that it was',
+    name: 'a node with a wiped disk returns as the same voter',
     from: 'bug e15, rule B2',
     file: 'src/replication/data-directory.ts',
     find: "      incarnation: Buffer.from(random.bytes(16)).toString('hex'),",
@@ -456,7 +456,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'rolled-back-admitted',
-    name: 'a hard state that was rolled back is admitted',
+    name: 'a node whose hard state was rolled back is admitted',
     from: 'rule A3',
     file: 'src/replication/membership/peers.ts',
     find: 'if (seen !== undefined && seen.boot !== hello.boot && hello.hardStateCounter < seen.counter) {',
@@ -465,7 +465,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'hello-counts-own-writes',
-    name: 'a hello counts the writes of its own opening',
+    name: 'the hard-state counter in a hello includes the writes made during startup',
     from: 'Quorate, rule A3',
     file: 'src/replication/raft-node.ts',
     find: 'hardStateCounter: hardState.counterFound,',
@@ -474,7 +474,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'one-copy-of-hard-state',
-    name: 'the hard state is written in one copy',
+    name: 'only one copy of the hard state is written',
     from: 'rule A1',
     file: 'src/store/log/hard-state.ts',
     find: 'for (let copy = 1; copy < copies; copy += 1) this.#copies.copyWithin(copy * slotBytes, 0, slotBytes);',
@@ -483,7 +483,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'recovered-too-early',
-    name: 'a recovering replica has recovered as soon as a leader matched anything',
+    name: 'recovery ends as soon as a leader has matched any entry',
     from: 'rule A2',
     file: core,
     find: 'matched >= this.#lostPromise.index) this.#lostPromise = null;',
@@ -492,7 +492,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'partial-ack',
-    name: 'an export over several blocks is acknowledged with the first',
+    name: 'an export that spans several blocks is acknowledged after the first',
     from: 'rule C3',
     file: 'src/service/ingest.ts',
     find: 'if (waiting.pendingBlocks > 0 || waiting.taken < waiting.walked.spanCount) return;',
@@ -501,7 +501,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'deadline-acks',
-    name: 'a write that met its deadline is acknowledged',
+    name: 'a write that timed out is acknowledged',
     from: 'bug d7',
     file: 'src/service/ingest.ts',
     find: "waiting.answer('unknown');",
@@ -510,7 +510,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'committed-when-appended',
-    name: 'a block counts as committed when it is in the log of its builder',
+    name: 'a block counts as committed once it is in the log of the node that built it',
     from: 'rule C2',
     file: replica,
     find: 'for (const write of ready.writes) this.#options.log.stage(write);',
@@ -521,7 +521,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'index-believed',
-    name: 'an index is believed without a look at the log',
+    name: 'an index is trusted without being checked against the log',
     from: 'bug d1, rule F1',
     file: 'src/store/index/trace-indexer.ts',
     find: "return position?.hash === flushed.hash ? null : 'it was made from another log';",
@@ -530,7 +530,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'failed-flush-forgotten',
-    name: 'what a failed flush of the index did not write is forgotten',
+    name: 'the windows of a failed index flush are dropped',
     from: 'rule A5',
     file: 'src/store/index/trace-index.ts',
     find: '      throw error;\n    }\n    this.#windows.stored.push(...stored);',
@@ -550,7 +550,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'one-half-decides',
-    name: 'a joint configuration decides by one of its majorities',
+    name: 'a joint configuration needs a majority of only one voter set',
     from: 'bug m2, rule G4',
     file: 'src/raft/quorum.ts',
     find: 'return Math.min(...halves.map((voters)',
@@ -568,7 +568,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'failed-log-write-ignored',
-    name: 'a failed write of the log is passed over',
+    name: 'a failed log write is ignored',
     from: 'bug d4, rule A5',
     file: 'src/store/log/log-storage.ts',
     find: 'await this.keyValue.batch(operations, { sync: true });',
@@ -577,7 +577,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'frame-unchecked',
-    name: 'the checksum of a frame is not looked at',
+    name: 'the checksum of a frame is not verified',
     from: 'bytes altered on the way',
     file: 'src/replication/transport/frame.ts',
     find: "if (view.getUint32(8) !== checksumOf(joined.subarray(0, 8), header))\n      throw new FrameError('a checksum does not match');",
@@ -586,7 +586,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'scrub-passes-over-damage',
-    name: 'the scrub passes over a damaged entry',
+    name: 'the scrub ignores a corrupt entry',
     from: 'rule F3',
     file: 'src/store/log/log-reader.ts',
     find: 'const entry = await this.#options.log.readStored(index);',
@@ -595,7 +595,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'read-without-deadline',
-    name: 'a read waits for a disk that hangs',
+    name: 'a read waits indefinitely for a hung disk',
     from: 'Quorate',
     file: 'src/service/consistency.ts',
     find: 'await inTime(look({ group, consistency, applied, untilMs }), untilMs, platform.clock, dropped)',
@@ -604,7 +604,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'level-raised-by-those-present',
-    name: 'the format level is raised although a member is not there to say what it reads',
+    name: 'the format level is raised although a member is disconnected',
     from: 'rule B4',
     file: 'src/replication/membership/format-upgrade.ts',
     find: 'member?.formats.newest ?? 0',
@@ -613,7 +613,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'level-not-marked',
-    name: 'entries of a newer level are written before the hard state says so',
+    name: 'entries of a newer format level are written before the hard state records that level',
     from: 'rule B4',
     file: replica,
     find: 'if (!this.#isFormatMarked) {',
@@ -622,7 +622,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'rows-before-level',
-    name: 'blocks have rows before all members can read them',
+    name: 'blocks contain rollups before all members can read them',
     from: 'rule B4',
     file: 'src/service/ingest.ts',
     find: 'const format = summaryFormatAt(formatLevel());',
@@ -631,7 +631,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'time-goes-back',
-    name: 'a leader writes the time of its own clock into entries, wherever that jumps',
+    name: "entry timestamps follow the leader's clock when it jumps backward",
     from: 'rule E3',
     file: core,
     find: 'this.#lastEntryTimeMs = Math.max(this.#lastEntryTimeMs, this.#options.nowMs());',
@@ -640,7 +640,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'base-of-now',
-    name: 'a base has the members of now, not those of its position',
+    name: 'a base holds the current configuration instead of the one at its position',
     from: 'bug m8, rule E1',
     file: 'src/replication/maintenance/build-base.ts',
     find: '  const inForce = await configurationAt(index, options);',
@@ -649,7 +649,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'jumped-clock-expires',
-    name: 'age is judged by the clock of the leader alone',
+    name: "age is measured by the leader's clock alone",
     from: 'rule E3',
     file: 'src/replication/maintenance/clock-guard.ts',
     find: 'const judgedMs = isSure ? Math.min(now.wallMs, bounds.lower) : null;',
@@ -667,7 +667,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'expired-unfiltered',
-    name: 'a lookup shows what has expired',
+    name: 'a lookup returns expired spans',
     from: 'rule D3',
     file: 'src/service/lookup.ts',
     find: '  const blocks = wanted.filter(({ index }) => index > base);',
@@ -685,7 +685,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'expired-waited-for',
-    name: 'a damaged entry that has expired at the others is waited for',
+    name: 'a repair waits for an entry that has expired on the other nodes',
     from: 'Quorate',
     file: 'src/replication/raft-node.ts',
     find: '    if (entry === null && base !== null && wanted.index <= base.position.index)',
@@ -694,7 +694,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'index-kept-over-base',
-    name: 'an index is kept where a base was installed past it',
+    name: 'the index is kept after a base was installed beyond its end',
     from: 'rule D6',
     file: 'src/store/index/trace-indexer.ts',
     find: '    if (this.#rebuilding !== null || this.#stopped) return;\n    this.#options.logger.info(',
@@ -703,7 +703,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'lone-ack-from-common-log',
-    name: 'in mode ap, spans are acknowledged before they are in the own log',
+    name: 'in AP mode, spans are acknowledged without being written to the local log',
     from: 'rule H1',
     file: 'src/service/trace-store.ts',
     find: 'return group.ownWrites.acksAlone ? group.ownWrites.write(payload) :',
@@ -713,7 +713,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'lone-ack-before-sync',
-    name: 'in mode ap, spans are acknowledged before their sync',
+    name: 'in AP mode, spans are acknowledged before they are synced',
     from: 'rule H6',
     file: 'src/replication/ap/local-log.ts',
     find: '      this.#writing.push({ entry, synced });',
@@ -723,7 +723,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'lone-ack-after-switch',
-    name: 'a node acknowledges spans alone although the mode has changed since they came',
+    name: 'a node acknowledges spans locally although the mode has changed since they arrived',
     from: 'rule H6',
     file: 'src/replication/ap/local-writes.ts',
     find: "if (this.acksAlone) return 'alone';",
@@ -733,7 +733,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'mode-not-durable',
-    name: 'a node acknowledges by a mode that its hard state does not name',
+    name: 'a node acknowledges in a mode that its hard state does not record',
     from: 'rule H6',
     file: 'src/replication/ap/local-writes.ts',
     find: 'if (hardState.state?.modeEpoch !== modeEpoch || platform',
@@ -743,7 +743,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'mode-said-too-early',
-    name: 'a node says its new mode before its hard state names it',
+    name: 'a node reports its new mode before its hard state records it',
     from: 'rule H6',
     file: 'src/replication/cluster-admin.ts',
     find: 'const { modeEpoch: epoch } = parts.hardState.state ?? { modeEpoch: 0 };',
@@ -753,7 +753,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-block-gap',
-    name: 'a leader takes an own block without the one before it',
+    name: 'a leader accepts a local block without its predecessor',
     from: 'rule H2',
     file: inbox,
     find: 'if (after !== null && !isInLog(after)) {',
@@ -763,7 +763,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'block-twice',
-    name: 'a leader takes a block that is in its log',
+    name: 'a leader accepts a block that is already in its log',
     from: 'rule C1',
     file: inbox,
     find: 'if (this.#ids.has(id)) return false;',
@@ -772,7 +772,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'joined-block-unnamed',
-    name: 'a joined block names only the first of its blocks',
+    name: 'a merged block records the ID of only its first block',
     from: 'rule C2',
     file: 'src/store/blocks/block-merger.ts',
     find: 'encodeIds(payloads.slice(1))',
@@ -781,7 +781,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-block-twice',
-    name: 'a leader takes an own block that is in its log',
+    name: 'a leader accepts a local block that is already in its log',
     from: 'rule H2',
     file: inbox,
     find: 'if (isInLog(place)) return false;',
@@ -791,7 +791,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-block-before-own-term',
-    name: 'a leader takes own blocks before it has applied an entry of its term',
+    name: 'a leader accepts local blocks before it has applied an entry of its term',
     from: 'rule H2',
     file: inbox,
     find: 'return appliedTerm === this.#term && this.#admitsOwn(',
@@ -801,7 +801,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-names-forgotten',
-    name: 'a start forgets which own blocks are in the log',
+    name: 'a restarted node loses track of which local blocks are in the Raft log',
     from: 'rule H3',
     file: 'src/store/index/trace-indexer.ts',
     find: '    options.facts?.merge(index.factsFound);',
@@ -811,7 +811,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-names-without-start',
-    name: 'own blocks are named by their number alone',
+    name: 'local blocks are identified by their number alone',
     from: 'rule H4',
     file: 'src/replication/ap/local-writes.ts',
     find: 'start: hardState.counterFound,',
@@ -821,7 +821,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-copy-deleted-when-applied',
-    name: 'the own copy is deleted before this disk holds the span elsewhere',
+    name: 'the local copy is deleted before the span is durable elsewhere on this disk',
     from: 'rule H5',
     file: 'src/replication/ap/local-writes.ts',
     find: "else if (entry.kind === 'block' && ownBlockNameOf(entry.payload) !== null) drain.applied();",
@@ -832,7 +832,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-log-not-waited-for',
-    name: 'a linearizable read does not wait for what its node took in mode ap',
+    name: 'a linearizable read does not wait for the local log to drain',
     from: 'rule H7',
     file: 'src/service/consistency.ts',
     find: '    await ownWrites.whenSettled(untilMs);',
@@ -842,7 +842,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'own-log-dropped-at-switch',
-    name: 'a switch of the mode empties the own log',
+    name: 'a mode switch empties the local log',
     from: 'rule H10',
     file: 'src/replication/ap/local-writes.ts',
     find: "if (entry.kind === 'mode') this.#openLater();",
@@ -853,7 +853,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'search-without-open-window',
-    name: 'a search leaves out the newest window of the index',
+    name: 'a search skips the newest index window',
     from: 'rule S2',
     file: 'src/store/index/trace-index.ts',
     find: '...inMemory.map((window)',
@@ -862,7 +862,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'search-by-another-filter',
-    name: 'a search asks the filters of the window before',
+    name: 'a search uses the filters of the previous window',
     from: 'rule S2',
     file: 'src/store/index/searchable-window.ts',
     find: 'summaries.filterShard(window, shard, inTurn)',
@@ -871,7 +871,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'search-ends-too-early',
-    name: 'a search takes a block for older than its newest span',
+    name: 'a search treats a block as older than its newest span',
     from: 'rule S4',
     file: 'src/query/time-range.ts',
     find: 'BigInt(max + 2) * nsPerMs',
@@ -881,7 +881,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'search-ranks-by-found-spans',
-    name: 'a trace is ranked by the spans that a page met, and not by all of them',
+    name: 'a trace is ranked by the spans that one page encountered instead of all its spans',
     from: 'rule S4',
     file: 'src/query/search/search.ts',
     find: 'const boundNs = checker.rank;',
@@ -899,7 +899,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'search-without-own-log',
-    name: 'in mode ap, a search leaves out what only its node has',
+    name: 'in AP mode, a search skips the local log',
     from: 'rule S3',
     file: 'src/service/read-views.ts',
     find: "fresh.consistency === 'linearizable' ? [] : pinLocalLog(parts, fresh, options)",
@@ -909,7 +909,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'rows-by-arrival',
-    name: 'spans count in the minute of their block',
+    name: 'spans are counted in the minute of their block instead of their start',
     from: 'rule S5',
     file: 'src/store/blocks/rollup-columns.ts',
     find: 'table.varints(minute.map((one) => (one <= blockMinute ? 2 * (blockMinute - one) : 2 * (one - blockMinute) - 1)));',
@@ -918,7 +918,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'late-window-skipped',
-    name: 'statistics choose windows by the time of their entries',
+    name: 'statistics select windows by the timestamps of their entries',
     from: 'rule S5',
     file: 'src/query/read-view.ts',
     find: '.filter(({ times }) => highestStart(times, time) !== null)',
@@ -939,7 +939,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'rows-not-in-batch',
-    name: 'the rows of a window are written after it, and until then it counts as empty',
+    name: 'the rollups of a window are written in a later batch, and are empty until then',
     from: 'rule S5',
     file: 'src/store/index/trace-index.ts',
     find: '      await (await this.#store.keyValue).batch(operations, { sync: true });',
@@ -953,7 +953,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'expired-rows-kept',
-    name: 'a window in which the log begins counts whole',
+    name: 'a partly trimmed window is counted in full',
     from: 'rule S5',
     file: 'src/store/index/trace-indexer.ts',
     find: 'const isWhole = window.first > end;',
@@ -962,7 +962,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'moved-block-twice',
-    name: 'in mode ap, own blocks count until they are deleted, and not until they are copied',
+    name: 'in AP mode, local blocks are counted until they are deleted instead of until they are replicated',
     from: 'rules H8 and S5',
     file: 'src/service/read-views.ts',
     find: 'const { own, copied, origin } = shelf;',
@@ -972,7 +972,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'rebuilt-on-top',
-    name: 'a rebuild of the index adds to the old rows',
+    name: 'an index rebuild adds to the old rollups',
     from: 'rule S5',
     file: 'src/store/index/trace-index.ts',
     find: '    this.#windows.stored = [];\n    this.#firstWindow = 0;\n    this.#recordedFirst = 0;\n    this.#windows.full = [];\n    this.#windows.open = new IndexWindow(position.applied, position.hash);',
@@ -991,7 +991,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'joined-block-first-only',
-    name: 'of blocks that the index joins, only the first has rows',
+    name: 'when the index merges blocks, it keeps the rollups of only the first',
     from: 'rule S5',
     file: 'src/store/index/index-window.ts',
     find: "if (summary !== 'unknown' && summary.rows !== null) this.#rows.add(summary.rows);",
@@ -1001,7 +1001,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'told-again',
-    name: 'a leader knows only those notices that its watcher has read by now',
+    name: 'a leader checks for duplicates only among the changes that its watcher has already read',
     from: 'invariant Q7',
     file: 'src/service/changes/change-service.ts',
     find: 'for (let { place } = watched; place < now;) {',
@@ -1010,7 +1010,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'others-without-service',
-    name: 'spans with more names than a block keeps lose their service',
+    name: "spans beyond a block's limit on distinct names lose their service",
     from: 'rule S5',
     file: 'src/store/blocks/block-rollups.ts',
     find: 'const service = textOf(placeService, number);',
@@ -1019,7 +1019,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'minute-limit',
-    name: 'a span of the first nanosecond of a minute counts in the one before',
+    name: 'a span in the first nanosecond of a minute is counted in the previous minute',
     from: 'rule S5',
     // The equivalent for whole minutes is in WebAssembly, and is covered by test/store/blocks/block-rollups.test.ts.
     file: 'src/query/aggregate/scanned-rollups.ts',
