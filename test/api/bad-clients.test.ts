@@ -8,8 +8,8 @@ import { connect, type Socket } from 'node:net';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { attributeOf, exportOf, nestedAnyValue } from '../otlp/bytes.ts';
-import { referenceObject } from '../otlp/reference.ts';
+import { encodeSpanAttribute, encodeSpansAsExport, nestedAnyValue } from '../otlp/bytes.ts';
+import { decodeReference } from '../otlp/reference.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { OneNode } from './one-node.ts';
@@ -52,7 +52,7 @@ async function isStored(traceId: string): Promise<boolean> {
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 const encodeSingleSpanExport = (traceId: string, ...fields: Uint8Array[]): Uint8Array =>
-  exportOf(encodeSpan(traceId, ...fields));
+  encodeSpansAsExport(encodeSpan(traceId, ...fields));
 const protobuf = { 'content-type': 'application/x-protobuf' };
 const json = { 'content-type': 'application/json' };
 
@@ -68,7 +68,7 @@ describe('malformed protobuf', () => {
     ['field 0', (good) => encodeSingleSpanExport(good, hex('02 00'))],
     ['a length past the end of its message', (good) => encodeSingleSpanExport(good, hex('2a 7f 61'))],
     ['a length of 4 GiB', (good) => encodeSingleSpanExport(good, hex('2a ffffffff0f'))],
-    ['a length that reaches into the next span', (good) => exportOf(hex('2a 10'), encodeSpan(good))],
+    ['a length that reaches into the next span', (good) => encodeSpansAsExport(hex('2a 10'), encodeSpan(good))],
     ['a truncated fixed64', (good) => encodeSingleSpanExport(good, hex('39 0102'))],
     ['a truncated attribute', (good) => encodeSingleSpanExport(good, bytesField(9, hex('0a 05 61')))],
     ['an unterminated group', (good) => encodeSingleSpanExport(good, hex('a301 0801'))],
@@ -88,7 +88,7 @@ describe('malformed protobuf', () => {
     const good = newId();
     const response = await post(protobuf, body(good));
     expect([response.status, response.headers.get('content-type')]).toEqual([400, 'application/x-protobuf']);
-    expect(referenceObject('RpcStatus', Buffer.from(await response.arrayBuffer()))).toMatchObject({
+    expect(decodeReference('RpcStatus', Buffer.from(await response.arrayBuffer()))).toMatchObject({
       code: 3,
       message: expect.stringMatching(
         /^the request is damaged, or holds logs or metrics instead of traces: .+ \(at byte \d+\)$/,
@@ -110,7 +110,7 @@ describe('an invalid span among valid ones', () => {
   const span = (...fields: Uint8Array[]): Buffer => encodeSpan(newId(), ...fields);
   const repeat = (times: number, field: Uint8Array): Buffer =>
     Buffer.concat(Array.from({ length: times }, () => field));
-  const attribute = attributeOf(bytesField(1, 'v'));
+  const attribute = encodeSpanAttribute(bytesField(1, 'v'));
   const rows: [string, () => Uint8Array, string][] = [
     ['no ids', () => Buffer.alloc(0), 'trace id must be 16 bytes, not 0'],
     [
@@ -125,21 +125,25 @@ describe('an invalid span among valid ones', () => {
       'span id must be 8 bytes, not 9',
     ],
     ['a span id of zeros', () => encodeIds(Buffer.alloc(16, 1), Buffer.alloc(8)), 'span id must not be all zero'],
-    ['a list nested 10,000 deep', () => span(attributeOf(nestedAnyValue(10_000, 'list'))), 'deeper than 32'],
-    ['a map nested 10,000 deep', () => span(attributeOf(nestedAnyValue(10_000, 'map'))), 'deeper than 32'],
+    ['a list nested 10,000 deep', () => span(encodeSpanAttribute(nestedAnyValue(10_000, 'list'))), 'deeper than 32'],
+    ['a map nested 10,000 deep', () => span(encodeSpanAttribute(nestedAnyValue(10_000, 'map'))), 'deeper than 32'],
     ['33 nested groups', () => span(repeat(33, hex('a301')), repeat(33, hex('a401'))), 'deeper than 32'],
     ['100,000 attributes', () => span(repeat(100_000, attribute)), 'at most 10000 attributes'],
     ['100,000 events', () => span(repeat(100_000, bytesField(11, ''))), 'at most 1280 events'],
     ['100,000 links', () => span(repeat(100_000, bytesField(13, ''))), 'at most 1280 links'],
     ['a key of 2 KiB', () => span(messageField(9, [bytesField(1, 'k'.repeat(2_048))])), 'at most 1024 bytes'],
-    ['a value of 3.8 MiB', () => span(attributeOf(bytesField(1, 'v'.repeat(3.8 * 2 ** 20)))), 'at most 3670016 bytes'],
+    [
+      'a value of 3.8 MiB',
+      () => span(encodeSpanAttribute(bytesField(1, 'v'.repeat(3.8 * 2 ** 20)))),
+      'at most 3670016 bytes',
+    ],
     ['a name of 5 MiB', () => span(bytesField(5, 'n'.repeat(5 << 20))), 'at most 4194304 bytes'],
   ];
   test.each(rows)('rejects only the span with %s, and identifies it in a 200 response', async (_, bad, message) => {
     const [before, after] = [newId(), newId()];
-    const response = await post(protobuf, exportOf(encodeSpan(before), bad(), encodeSpan(after)));
+    const response = await post(protobuf, encodeSpansAsExport(encodeSpan(before), bad(), encodeSpan(after)));
     expect(response.status).toBe(200);
-    expect(referenceObject('ExportTraceServiceResponse', Buffer.from(await response.arrayBuffer()))).toEqual({
+    expect(decodeReference('ExportTraceServiceResponse', Buffer.from(await response.arrayBuffer()))).toEqual({
       partialSuccess: { rejectedSpans: '1', errorMessage: expect.stringMatching(`^span 1: .*${message}`) },
     });
     expect([await isStored(before), await isStored(after)]).toEqual([true, true]);
@@ -166,8 +170,8 @@ describe('unusual but valid requests', () => {
     const attributes = Array.from({ length: 10_000 }, (_, index) =>
       messageField(9, [bytesField(1, `llm.messages.${index}`), bytesField(2, bytesField(1, 'part'))]),
     );
-    const prompt = attributeOf(bytesField(1, 'word '.repeat((3 << 20) / 5)));
-    const body = exportOf(encodeSpan(good, ...attributes), encodeSpan(good, prompt));
+    const prompt = encodeSpanAttribute(bytesField(1, 'word '.repeat((3 << 20) / 5)));
+    const body = encodeSpansAsExport(encodeSpan(good, ...attributes), encodeSpan(good, prompt));
     const response = await post(protobuf, body);
     expect([response.status, (await response.arrayBuffer()).byteLength]).toEqual([200, 0]);
     const stored = await fetch(`${node.url}/api/v1/traces/${good}`, { headers: { accept: 'application/x-protobuf' } });
@@ -183,7 +187,7 @@ describe('unusual but valid requests', () => {
       fixed64Field(8, 1n),
       varintField(6, 99),
       bytesField(9, ''),
-      attributeOf(hex('')),
+      encodeSpanAttribute(hex('')),
     ];
     expect((await post(protobuf, encodeSingleSpanExport(good, ...unusualFields, ...unusualFields))).status).toBe(200);
     expect(await isStored(good)).toBe(true);
@@ -244,7 +248,7 @@ describe('requests that are rejected entirely', () => {
   test.each(rows)('rejects %s', async (_, headers, body, status, expectedMessage) => {
     const response = await post(headers, body());
     expect([response.status, response.headers.get('content-type')]).toEqual([status, 'application/x-protobuf']);
-    const { message } = referenceObject('RpcStatus', Buffer.from(await response.arrayBuffer()));
+    const { message } = decodeReference('RpcStatus', Buffer.from(await response.arrayBuffer()));
     expect(message).toContain(expectedMessage);
     expect(response.headers.get('accept-encoding')).toBe(status === 415 ? 'gzip, deflate, zstd, snappy' : null);
   });

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { version } from '../../src/common/version.ts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { invalidTraceIdMessage } from '../../src/otlp/trace-id.ts';
-import { exportOf } from '../otlp/bytes.ts';
+import { encodeSpansAsExport } from '../otlp/bytes.ts';
 import { deepTest, sampleCases } from '../support/depth.ts';
 import { bytesField, fixed64Field } from '../support/protobuf-writer.ts';
 import { checkoutLauncher, run } from './run-quorate.ts';
@@ -78,7 +78,7 @@ function createPage(
     ...(partial === undefined ? {} : { 'quorate-partial': partial }),
     ...(next === undefined ? {} : { link: `<${next}>; rel="next"` }),
   };
-  const body = numbers.length === 0 ? new Uint8Array(0) : exportOf(...numbers.map(encodeSpan));
+  const body = numbers.length === 0 ? new Uint8Array(0) : encodeSpansAsExport(...numbers.map(encodeSpan));
   return { status: 200, body, headers: { 'content-type': 'application/x-protobuf', ...pagingHeaders } };
 }
 

@@ -1,4 +1,6 @@
-/** Small helpers for exports written by hand in tests. Built on test/support/protobuf-writer, not on the product's writer. */
+/**
+ * Helpers that build small exports for tests. They use a protobuf writer that is independent of the production encoder.
+ */
 import { limits } from '../../src/common/limits.ts';
 import type { SpanLimits } from '../../src/otlp/span-limits.ts';
 import { walkExportSync, type WalkedExport } from '../../src/otlp/walk.ts';
@@ -10,13 +12,13 @@ export const traceIdA = Buffer.from('0102030405060708090a0b0c0d0e0f10', 'hex');
 export const traceIdB = Buffer.from('0102030405060708090a0b0c0d0e0fff', 'hex');
 export const spanIdA = Buffer.from('a1a2a3a4a5a6a7a8', 'hex');
 
-/** The fields of a span that is accepted, with more fields behind them. */
-export function spanFields(...more: Uint8Array[]): Buffer {
-  return Buffer.concat([bytesField(1, traceIdA), bytesField(2, spanIdA), ...more]);
+/** Encodes the fields of a minimal valid span, followed by `extraFields`. */
+export function spanFields(...extraFields: Uint8Array[]): Buffer {
+  return Buffer.concat([bytesField(1, traceIdA), bytesField(2, spanIdA), ...extraFields]);
 }
 
-/** One export: one resource, one scope, these spans. */
-export function exportOf(...spans: Uint8Array[]): Uint8Array {
+/** Encodes an export with one resource and one scope. */
+export function encodeSpansAsExport(...spans: Uint8Array[]): Uint8Array {
   return messageField(1, [
     messageField(
       2,
@@ -25,12 +27,14 @@ export function exportOf(...spans: Uint8Array[]): Uint8Array {
   ]);
 }
 
-/** An attribute of a span whose AnyValue has these bytes. */
-export function attributeOf(anyValue: Uint8Array): Uint8Array {
+/** Encodes a span attribute with the given encoded AnyValue. */
+export function encodeSpanAttribute(anyValue: Uint8Array): Uint8Array {
   return messageField(9, [bytesField(1, 'key'), bytesField(2, anyValue)]);
 }
 
-/** An AnyValue nested to `depth`, as lists or as maps. Written from the inside, in time that grows with the depth alone. */
+/**
+ * Encodes an AnyValue that is nested `depth` levels deep, in arrays or maps. It is built inside out, in linear time.
+ */
 export function nestedAnyValue(depth: number, kind: 'list' | 'map'): Uint8Array {
   const pieces: Uint8Array[] = [bytesField(1, 'leaf')];
   let { length } = pieces[0] as Uint8Array;
@@ -49,14 +53,14 @@ export function nestedAnyValue(depth: number, kind: 'list' | 'map'): Uint8Array 
   return Buffer.concat(pieces.toReversed());
 }
 
-export const atTime = (ns: bigint): Uint8Array => fixed64Field(7, ns);
+export const startTimeField = (ns: bigint): Uint8Array => fixed64Field(7, ns);
 
-export function walk(request: Uint8Array, limits_: SpanLimits = testLimits): WalkedExport {
-  return walkExportSync(request, limits_);
+export function walk(request: Uint8Array, spanLimits: SpanLimits = testLimits): WalkedExport {
+  return walkExportSync(request, spanLimits);
 }
 
-/** The accepted spans in words: their bytes and the bytes of what stands around them, in hex. */
-export function acceptedSpans(request: Uint8Array): { resource: string; scope: string; span: string }[] {
+/** Returns the resource, scope and span bytes of each accepted span, in hex. */
+export function listAcceptedSpans(request: Uint8Array): { resource: string; scope: string; span: string }[] {
   const { spanCount, scopes, spans } = walk(request);
   return Array.from({ length: spanCount }, (_, row) => {
     const scope = scopes[spans.scope[row] ?? -1];

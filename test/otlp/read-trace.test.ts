@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 
-test('a span in plain words', () => {
+test('decodes every field of a span, with defaults for absent fields', () => {
   const [root, child] = readTrace(
     decodeJsonExport(
       Buffer.from(

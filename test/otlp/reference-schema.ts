@@ -1,4 +1,4 @@
-/** The messages of a trace, written from opentelemetry-proto 1.11: what protobufjs makes its decoders from in tests. */
+/** The trace messages of opentelemetry-proto 1.11, from which protobufjs builds the reference decoders for tests. */
 export const referenceSchema = `
   syntax = "proto3";
   message AnyValue {

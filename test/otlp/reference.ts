@@ -1,16 +1,16 @@
 /**
- * A second opinion: the same schema in protobufjs, and generators of messages. The product's own schema table is not
- * used, so a wrong number there is found.
+ * A reference OTLP codec based on protobufjs, and generators of messages. It does not use the production schema table,
+ * so it detects wrong field numbers there.
  */
 import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { referenceSchema } from './reference-schema.ts';
 
 const { root } = protobuf.parse(referenceSchema);
-/** The same with every string as bytes: for structure alone, without the check of UTF-8. */
+/** The same schema with strings declared as bytes, to check the structure without validating UTF-8. */
 const structureRoot = protobuf.parse(referenceSchema.replaceAll(/\bstring (?=\w+ = )/g, 'bytes ')).root;
 
-/** Whether protobufjs reads the bytes as that message; strings need not be UTF-8. */
+/** Returns whether protobufjs can decode the bytes as the given message. Strings need not be valid UTF-8. */
 export function referenceAccepts(message: string, bytes: Uint8Array): boolean {
   try {
     structureRoot.lookupType(message).decode(bytes);
@@ -20,8 +20,8 @@ export function referenceAccepts(message: string, bytes: Uint8Array): boolean {
   }
 }
 
-/** The message as a plain object: names in lowerCamelCase, 64-bit integers and bytes as strings (decimal, base64). */
-export function referenceObject(message: string, bytes: Uint8Array): Record<string, unknown> {
+/** Decodes a message into a plain object with lowerCamelCase names, 64-bit integers in decimal and bytes in base64. */
+export function decodeReference(message: string, bytes: Uint8Array): Record<string, unknown> {
   const type = root.lookupType(message);
   return type.toObject(type.decode(bytes), { longs: String, bytes: String, json: true });
 }
@@ -31,7 +31,7 @@ export function encodeReference(message: string, value: object): Uint8Array {
   return type.encode(type.fromObject(value)).finish();
 }
 
-const nonZero = (length: number): fc.Arbitrary<Uint8Array> =>
+const nonZeroId = (length: number): fc.Arbitrary<Uint8Array> =>
   fc
     .uint8Array({ minLength: length, maxLength: length })
     .map((id) => (id.every((byte) => byte === 0) ? id.fill(1) : id));
@@ -40,7 +40,7 @@ const text = fc.oneof(fc.string({ maxLength: 12 }), fc.string({ unit: 'binary', 
 const uint32 = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: 0xffff_ffff }));
 const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map(String);
 const uint64 = fc.oneof(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), fc.constantFrom(0n, 2n ** 53n + 1n)).map(String);
-/** Left out, or there: what a client may send of any field. */
+/** Makes a field optional, because a client may omit any field. */
 const maybe = <Value>(value: fc.Arbitrary<Value>): fc.Arbitrary<Value | undefined> =>
   fc.option(value, { nil: undefined, freq: 3 });
 
@@ -71,12 +71,12 @@ const { keyValue } = fc.letrec<{ value: object; keyValue: object }>((tie) => ({
 
 const attributes = fc.array(keyValue, { maxLength: 4 });
 
-/** A span that nothing is wrong with. */
+/** A valid span. */
 const spanArbitrary = fc.record({
-  traceId: nonZero(16),
-  spanId: nonZero(8),
+  traceId: nonZeroId(16),
+  spanId: nonZeroId(8),
   traceState: maybe(text),
-  parentSpanId: maybe(nonZero(8)),
+  parentSpanId: maybe(nonZeroId(8)),
   name: maybe(text),
   kind: maybe(fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 })),
   startTimeUnixNano: maybe(uint64),
@@ -90,8 +90,8 @@ const spanArbitrary = fc.record({
   droppedEventsCount: maybe(uint32),
   links: fc.array(
     fc.record({
-      traceId: nonZero(16),
-      spanId: nonZero(8),
+      traceId: nonZeroId(16),
+      spanId: nonZeroId(8),
       traceState: maybe(text),
       attributes,
       droppedAttributesCount: maybe(uint32),
@@ -111,7 +111,7 @@ const entityRef = fc.record({
   descriptionKeys: fc.array(text, { maxLength: 2 }),
 });
 
-/** A whole export as a plain object that `encodeReference('TracesData', ...)` takes. */
+/** An export as a plain object, for `encodeReference('TracesData', ...)`. */
 export const exportArbitrary = fc.record({
   resourceSpans: fc.array(
     fc.record({

@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { getContentType, encodeExportResponse, encodeRpcStatus } from '../../src/otlp/responses.ts';
-import { referenceObject } from './reference.ts';
+import { decodeReference } from './reference.ts';
 
-const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
+const toText = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-test('content types', () => {
+test('returns the content type of each encoding', () => {
   expect(getContentType('protobuf')).toBe('application/x-protobuf');
   expect(getContentType('json')).toBe('application/json');
 });
 
-describe('an answer to an export', () => {
-  test('full success has no partial_success', () => {
+describe('export responses', () => {
+  test('omits partial_success on full success', () => {
     const success = { rejectedSpans: 0, message: '' };
     expect(encodeExportResponse('protobuf', success)).toHaveLength(0);
-    expect(text(encodeExportResponse('json', success))).toBe('{}');
+    expect(toText(encodeExportResponse('json', success))).toBe('{}');
   });
 
   test.each([
@@ -23,19 +23,19 @@ describe('an answer to an export', () => {
     ],
     [{ rejectedSpans: 2 ** 40, message: '' }, { rejectedSpans: '1099511627776' }],
     [{ rejectedSpans: 0, message: 'a warning, ü' }, { errorMessage: 'a warning, ü' }],
-  ])('partial success %j', (partial, partialSuccess) => {
-    expect(referenceObject('ExportTraceServiceResponse', encodeExportResponse('protobuf', partial))).toEqual({
+  ])('encodes the partial success %j', (partial, partialSuccess) => {
+    expect(decodeReference('ExportTraceServiceResponse', encodeExportResponse('protobuf', partial))).toEqual({
       partialSuccess,
     });
-    expect(JSON.parse(text(encodeExportResponse('json', partial)))).toEqual({ partialSuccess });
+    expect(JSON.parse(toText(encodeExportResponse('json', partial)))).toEqual({ partialSuccess });
   });
 });
 
-test('the details of a google.rpc.Status: when to send again, which field is at fault', () => {
+test('encodes RetryInfo and BadRequest details in a google.rpc.Status', () => {
   const message = 'resourceSpans: must be an array';
   const status = { code: 3, message, retryAfterSeconds: 2, badField: 'resourceSpans' };
   const violation = { field: 'resourceSpans', description: message };
-  expect(JSON.parse(text(encodeRpcStatus('json', status)))).toEqual({
+  expect(JSON.parse(toText(encodeRpcStatus('json', status)))).toEqual({
     code: 3,
     message,
     details: [
@@ -43,21 +43,21 @@ test('the details of a google.rpc.Status: when to send again, which field is at 
       { '@type': 'type.googleapis.com/google.rpc.BadRequest', fieldViolations: [violation] },
     ],
   });
-  const { details } = referenceObject('RpcStatus', encodeRpcStatus('protobuf', status)) as {
+  const { details } = decodeReference('RpcStatus', encodeRpcStatus('protobuf', status)) as {
     details: { typeUrl: string; value: string }[];
   };
-  const inside = details.map(({ typeUrl, value }) =>
-    referenceObject(typeUrl.replace('type.googleapis.com/google.rpc.', ''), Buffer.from(value, 'base64')),
+  const decodedDetails = details.map(({ typeUrl, value }) =>
+    decodeReference(typeUrl.replace('type.googleapis.com/google.rpc.', ''), Buffer.from(value, 'base64')),
   );
-  expect(inside).toEqual([{ retryDelay: { seconds: '2' } }, { fieldViolations: [violation] }]);
+  expect(decodedDetails).toEqual([{ retryDelay: { seconds: '2' } }, { fieldViolations: [violation] }]);
 });
 
 test.each([
   { code: 14, message: 'no leader: send it again' },
   { code: 3, message: '' },
   { code: 0, message: 'm' },
-])('google.rpc.Status %j', (status) => {
-  expect(JSON.parse(text(encodeRpcStatus('json', status)))).toEqual(status);
-  const decoded = { code: 0, message: '', ...referenceObject('RpcStatus', encodeRpcStatus('protobuf', status)) };
+])('encodes the google.rpc.Status %j', (status) => {
+  expect(JSON.parse(toText(encodeRpcStatus('json', status)))).toEqual(status);
+  const decoded = { code: 0, message: '', ...decodeReference('RpcStatus', encodeRpcStatus('protobuf', status)) };
   expect(decoded).toEqual(status);
 });

@@ -1,4 +1,4 @@
-/** The answer to a lookup depends on the set of spans alone (rule C4). */
+/** The result of a lookup depends only on the set of spans (rule C4). */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { mergeTraceSync, mergeTrace, computeSpanIdentity } from '../../src/otlp/trace-merge.ts';
@@ -8,10 +8,10 @@ import { readTrace } from '../../src/otlp/read-trace.ts';
 import { WireError } from '../../src/otlp/wire.ts';
 import { bytesField, messageField, varintField } from '../support/protobuf-writer.ts';
 import {
-  acceptedSpans,
-  atTime,
-  attributeOf,
-  exportOf,
+  listAcceptedSpans,
+  startTimeField,
+  encodeSpanAttribute,
+  encodeSpansAsExport,
   hex,
   nestedAnyValue,
   spanFields,
@@ -19,7 +19,7 @@ import {
   traceIdB,
 } from './bytes.ts';
 
-interface PlainSpan {
+interface TestSpan {
   readonly trace: 'a' | 'b';
   readonly resource: number;
   readonly scope: number;
@@ -28,87 +28,96 @@ interface PlainSpan {
   readonly content: number;
 }
 
-// Few values each, so that equal keys, equal spans and shared resources are common.
-const spanOfTrace = (trace: fc.Arbitrary<'a' | 'b'>): fc.Arbitrary<PlainSpan> =>
+// Each field has few values, so that equal keys, equal spans and shared resources are common.
+const spanArbitrary = (trace: fc.Arbitrary<'a' | 'b'>): fc.Arbitrary<TestSpan> =>
   fc.record({ trace, resource: fc.nat(2), scope: fc.nat(2), start: fc.nat(3), id: fc.nat(2), content: fc.nat(2) });
-const plainSpans = fc.array(spanOfTrace(fc.constantFrom('a', 'a', 'a', 'b')), { maxLength: 30 });
+const spansArbitrary = fc.array(spanArbitrary(fc.constantFrom('a', 'a', 'a', 'b')), { maxLength: 30 });
 
 const resourceParts = [Buffer.alloc(0), bytesField(3, 'r1'), bytesField(1001, 'r2')];
 const scopeParts = [Buffer.alloc(0), messageField(1, [bytesField(1, 's1')]), bytesField(3, 's2')];
 
-function bytesOf({ trace, start, id, content }: PlainSpan): Uint8Array {
+function encodeSpan({ trace, start, id, content }: TestSpan): Uint8Array {
   const ids = [
     bytesField(1, trace === 'a' ? traceIdA : traceIdB),
     bytesField(2, Buffer.from([0, 0, 0, id, 255, 0, 0, 9])),
   ];
-  return Buffer.concat([...ids, atTime(BigInt(start) << 31n), varintField(777, content)]);
+  return Buffer.concat([...ids, startTimeField(BigInt(start) << 31n), varintField(777, content)]);
 }
 
-/** Spans as TracesData: each under a resource and a scope of its own, in the order given. */
-function sliceOf(spans: readonly PlainSpan[]): Uint8Array {
+/** Encodes spans as TracesData in the given order, each with its own resource and scope. */
+function encodeSlice(spans: readonly TestSpan[]): Uint8Array {
   return Buffer.concat(
     spans.map((span) =>
       messageField(1, [
         resourceParts[span.resource] ?? Buffer.alloc(0),
-        messageField(2, [scopeParts[span.scope] ?? Buffer.alloc(0), bytesField(2, bytesOf(span))]),
+        messageField(2, [scopeParts[span.scope] ?? Buffer.alloc(0), bytesField(2, encodeSpan(span))]),
       ]),
     ),
   );
 }
 
-const keyOf = (span: { resource: string; scope: string; span: string }): string =>
+const formatKey = (span: { resource: string; scope: string; span: string }): string =>
   `${span.resource}|${span.scope}|${span.span}`;
-const expectedKey = (span: PlainSpan): string =>
-  keyOf({ resource: hex(resourceParts[span.resource]), scope: hex(scopeParts[span.scope]), span: hex(bytesOf(span)) });
+const getExpectedKey = (span: TestSpan): string =>
+  formatKey({
+    resource: hex(resourceParts[span.resource]),
+    scope: hex(scopeParts[span.scope]),
+    span: hex(encodeSpan(span)),
+  });
 
-describe('the set of spans decides', () => {
-  test('any order, any repetition, any cut into slices gives the same bytes (invariant R9)', () => {
-    const cut = fc.record({
+describe('the result depends only on the set of spans', () => {
+  test('returns the same bytes for any order, duplication and partition into slices (invariant R9)', () => {
+    const partition = fc.record({
       order: fc.infiniteStream(fc.nat()),
       sizes: fc.infiniteStream(fc.integer({ min: 1, max: 6 })),
     });
     fc.assert(
-      fc.property(plainSpans, fc.array(fc.nat(), { maxLength: 10 }), cut, (spans, repeated, { order, sizes }) => {
-        const again = spans.length === 0 ? [] : repeated.map((at) => spans[at % spans.length] as PlainSpan);
-        const shuffled = [...spans, ...again]
-          .map((span) => ({ span, rank: order.next().value }))
-          .toSorted((a, b) => a.rank - b.rank)
-          .map(({ span }) => span);
-        const slices: Uint8Array[] = [];
-        for (let at = 0, size = 0; at < shuffled.length; at += size) {
-          size = sizes.next().value;
-          slices.push(sliceOf(shuffled.slice(at, at + size)));
-        }
-        expect(hex(mergeTraceSync(slices, traceIdA))).toBe(hex(mergeTraceSync([sliceOf(spans)], traceIdA)));
-      }),
+      fc.property(
+        spansArbitrary,
+        fc.array(fc.nat(), { maxLength: 10 }),
+        partition,
+        (spans, repeated, { order, sizes }) => {
+          const duplicates = spans.length === 0 ? [] : repeated.map((index) => spans[index % spans.length] as TestSpan);
+          const shuffled = [...spans, ...duplicates]
+            .map((span) => ({ span, rank: order.next().value }))
+            .toSorted((a, b) => a.rank - b.rank)
+            .map(({ span }) => span);
+          const slices: Uint8Array[] = [];
+          for (let index = 0, size = 0; index < shuffled.length; index += size) {
+            size = sizes.next().value;
+            slices.push(encodeSlice(shuffled.slice(index, index + size)));
+          }
+          expect(hex(mergeTraceSync(slices, traceIdA))).toBe(hex(mergeTraceSync([encodeSlice(spans)], traceIdA)));
+        },
+      ),
       { numRuns: 500 },
     );
   });
 
-  test('every distinct span of the trace once, none of another trace, bytes untouched', () => {
+  test('returns each distinct span of the trace once and unmodified, and no span of another trace', () => {
     fc.assert(
-      fc.property(plainSpans, (spans) => {
-        const merged = acceptedSpans(mergeTraceSync([sliceOf(spans)], traceIdA)).map(keyOf);
-        const expected = new Set(spans.filter(({ trace }) => trace === 'a').map(expectedKey));
+      fc.property(spansArbitrary, (spans) => {
+        const merged = listAcceptedSpans(mergeTraceSync([encodeSlice(spans)], traceIdA)).map(formatKey);
+        const expected = new Set(spans.filter(({ trace }) => trace === 'a').map(getExpectedKey));
         expect(merged.toSorted()).toEqual([...expected].toSorted());
       }),
       { numRuns: 500 },
     );
   });
 
-  test('merging a merged trace changes nothing', () => {
+  test('is idempotent', () => {
     fc.assert(
-      fc.property(plainSpans, plainSpans, (some, others) => {
-        const merged = mergeTraceSync([sliceOf(some), sliceOf(others)], traceIdA);
+      fc.property(spansArbitrary, spansArbitrary, (firstSpans, secondSpans) => {
+        const merged = mergeTraceSync([encodeSlice(firstSpans), encodeSlice(secondSpans)], traceIdA);
         expect(hex(mergeTraceSync([merged], traceIdA))).toBe(hex(merged));
-        expect(hex(mergeTraceSync([merged, sliceOf(some)], traceIdA))).toBe(hex(merged));
+        expect(hex(mergeTraceSync([merged, encodeSlice(firstSpans)], traceIdA))).toBe(hex(merged));
       }),
     );
   });
 });
 
-describe('order', () => {
-  const plain = (span: Partial<PlainSpan>): PlainSpan => ({
+describe('span order', () => {
+  const createSpan = (span: Partial<TestSpan>): TestSpan => ({
     trace: 'a',
     resource: 0,
     scope: 0,
@@ -117,64 +126,69 @@ describe('order', () => {
     content: 0,
     ...span,
   });
-  const inOrder = (...spans: PlainSpan[]): number[] =>
-    acceptedSpans(mergeTraceSync([sliceOf(spans)], traceIdA)).map((found) =>
-      spans.findIndex((span) => expectedKey(span) === keyOf(found)),
+  const getMergedOrder = (...spans: TestSpan[]): number[] =>
+    listAcceptedSpans(mergeTraceSync([encodeSlice(spans)], traceIdA)).map((mergedSpan) =>
+      spans.findIndex((span) => getExpectedKey(span) === formatKey(mergedSpan)),
     );
 
-  test('by start time, then span id', () => {
+  test('sorts by start time, then by span ID', () => {
     expect(
-      inOrder(plain({ start: 3 }), plain({ start: 1, id: 2 }), plain({ start: 1, id: 1 }), plain({ start: 0 })),
+      getMergedOrder(
+        createSpan({ start: 3 }),
+        createSpan({ start: 1, id: 2 }),
+        createSpan({ start: 1, id: 1 }),
+        createSpan({ start: 0 }),
+      ),
     ).toEqual([3, 2, 1, 0]);
   });
 
-  test('times compare as unsigned 64-bit numbers', () => {
-    const late = exportOf(spanFields(atTime(2n ** 63n + 1n), varintField(777, 1)));
-    const early = exportOf(spanFields(atTime(2n ** 63n - 1n), varintField(777, 2)));
+  test('compares times as unsigned 64-bit integers', () => {
+    const late = encodeSpansAsExport(spanFields(startTimeField(2n ** 63n + 1n), varintField(777, 1)));
+    const early = encodeSpansAsExport(spanFields(startTimeField(2n ** 63n - 1n), varintField(777, 2)));
     const times = readTrace(mergeTraceSync([late, early], traceIdA)).map((span) => span.startTimeUnixNano);
     expect(times).toEqual([2n ** 63n - 1n, 2n ** 63n + 1n]);
   });
 
-  test('the same id and start with other bytes, or another resource, by identity', () => {
-    const spans = [plain({ content: 1 }), plain({ content: 2 }), plain({ content: 1, resource: 1 })];
+  test('sorts spans with equal ID and start time by their identity hash', () => {
+    const spans = [createSpan({ content: 1 }), createSpan({ content: 2 }), createSpan({ content: 1, resource: 1 })];
     const identities = spans.map((span) =>
       hex(
         computeSpanIdentity(
           { resourceBytes: resourceParts[span.resource] as Buffer, scopeBytes: Buffer.alloc(0) },
-          bytesOf(span),
+          encodeSpan(span),
         ),
       ),
     );
-    const merged = acceptedSpans(mergeTraceSync([sliceOf(spans)], traceIdA)).map(keyOf);
+    const merged = listAcceptedSpans(mergeTraceSync([encodeSlice(spans)], traceIdA)).map(formatKey);
     expect(merged).toHaveLength(3);
     const sameResource = identities.slice(0, 2).toSorted();
     expect(merged.filter((key) => key.startsWith('|'))).toEqual(
-      sameResource.map((identity) => expectedKey(spans[identities.indexOf(identity)] as PlainSpan)),
+      sameResource.map((identity) => getExpectedKey(spans[identities.indexOf(identity)] as TestSpan)),
     );
   });
 
-  test('spans of one resource and scope stand together, groups where their first span puts them', () => {
+  test('groups spans by resource and scope, and orders the groups by their first span', () => {
     const spans = [
-      plain({ start: 1, resource: 2 }),
-      plain({ start: 2, resource: 1 }),
-      plain({ start: 3, resource: 2, scope: 1 }),
-      plain({ start: 3, resource: 2, id: 1 }),
+      createSpan({ start: 1, resource: 2 }),
+      createSpan({ start: 2, resource: 1 }),
+      createSpan({ start: 3, resource: 2, scope: 1 }),
+      createSpan({ start: 3, resource: 2, id: 1 }),
     ];
-    const merged = mergeTraceSync([sliceOf(spans)], traceIdA);
+    const merged = mergeTraceSync([encodeSlice(spans)], traceIdA);
     expect(hex(merged)).toBe(
       hex(
         Buffer.concat([
           messageField(1, [
             resourceParts[2] as Buffer,
             messageField(2, [
-              bytesField(2, bytesOf(spans[0] as PlainSpan)),
-              bytesField(2, bytesOf(spans[3] as PlainSpan)),
+              bytesField(2, encodeSpan(spans[0] as TestSpan)),
+              bytesField(2, encodeSpan(spans[3] as TestSpan)),
             ]),
-            messageField(2, [scopeParts[1] as Buffer, bytesField(2, bytesOf(spans[2] as PlainSpan))]),
+            messageField(2, [scopeParts[1] as Buffer, bytesField(2, encodeSpan(spans[2] as TestSpan))]),
           ]),
           messageField(1, [
             resourceParts[1] as Buffer,
-            messageField(2, [bytesField(2, bytesOf(spans[1] as PlainSpan))]),
+            messageField(2, [bytesField(2, encodeSpan(spans[1] as TestSpan))]),
           ]),
         ]),
       ),
@@ -182,8 +196,8 @@ describe('order', () => {
   });
 });
 
-describe('identity', () => {
-  test('bytes cannot move between resource, scope and span', () => {
+describe('span identity', () => {
+  test('differs if bytes move between the resource, the scope and the span', () => {
     const [a, b] = [Buffer.from('a'), Buffer.from('b')];
     const none = Buffer.alloc(0);
     const identities = [
@@ -195,92 +209,110 @@ describe('identity', () => {
     expect(new Set(identities.map(hex)).size).toBe(4);
   });
 
-  test('resource and scope whose bytes join to the same are not the same', () => {
-    const whole = bytesField(3, 'u');
-    const asResource = messageField(1, [whole, messageField(2, [bytesField(2, spanFields())])]);
-    const asScope = messageField(1, [messageField(2, [whole, bytesField(2, spanFields())])]);
-    expect(acceptedSpans(mergeTraceSync([asResource, asScope], traceIdA))).toHaveLength(2);
+  test('keeps spans distinct if only the concatenation of their resource and scope is equal', () => {
+    const sharedField = bytesField(3, 'u');
+    const asResource = messageField(1, [sharedField, messageField(2, [bytesField(2, spanFields())])]);
+    const asScope = messageField(1, [messageField(2, [sharedField, bytesField(2, spanFields())])]);
+    expect(listAcceptedSpans(mergeTraceSync([asResource, asScope], traceIdA))).toHaveLength(2);
   });
 });
 
-describe('a span that is sent again with its attributes in another order appears once', () => {
+describe('a span that is resent with its attributes in a different order', () => {
   const attribute = (field: number, key: string): Buffer => messageField(field, [bytesField(1, key)]);
-  const inOrder = (field: number, keys: string): Buffer => Buffer.concat([...keys].map((key) => attribute(field, key)));
-  /** With the attributes of resource, scope, span and event in this order. */
-  const sent = (keys: string, ...spans: Uint8Array[]): Uint8Array =>
+  const encodeAttributes = (field: number, keys: string): Buffer =>
+    Buffer.concat([...keys].map((key) => attribute(field, key)));
+  /**
+   * Encodes an export in which the resource, scope, span and event all have their attributes in the order of `keys`.
+   */
+  const createExport = (keys: string, ...spans: Uint8Array[]): Uint8Array =>
     messageField(1, [
-      messageField(1, [inOrder(1, keys)]),
+      messageField(1, [encodeAttributes(1, keys)]),
       messageField(2, [
-        messageField(1, [bytesField(1, 'lib'), inOrder(3, keys)]),
+        messageField(1, [bytesField(1, 'lib'), encodeAttributes(3, keys)]),
         ...spans.map((fields) =>
-          bytesField(2, Buffer.concat([fields, inOrder(9, keys), messageField(11, [inOrder(3, keys)])])),
+          bytesField(
+            2,
+            Buffer.concat([fields, encodeAttributes(9, keys), messageField(11, [encodeAttributes(3, keys)])]),
+          ),
         ),
       ]),
     ]);
-  const [first, second] = [spanFields(atTime(1n)), spanFields(atTime(2n))];
+  const [first, second] = [spanFields(startTimeField(1n)), spanFields(startTimeField(2n))];
 
-  test('in resource, scope, span and event, and the answer is the same whichever came first', () => {
-    const [ab, ba] = [sent('ab', first, second), sent('ba', first, second)];
+  test('appears once, with the same result regardless of arrival order', () => {
+    const [ab, ba] = [createExport('ab', first, second), createExport('ba', first, second)];
     expect(hex(mergeTraceSync([ba, ab], traceIdA))).toBe(hex(ab));
     expect(hex(mergeTraceSync([ab, ba], traceIdA))).toBe(hex(ab));
     expect(hex(mergeTraceSync([mergeTraceSync([ba], traceIdA), ab], traceIdA))).toBe(hex(ab));
   });
 
-  test('other attributes are another span', () => {
-    const traces = ['ab', 'ba', 'aab', 'ac', 'a'].map((keys) => sent(keys, first));
-    expect(acceptedSpans(mergeTraceSync(traces, traceIdA))).toHaveLength(4);
+  test('is a different span if the attributes themselves differ', () => {
+    const traces = ['ab', 'ba', 'aab', 'ac', 'a'].map((keys) => createExport(keys, first));
+    expect(listAcceptedSpans(mergeTraceSync(traces, traceIdA))).toHaveLength(4);
   });
 });
 
-test('nothing of the trace is nothing', () => {
+test('returns no bytes if no span belongs to the trace', () => {
   expect(mergeTraceSync([], traceIdA)).toHaveLength(0);
-  expect(mergeTraceSync([exportOf(spanFields())], traceIdB)).toHaveLength(0);
+  expect(mergeTraceSync([encodeSpansAsExport(spanFields())], traceIdB)).toHaveLength(0);
 });
 
-test('a span stored under larger limits is still read', () => {
+test('reads a span that was stored under larger limits', () => {
   expect(
-    readTrace(mergeTraceSync([exportOf(spanFields(attributeOf(nestedAnyValue(60, 'list'))))], traceIdA)),
+    readTrace(
+      mergeTraceSync([encodeSpansAsExport(spanFields(encodeSpanAttribute(nestedAnyValue(60, 'list'))))], traceIdA),
+    ),
   ).toHaveLength(1);
 });
 
-test('a damaged slice is an error, never a smaller answer', () => {
-  const good = exportOf(spanFields());
+test('throws on a corrupt slice instead of returning a partial trace', () => {
+  const good = encodeSpansAsExport(spanFields());
   expect(() => mergeTraceSync([good, good.subarray(0, 20)], traceIdA)).toThrow(WireError);
-  expect(() => mergeTraceSync([exportOf(bytesField(2, 'no trace'))], traceIdA)).toThrow('A stored span cannot be read');
+  expect(() => mergeTraceSync([encodeSpansAsExport(bytesField(2, 'no trace'))], traceIdA)).toThrow(
+    'A stored span cannot be read',
+  );
 });
 
-test('spans that were copied do not keep the frames they came from', () => {
-  const found = new SpanCollection();
+test('does not retain the source frames of copied spans', () => {
+  const collection = new SpanCollection();
   const fields = new SpanFields();
   const span = Buffer.from(spanFields());
   for (let frame = 0; frame < 100; frame += 1) {
     const bytes = Buffer.concat([span, Buffer.alloc(100_000)]);
     fields.read(bytes, 0, span.length);
-    found.addCopy({ resourceBytes: bytes.subarray(100, 110), scopeBytes: bytes.subarray(110, 120) }, bytes, fields);
+    collection.addCopy(
+      { resourceBytes: bytes.subarray(100, 110), scopeBytes: bytes.subarray(110, 120) },
+      bytes,
+      fields,
+    );
   }
-  const scopes = found.scopes.flatMap(({ resourceBytes, scopeBytes }) => [resourceBytes, scopeBytes]);
-  const held = new Set([...found.slices, ...scopes].map(({ buffer }) => buffer));
-  expect([...held].reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(3 * 100 * span.length);
+  const scopes = collection.scopes.flatMap(({ resourceBytes, scopeBytes }) => [resourceBytes, scopeBytes]);
+  const retainedBuffers = new Set([...collection.slices, ...scopes].map(({ buffer }) => buffer));
+  expect([...retainedBuffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(3 * 100 * span.length);
 });
 
-test('a trace of 20,000 spans is merged in many short steps', () => {
-  const spans = Array.from({ length: 20_000 }, (_, at) => spanFields(atTime(BigInt((at * 7919) % 20_000))));
-  const slices = Array.from({ length: 10 }, (_, part) => exportOf(...spans.slice(part * 2_000, (part + 1) * 2_000)));
+test('merges a trace of 20,000 spans in many short steps', () => {
+  const spans = Array.from({ length: 20_000 }, (_, index) =>
+    spanFields(startTimeField(BigInt((index * 7919) % 20_000))),
+  );
+  const slices = Array.from({ length: 10 }, (_, part) =>
+    encodeSpansAsExport(...spans.slice(part * 2_000, (part + 1) * 2_000)),
+  );
   const job = mergeTrace(slices, traceIdA);
   let steps = 0;
   let step = job.next();
   for (; !step.done; step = job.next()) steps += 1;
   expect(steps).toBeGreaterThan(30);
-  expect(readTrace(step.value).map((span) => span.startTimeUnixNano)).toEqual(spans.map((_, at) => BigInt(at)));
+  expect(readTrace(step.value).map((span) => span.startTimeUnixNano)).toEqual(spans.map((_, index) => BigInt(index)));
 });
 
-test('one span sent 5,000 times is merged in as many short steps', () => {
-  const other = exportOf(spanFields(varintField(777, 1)));
-  const slices = Array.from({ length: 50 }, () => exportOf(...Array<Uint8Array>(100).fill(spanFields())));
-  const job = mergeTrace([...slices, other], traceIdA);
+test('merges 5,000 copies of one span in at least as many steps', () => {
+  const otherSpan = encodeSpansAsExport(spanFields(varintField(777, 1)));
+  const slices = Array.from({ length: 50 }, () => encodeSpansAsExport(...Array<Uint8Array>(100).fill(spanFields())));
+  const job = mergeTrace([...slices, otherSpan], traceIdA);
   let steps = 0;
   let step = job.next();
   for (; !step.done; step = job.next()) steps += 1;
   expect(steps).toBeGreaterThan(5_000);
-  expect(acceptedSpans(step.value)).toHaveLength(2);
+  expect(listAcceptedSpans(step.value)).toHaveLength(2);
 });

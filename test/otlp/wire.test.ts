@@ -3,10 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { putFieldHeader, putVarint, bytesFieldSize, varintSize, WireError, WireReader } from '../../src/otlp/wire.ts';
 import { hex } from './bytes.ts';
 
-const readerOf = (text: string): WireReader => new WireReader(Buffer.from(text, 'hex'));
+const createReader = (text: string): WireReader => new WireReader(Buffer.from(text, 'hex'));
 
 function read64(text: string): bigint {
-  const reader = readerOf(text);
+  const reader = createReader(text);
   reader.readVarint64();
   expect(reader.offset).toBe(reader.end);
   return (BigInt(reader.high) << 32n) + BigInt(reader.low);
@@ -21,11 +21,11 @@ describe('varints', () => {
     ['8080808010', 1n << 32n],
     ['ffffffffffffffffff01', 2n ** 64n - 1n],
     ['8000', 0n],
-  ])('%s is %d', (text, value) => {
+  ])('decodes %s as %d', (text, value) => {
     expect(read64(text)).toBe(value);
   });
 
-  test('what is written is read back, up to 2^53', () => {
+  test('round-trips values up to 2^53', () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const bytes = new Uint8Array(varintSize(value));
@@ -40,17 +40,17 @@ describe('varints', () => {
     ['ff', 'a varint is cut off (at byte 0)'],
     ['ffffffffffffffffff02', 'a varint is longer than 64 bits (at byte 0)'],
     ['ffffffffffffffffff80', 'a varint is longer than 64 bits (at byte 0)'],
-  ])('%s is refused: %s', (text, message) => {
-    expect(() => readerOf(text).readVarint64()).toThrow(new WireError(message.replace(' (at byte 0)', ''), 0));
-    expect(() => readerOf(text).skipVarint()).toThrow(message);
+  ])('rejects %s: %s', (text, message) => {
+    expect(() => createReader(text).readVarint64()).toThrow(new WireError(message.replace(' (at byte 0)', ''), 0));
+    expect(() => createReader(text).skipVarint()).toThrow(message);
   });
 });
 
 describe('tags and lengths', () => {
-  test('a tag may take five bytes', () => {
-    expect(readerOf('0a').readTag()).toBe(10);
-    expect(readerOf('8501').readTag()).toBe(16 * 8 + 5);
-    expect(readerOf('faffffff0f').readTag()).toBe(536_870_911 * 8 + 2);
+  test('reads tags of up to five bytes', () => {
+    expect(createReader('0a').readTag()).toBe(10);
+    expect(createReader('8501').readTag()).toBe(16 * 8 + 5);
+    expect(createReader('faffffff0f').readTag()).toBe(536_870_911 * 8 + 2);
   });
 
   test.each([
@@ -61,11 +61,11 @@ describe('tags and lengths', () => {
     ['8a', 'a varint is cut off'],
     ['8a8080808000', 'a tag or length is longer than 32 bits'],
     ['ffffffff1f', 'a tag or length is longer than 32 bits'],
-  ])('the tag %s is refused: %s', (text, message) => {
-    expect(() => readerOf(text).readTag()).toThrow(message);
+  ])('rejects the tag %s: %s', (text, message) => {
+    expect(() => createReader(text).readTag()).toThrow(message);
   });
 
-  test('a length may not reach past the message, not even into bytes that exist', () => {
+  test('rejects a length that exceeds the message, even if the buffer has more bytes', () => {
     const reader = new WireReader(Buffer.from('03616263', 'hex'), 0, 3);
     expect(() => reader.readLength()).toThrow('a length of 3 reaches past the end of its message (at byte 0)');
     reader.end = 4;
@@ -73,7 +73,7 @@ describe('tags and lengths', () => {
     expect(reader.readLength()).toBe(3);
   });
 
-  test('taggedSize says what putTagged and the value take', () => {
+  test('bytesFieldSize equals the size of the header and the value', () => {
     const bytes = new Uint8Array(bytesFieldSize(16, 300));
     expect(putFieldHeader(bytes, 0, 16, 300) + 300).toBe(bytes.length);
     const reader = new WireReader(bytes);
@@ -81,36 +81,36 @@ describe('tags and lengths', () => {
   });
 });
 
-describe('skipping', () => {
+describe('skipping fields', () => {
   const skip = (text: string): number => {
-    const reader = readerOf(text);
+    const reader = createReader(text);
     reader.skip(reader.readTag());
     return reader.offset;
   };
 
   test.each([
     ['a varint', '08ffff03'],
-    ['eight bytes', '090102030405060708'],
+    ['a fixed64', '090102030405060708'],
     ['a string', '0a03616263'],
-    ['four bytes', '0d01020304'],
+    ['a fixed32', '0d01020304'],
     ['an empty group', '0b0c'],
     ['a group with fields and a group inside', '0b0801131a0161140c'],
-  ])('%s', (_name, text) => {
+  ])('skips %s', (_name, text) => {
     expect(skip(text)).toBe(text.length / 2);
   });
 
   test.each([
-    ['eight bytes cut off', '0901020304050607', 'a value of 8 bytes reaches past the end'],
-    ['four bytes cut off', '0d010203', 'a value of 4 bytes reaches past the end'],
-    ['a group without end', '0b0801', 'a varint is cut off'],
-    ['a group ended by another number', '0b14', 'group 2 ends without having begun'],
-    ['an end without a group', '0c', 'group 1 ends without having begun'],
+    ['a truncated fixed64', '0901020304050607', 'a value of 8 bytes reaches past the end'],
+    ['a truncated fixed32', '0d010203', 'a value of 4 bytes reaches past the end'],
+    ['an unterminated group', '0b0801', 'a varint is cut off'],
+    ['a group with a mismatched end tag', '0b14', 'group 2 ends without having begun'],
+    ['an end tag without a group', '0c', 'group 1 ends without having begun'],
     ['groups nested 101 deep', `${'0b'.repeat(102)}${'0c'.repeat(102)}`, 'groups are nested deeper than 100'],
-  ])('%s is refused', (_name, text, message) => {
+  ])('rejects %s', (_name, text, message) => {
     expect(() => skip(text)).toThrow(message);
   });
 
-  test('groups nested 100 deep are still skipped', () => {
+  test('skips groups nested 100 levels deep', () => {
     expect(skip(`${'0b'.repeat(100)}${'0c'.repeat(100)}`)).toBe(200);
   });
 });

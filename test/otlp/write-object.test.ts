@@ -6,7 +6,7 @@ import { WireReader } from '../../src/otlp/wire.ts';
 import { writeObject } from '../../src/otlp/write-object.ts';
 import { readCorpus } from '../support/corpus.ts';
 
-test('what is written is read again, and is what the decoder of exports makes of the same JSON', () => {
+test('round-trips every export of the corpus through writeObject and readObject', () => {
   for (const { name, body } of readCorpus<{ readonly name: string; readonly body: never }>('input', 0)) {
     const { request } = decodeJsonExport(Buffer.from(JSON.stringify(body)));
     const object = readObject(tracesData, new WireReader(request));

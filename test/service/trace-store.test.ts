@@ -15,7 +15,7 @@ import {
 } from '../../src/raft/types.ts';
 import type { TraceStore } from '../../src/service/trace-store.ts';
 import type { Hello, PeerMessage, TransportHandlers } from '../../src/replication/transport/transport.ts';
-import { exportOf, spanFields, traceIdA } from '../otlp/bytes.ts';
+import { encodeSpansAsExport, spanFields, traceIdA } from '../otlp/bytes.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
@@ -171,7 +171,7 @@ describe('an index rebuild on a full disk', () => {
     await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [] });
     const first = await node.open(['n1']);
     await node.runFor(2_000);
-    await node.machine.wait(first.write(exportOf(spanFields())));
+    await node.machine.wait(first.write(encodeSpansAsExport(spanFields())));
     await node.machine.wait(first.close());
     node.machine.crash('process');
     /** Corrupts the index keys of one kind. Lookups read those of kind 1. */
@@ -200,7 +200,7 @@ test('rejects requests asynchronously, instead of throwing, before the node is r
   const store = await node.open(['n1', 'n2', 'n3']);
   const removal = { kind: 'remove', node: asNodeId('n2'), replaces: null, expected: null } as const;
   const sendRequests = (): readonly Promise<unknown>[] => [
-    store.write(exportOf(spanFields())),
+    store.write(encodeSpansAsExport(spanFields())),
     store.read(traceIdA, 'stale'),
     store.cluster.changeMembers(removal),
     store.cluster.transferLeadership(null),
@@ -236,7 +236,7 @@ test('stops the node and fails all pending requests if an entry cannot be applie
   const unreadable = makeEntryAfter(emptyLog, { payload: new TextEncoder().encode('no block at all') });
   await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [unreadable] });
   const store = await node.open(['n1']);
-  const waiting = [store.write(exportOf(spanFields())), store.read(traceIdA, 'linearizable')];
+  const waiting = [store.write(encodeSpansAsExport(spanFields())), store.read(traceIdA, 'linearizable')];
   const outcomes = Promise.allSettled(waiting);
   await node.runFor(2_000);
   expect(node.failure?.message).toContain('block');
@@ -254,7 +254,7 @@ describe('a stalled disk', () => {
     const first = await node.open(['n1']);
     await node.runFor(2_000);
     // Write more blocks than a lookup reads in two rounds of disk I/O.
-    for (let block = 0; block < 20; block += 1) await node.machine.wait(first.write(exportOf(spanFields())));
+    for (let block = 0; block < 20; block += 1) await node.machine.wait(first.write(encodeSpansAsExport(spanFields())));
     node.machine.crash('process');
     const store = await node.open(['n1']);
     await node.runFor(2_000);
@@ -282,7 +282,7 @@ describe('a stalled disk', () => {
 
 describe('a node with a full ingest queue', () => {
   /** An export that fills a whole block. */
-  const largeExport = exportOf(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
+  const largeExport = encodeSpansAsExport(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
 
   test('rejects further exports as unavailable, not as overloaded, if there is no leader', async () => {
     const node = new IsolatedNode();

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { attributeOf } from '../otlp/bytes.ts';
+import { encodeSpanAttribute } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
@@ -21,7 +21,7 @@ beforeAll(async () => {
 });
 afterAll(async () => cluster.stop());
 
-const promptAttribute = Buffer.from(attributeOf(bytesField(1, 'word '.repeat((3 * MiB) / 5))));
+const promptAttribute = Buffer.from(encodeSpanAttribute(bytesField(1, 'word '.repeat((3 * MiB) / 5))));
 const manyAttributes = Buffer.concat(
   Array.from({ length: 10_000 }, (_, index) =>
     messageField(9, [bytesField(1, `llm.messages.${index}`), bytesField(2, bytesField(1, 'part'))]),

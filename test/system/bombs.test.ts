@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { exportOf, spanFields } from '../otlp/bytes.ts';
+import { encodeSpansAsExport, spanFields } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -46,14 +46,16 @@ const bombs: [string, Record<string, string>, () => Buffer][] = [
   [
     '60 MiB of unknown varints in a span',
     {},
-    () => Buffer.from(exportOf(spanFields(repeatToSize(Buffer.of(0x50, 1), nearLimitBytes)))),
+    () => Buffer.from(encodeSpansAsExport(spanFields(repeatToSize(Buffer.of(0x50, 1), nearLimitBytes)))),
   ],
   [
     '4 MiB of empty attributes in each span',
     {},
     () =>
       Buffer.from(
-        exportOf(...Array.from({ length: 14 }, () => spanFields(repeatToSize(Buffer.of(0x4a, 0), 4 * MiB - 100)))),
+        encodeSpansAsExport(
+          ...Array.from({ length: 14 }, () => spanFields(repeatToSize(Buffer.of(0x4a, 0), 4 * MiB - 100))),
+        ),
       ),
   ],
   ['60 MiB of unknown fields', {}, () => repeatToSize(Buffer.of(0x50, 1), nearLimitBytes)],

@@ -6,7 +6,7 @@ import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { encodeReference, referenceObject } from '../../otlp/reference.ts';
+import { encodeReference, decodeReference } from '../../otlp/reference.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
@@ -58,7 +58,7 @@ describe('Export', () => {
     const body = encodeReference('TracesData', { resourceSpans: [{ scopeSpans: [{ spans }] }] });
     const response = await client.export(Buffer.from(body));
     expect(response.code).toBe(0);
-    expect(referenceObject('ExportTraceServiceResponse', response.body)).toEqual({
+    expect(decodeReference('ExportTraceServiceResponse', response.body)).toEqual({
       partialSuccess: { rejectedSpans: '1', errorMessage: 'span 1: trace id must be 16 bytes, not 3' },
     });
   });
@@ -66,7 +66,7 @@ describe('Export', () => {
   test('returns OK with a warning for an export without spans', async () => {
     const response = await client.export(Buffer.from(encodeReference('TracesData', { resourceSpans: [{}] })));
     expect(response.code).toBe(0);
-    expect(referenceObject('ExportTraceServiceResponse', response.body)).toEqual({
+    expect(decodeReference('ExportTraceServiceResponse', response.body)).toEqual({
       partialSuccess: { errorMessage: expect.stringMatching(/^the request held no spans/) },
     });
     expect(await node.metric('quorate_otlp_exports_without_spans_total{protocol="grpc"}')).toBe(1);
@@ -75,7 +75,7 @@ describe('Export', () => {
   test('returns INVALID_ARGUMENT with matching status details for a malformed message', async () => {
     const response = await client.export(Buffer.from([0x0a, 0x7f, 0x01]));
     expect(response).toMatchObject({ code: 3, message: expect.stringContaining('damaged') });
-    expect(referenceObject('RpcStatus', response.details)).toEqual({
+    expect(decodeReference('RpcStatus', response.details)).toEqual({
       code: 3,
       message: response.message,
       details: [{ typeUrl: 'type.googleapis.com/google.rpc.BadRequest', value: expect.any(String) }],

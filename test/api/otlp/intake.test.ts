@@ -8,7 +8,7 @@ import { Meters } from '../../../src/api/metrics/meters.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
-import { exportOf, spanFields, walk } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, spanFields, walk } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 
 const overloaded = new QuorateError('overloaded', 'behind', { limit: 'queueWaitMsMax' });
@@ -46,7 +46,7 @@ function setUp({ admissionError = null }: { admissionError?: QuorateError | null
   return { intake, ingest, written, warnings, meters, body, reads: () => reads };
 }
 
-const request = exportOf(spanFields());
+const request = encodeSpansAsExport(spanFields());
 
 test('rejects an export before reading its body if the store is overloaded', async () => {
   const { intake, ingest, body, reads } = setUp({ admissionError: overloaded });
@@ -130,7 +130,7 @@ describe('a non-empty export without spans', () => {
 test('logs rejected spans with their sender, because many exporters do not report them', async () => {
   const { ingest, body, warnings } = setUp();
   const reason = 'span 1: trace id must be 16 bytes, not 0';
-  expect(await ingest('protobuf', body(exportOf(spanFields(), Buffer.alloc(0))))).toEqual({
+  expect(await ingest('protobuf', body(encodeSpansAsExport(spanFields(), Buffer.alloc(0))))).toEqual({
     mode: 'cp',
     rejectedSpans: 1,
     message: reason,

@@ -1,4 +1,4 @@
-/** The same conversation in the forms of ten SDKs: each must give the same steps, and the tokens that were really used. */
+/** One conversation, as recorded by ten SDKs. Each must produce the same steps and the true token counts. */
 import { expect, test } from 'vitest';
 import { Conversation, type Step, type TracedSpan, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
 import { runSync } from '../../../src/platform/executor.ts';
@@ -9,33 +9,33 @@ import { ConversationGenerator, type TurnTrace } from '../../support/agents/conv
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const startMs = 1_798_000_000_000;
-const turnsOf = (form: SdkFormatName): TurnTrace[] =>
+const generateTurns = (form: SdkFormatName): TurnTrace[] =>
   new ConversationGenerator(form, new SeededRandom(1), { startMs }).all();
 
-function stepsOf(traces: readonly TurnTrace[]): TraceSteps[] {
+function readSteps(traces: readonly TurnTrace[]): TraceSteps[] {
   const conversation = new Conversation();
   return traces.map((trace) => runSync(conversation.readSteps(decodeTurnSpans(trace))));
 }
 
-test.each(sdkFormatNames)('%s: tokens count once', (form) => {
-  const traces = turnsOf(form);
-  const found = stepsOf(traces).map(({ tokens, steps }) => ({
+test.each(sdkFormatNames)('%s: counts each token once', (form) => {
+  const traces = generateTurns(form);
+  const actual = readSteps(traces).map(({ tokens, steps }) => ({
     ...{ input: tokens.read, output: tokens.written, tools: steps.filter(({ tool }) => tool !== null).length },
     ...(form === 'langsmith' ? {} : { cached: tokens.cached }),
   }));
-  expect(found).toEqual(
+  expect(actual).toEqual(
     traces.map(({ expectedUsage: { input, output, cached, tools } }) => ({
       ...{ input, output, tools },
-      // It does not send them.
+      // LangSmith does not send cached token counts.
       ...(form === 'langsmith' ? {} : { cached }),
     })),
   );
 });
 
-const plain = stepsOf(turnsOf('semconv')).map(({ steps }) => steps.map(formatStep));
+const expectedTranscript = readSteps(generateTurns('semconv')).map(({ steps }) => steps.map(formatStep));
 
-test('a conversation in plain words', () => {
-  expect(plain).toMatchInlineSnapshot(`
+test('reads the steps of a conversation', () => {
+  expect(expectedTranscript).toMatchInlineSnapshot(`
     [
       [
         "system: You are the support agent of a coffee shop.
@@ -77,33 +77,39 @@ test('a conversation in plain words', () => {
   `);
 });
 
-test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))('%s: the same conversation', (form) => {
-  expect(stepsOf(turnsOf(form)).map(({ steps }) => steps.map(formatStep))).toEqual(plain);
-});
+test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))(
+  '%s: produces the same steps as the semantic conventions',
+  (form) => {
+    expect(readSteps(generateTurns(form)).map(({ steps }) => steps.map(formatStep))).toEqual(expectedTranscript);
+  },
+);
 
 test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))(
-  '%s: only the fourth turn rewrote the history',
+  '%s: detects that only the fourth turn rewrote the history',
   (form) => {
-    const rewritten = stepsOf(turnsOf(form)).map(({ steps }) => steps.flatMap((step) => step.rewritten ?? []));
+    const rewritten = readSteps(generateTurns(form)).map(({ steps }) => steps.flatMap((step) => step.rewritten ?? []));
     expect(rewritten.slice(0, 3)).toEqual([[], [], []]);
     expect(rewritten[3]).toEqual([{ kept: 1, of: expect.any(Number) }]);
   },
 );
 
-/** A call of a model in one trace after the other: its instructions, and what was said before. */
-function rewrittenBy(...histories: readonly (readonly string[])[]): (Step['rewritten'] | undefined)[] {
+/**
+ * Reads one model call per history, each in its own trace, and returns the detected rewrites. The first string of a
+ * history is the system prompt.
+ */
+function detectRewrites(...histories: readonly (readonly string[])[]): (Step['rewritten'] | undefined)[] {
   const conversation = new Conversation();
-  return histories.map((texts, at) => {
+  return histories.map((texts, callIndex) => {
     const messages = texts.map((content, index) => ({ role: index === 0 ? 'system' : 'user', content }));
     const attributes = [
       ['gen_ai.operation.name', 'chat'],
       ['gen_ai.input.messages', JSON.stringify(messages)],
     ] as const;
     const span = {
-      spanId: `s${at}`,
+      spanId: `s${callIndex}`,
       parentSpanId: '',
-      startTimeUnixNano: BigInt(at),
-      endTimeUnixNano: BigInt(at),
+      startTimeUnixNano: BigInt(callIndex),
+      endTimeUnixNano: BigInt(callIndex),
       droppedAttributesCount: 0,
     };
     const job = conversation.readSteps([
@@ -113,16 +119,16 @@ function rewrittenBy(...histories: readonly (readonly string[])[]): (Step['rewri
   });
 }
 
-test('instructions with the time in them lose the cache with each call', () => {
-  expect(rewrittenBy(['It is 10:01.', 'a'], ['It is 10:02.', 'a', 'b'])).toEqual([null, { kept: 0, of: 2 }]);
+test('detects a rewrite on every call if the instructions contain the time', () => {
+  expect(detectRewrites(['It is 10:01.', 'a'], ['It is 10:02.', 'a', 'b'])).toEqual([null, { kept: 0, of: 2 }]);
 });
 
-test('a call that finds a title does not rewrite the history', () => {
+test('does not treat a separate call that generates a title as a rewrite', () => {
   const title = ['Find a title.', 'x'];
-  expect(rewrittenBy(['Help.', 'a'], title, ['Help.', 'a', 'b'], title)).toEqual([null, null, null, null]);
+  expect(detectRewrites(['Help.', 'a'], title, ['Help.', 'a', 'b'], title)).toEqual([null, null, null, null]);
 });
 
-test('client and server of a tool are one step, and a failure below it is named', () => {
+test('merges the client and server spans of a tool into one step, and identifies a failed descendant', () => {
   const span = (spanId: string, parentSpanId: string, tool: string | null, code = 0): TracedSpan => ({
     ...{
       spanId,

@@ -1,9 +1,9 @@
-/** Evaluations stand beside the answer that they are about, wherever SDKs write them. */
+/** Evaluations are attached to the response that they refer to, wherever an SDK records them. */
 import { expect, test } from 'vitest';
 import { Conversation, type TracedSpan } from '../../../src/otlp/agents/conversation.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 
-const span = (spanId: string, parentSpanId: string, more: Partial<TracedSpan>): TracedSpan => ({
+const span = (spanId: string, parentSpanId: string, overrides: Partial<TracedSpan>): TracedSpan => ({
   ...{
     spanId,
     parentSpanId,
@@ -13,11 +13,11 @@ const span = (spanId: string, parentSpanId: string, more: Partial<TracedSpan>): 
     name: 'x',
   },
   ...{ attributes: [['gen_ai.operation.name', 'chat']], events: [], status: { code: 0, message: '' } },
-  ...more,
+  ...overrides,
 });
 
-test('of an agent, they are about its last answer', () => {
-  const judged = {
+test('attaches the evaluation of an agent to its last response', () => {
+  const evaluationEvent = {
     name: 'gen_ai.evaluation.result',
     attributes: [
       ['gen_ai.evaluation.name', 'politeness'],
@@ -25,7 +25,7 @@ test('of an agent, they are about its last answer', () => {
       ['gen_ai.evaluation.score.label', 'pass'],
     ] as const,
   };
-  const agent = span('1', '', { attributes: [['gen_ai.operation.name', 'invoke_agent']], events: [judged] });
+  const agent = span('1', '', { attributes: [['gen_ai.operation.name', 'invoke_agent']], events: [evaluationEvent] });
   const { steps } = runSync(
     new Conversation().readSteps([agent, span('2', '1', {}), span('3', '1', {}), span('4', '', {})]),
   );
@@ -33,7 +33,7 @@ test('of an agent, they are about its last answer', () => {
   expect(steps.map(({ evaluations }) => evaluations)).toEqual([[], [evaluation], []]);
 });
 
-test('OpenInference writes them as attributes', () => {
+test('reads evaluations from OpenInference attributes', () => {
   const attributes = [
     ['openinference.span.kind', 'LLM'],
     ['evaluations.0.evaluation.name', 'truth'],

@@ -1,4 +1,4 @@
-/** `--redact-prompts` in the forms of ten SDKs: nothing that was said is left, and the tokens are still right. */
+/** `--redact-prompts` on the spans of ten SDKs: no message content remains, and token counts stay correct. */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
@@ -10,24 +10,26 @@ import { runSync } from '../../../src/platform/executor.ts';
 import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { exportOf } from '../bytes.ts';
+import { encodeSpansAsExport } from '../bytes.ts';
 
 const rules = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, prompts: true };
 
-function redacted(request: Uint8Array): Uint8Array {
+function redact(request: Uint8Array): Uint8Array {
   const redactor = new Redactor(rules);
   const { request: bytes, walked } = runSync(redactor.redact({ request, walked: walkExportSync(request, limits) }));
   const { spanCount, spans } = walked;
-  return exportOf(...Array.from({ length: spanCount }, (_, row) => bytes.subarray(spans.start[row], spans.end[row])));
+  return encodeSpansAsExport(
+    ...Array.from({ length: spanCount }, (_, row) => bytes.subarray(spans.start[row], spans.end[row])),
+  );
 }
 
-test.each(sdkFormatNames)('%s', (form) => {
+test.each(sdkFormatNames)('%s: removes all content, and keeps token counts and tool calls', (form) => {
   const talk = new ConversationGenerator(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
   for (const { body, expectedUsage } of talk.all()) {
     const { request } = decodeJsonExport(Buffer.from(JSON.stringify(body)));
-    const bytes = Buffer.from(redacted(request));
-    // From the instructions, the questions, the thoughts, the arguments, the results and the answers.
-    const said = [
+    const bytes = Buffer.from(redact(request));
+    // Excerpts from the instructions, prompts, reasoning, tool arguments, tool results and responses.
+    const excerpts = [
       'coffee shop',
       'not arrived',
       'Pay the credit',
@@ -37,14 +39,14 @@ test.each(sdkFormatNames)('%s', (form) => {
       'Offer 10',
       'Thanks!',
     ];
-    expect(said.filter((text) => bytes.includes(text))).toEqual([]);
+    expect(excerpts.filter((text) => bytes.includes(text))).toEqual([]);
     const { tokens, steps } = runSync(new Conversation().readSteps(readTrace(bytes)));
     expect([tokens.read, tokens.written]).toEqual([expectedUsage.input, expectedUsage.output]);
     expect(steps.filter(({ tool }) => tool !== null)).toHaveLength(expectedUsage.tools);
   }
 });
 
-test('the same names mean something else on other events', () => {
+test('keeps attributes with the same names on spans and events that are not GenAI', () => {
   const { request } = decodeJsonExport(
     Buffer.from(
       JSON.stringify({
@@ -66,6 +68,6 @@ test('the same names mean something else on other events', () => {
       }),
     ),
   );
-  const bytes = Buffer.from(redacted(request));
+  const bytes = Buffer.from(redact(request));
   expect([bytes.includes('kept here'), bytes.includes('and there')]).toEqual([true, true]);
 });

@@ -1,12 +1,15 @@
-/** The decoder of OTLP JSON against json-reference.ts: on every text the same bytes, or both refuse. */
+/**
+ * Differential test of the OTLP JSON decoder against json-reference.ts. Both must return the same bytes, or both must
+ * reject the input.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { damagedDocument, documentText, spanDocumentText } from './json-documents.ts';
+import { corruptDocumentArbitrary, documentArbitrary, spanDocumentArbitrary } from './json-documents.ts';
 import { type Agreement, compareJsonDecoders } from './json-reference.ts';
 
-/** Compares on `numRuns` texts, and says how often both accepted and both refused. */
-function compareOn(texts: fc.Arbitrary<string | Uint8Array>, numRuns: number): Record<Agreement, number> {
-  const seen = { accepted: 0, refused: 0, 'not compared': 0 };
+/** Compares the decoders on `numRuns` inputs, and counts the outcomes. */
+function compareDecoders(texts: fc.Arbitrary<string | Uint8Array>, numRuns: number): Record<Agreement, number> {
+  const seen = { accepted: 0, rejected: 0, 'not compared': 0 };
   fc.assert(
     fc.property(texts, (text) => {
       seen[compareJsonDecoders(Buffer.from(text as Uint8Array))] += 1;
@@ -16,19 +19,19 @@ function compareOn(texts: fc.Arbitrary<string | Uint8Array>, numRuns: number): R
   return seen;
 }
 
-test('documents made from the schema, in every spelling', () => {
-  const { accepted, refused } = compareOn(fc.oneof(documentText, spanDocumentText), 700);
+test('agrees with the reference on documents generated from the schema, in any notation', () => {
+  const { accepted, rejected } = compareDecoders(fc.oneof(documentArbitrary, spanDocumentArbitrary), 700);
   expect(accepted).toBeGreaterThan(150);
-  expect(refused).toBeGreaterThan(40);
+  expect(rejected).toBeGreaterThan(40);
 });
 
-test('the same documents with bytes changed, added and taken away', () => {
-  const { accepted, refused } = compareOn(damagedDocument, 1_000);
+test('agrees with the reference on documents with changed, inserted and removed bytes', () => {
+  const { accepted, rejected } = compareDecoders(corruptDocumentArbitrary, 1_000);
   expect(accepted).toBeGreaterThan(30);
-  expect(refused).toBeGreaterThan(150);
+  expect(rejected).toBeGreaterThan(150);
 });
 
-test('any JSON, and any bytes', () => {
-  compareOn(fc.json(), 500);
-  compareOn(fc.uint8Array({ maxLength: 40 }), 500);
+test('agrees with the reference on arbitrary JSON and arbitrary bytes', () => {
+  compareDecoders(fc.json(), 500);
+  compareDecoders(fc.uint8Array({ maxLength: 40 }), 500);
 });

@@ -1,30 +1,30 @@
-/** Generators of OTLP JSON texts: made from the schema, then spelled and damaged in every way a client could think of. */
+/** Generators of OTLP JSON documents. They follow the schema, vary the notation, and optionally corrupt the result. */
 import fc from 'fast-check';
 import { anyValue, type FieldSchema, type MessageSchema, tracesData } from '../../../src/otlp/schema.ts';
 
-const anyValueDepthMax = 3;
+const maxAnyValueDepth = 3;
 
-const mostly = (usual: fc.Arbitrary<string>, rare: fc.Arbitrary<string>, times = 40): fc.Arbitrary<string> =>
-  fc.oneof({ weight: times, arbitrary: usual }, { weight: 1, arbitrary: rare });
+const mostly = (common: fc.Arbitrary<string>, rare: fc.Arbitrary<string>, weight = 40): fc.Arbitrary<string> =>
+  fc.oneof({ weight, arbitrary: common }, { weight: 1, arbitrary: rare });
 
-/** A character of a JSON string as itself or as its escape. */
-const escaped = (character: string): string =>
+/** Encodes a character as JSON `\u` escapes. */
+const escapeCharacter = (character: string): string =>
   [...Array(character.length).keys()]
     .map((index) => `\\u${character.charCodeAt(index).toString(16).padStart(4, '0')}`)
     .join('');
-const spelled = (text: string): fc.Arbitrary<string> =>
+const withRandomEscapes = (text: string): fc.Arbitrary<string> =>
   fc.infiniteStream(fc.nat(7)).map((stream) => {
     const characters = [...text].map((character) => {
       const choice = stream.next().value;
-      if (choice === 0) return escaped(character);
-      if (choice === 1) return escaped(character).toUpperCase().replaceAll('U', 'u');
+      if (choice === 0) return escapeCharacter(character);
+      if (choice === 1) return escapeCharacter(character).toUpperCase().replaceAll('U', 'u');
       return character === '/' && choice === 2 ? String.raw`\/` : JSON.stringify(character).slice(1, -1);
     });
     return `"${characters.join('')}"`;
   });
-const plain = (text: string): string => JSON.stringify(text);
+const quote = (text: string): string => JSON.stringify(text);
 const quoted = (texts: fc.Arbitrary<string>): fc.Arbitrary<string> =>
-  texts.chain((text) => mostly(fc.constant(plain(text)), spelled(text), 4));
+  texts.chain((text) => mostly(fc.constant(quote(text)), withRandomEscapes(text), 4));
 
 const surrogates = fc.constantFrom(
   String.raw`"\ud800"`,
@@ -39,7 +39,7 @@ const strings = fc.oneof(
   { weight: 1, arbitrary: quoted(fc.string({ unit: 'grapheme', minLength: 100, maxLength: 300 })) },
 );
 
-const numberSpellings = [
+const numberLiterals = [
   ...['0', '-0', '-0.0', '0e9', '0E-9', '0.000', '1', '-1', '5.0', '1e3', '1E+2', '12e-1', '120e-1', '0.5', '0.0001e4'],
   ...['2147483647', '2147483648', '-2147483648', '-2147483649', '4294967295', '4294967296', '4294967295.00000000001'],
   ...['9007199254740993', '9007199254740991.4', '9223372036854775807', '9223372036854775808', '-9223372036854775808'],
@@ -49,12 +49,12 @@ const numberSpellings = [
   ...['01', '+1', '1.', '.5', '1e', '1e+', '-', '--1', '0x10', '1_0', 'NaN', 'Infinity', '-Infinity', '', ' 1', '1 '],
   ...['00000000000000000007', '000000000000000000007', '1'.repeat(40), `1.${'0'.repeat(50)}`, `${'1'.repeat(30)}e-29`],
 ];
-const oddNumbers = fc.constantFrom(...numberSpellings);
+const edgeCaseNumbers = fc.constantFrom(...numberLiterals);
 const maybeQuoted = (numbers: fc.Arbitrary<string>): fc.Arbitrary<string> =>
   fc
     .tuple(numbers, fc.nat(2))
     .chain(([number, choice]) => (choice === 0 ? fc.constant(number) : quoted(fc.constant(number))));
-const integers = (least: bigint, most: bigint): fc.Arbitrary<string> => fc.bigInt(least, most).map(String);
+const integers = (min: bigint, max: bigint): fc.Arbitrary<string> => fc.bigInt(min, max).map(String);
 
 const hex = (length: number): fc.Arbitrary<string> =>
   fc
@@ -103,7 +103,7 @@ const anyJson = fc.oneof(
     '1e999',
     '"\\ud800"',
   ),
-  maybeQuoted(oddNumbers),
+  maybeQuoted(edgeCaseNumbers),
 );
 const unknownKeys = quoted(
   fc.constantFrom(
@@ -120,21 +120,21 @@ const unknownKeys = quoted(
   ),
 );
 
-const known = new Map<string, fc.Arbitrary<string>>();
+const arbitraryCache = new Map<string, fc.Arbitrary<string>>();
 
-/** Texts of one message inside `depth` AnyValues. */
-function messageText(message: MessageSchema, depth: number): fc.Arbitrary<string> {
+/** Generates the JSON of a message that is nested inside `depth` AnyValues. */
+function messageArbitrary(message: MessageSchema, depth: number): fc.Arbitrary<string> {
   const key = `${message.name} ${depth}`;
-  const made = known.get(key);
-  if (made) return made;
-  const fields = message.fields.filter((field) => !(field.message && depth >= anyValueDepthMax));
+  const cached = arbitraryCache.get(key);
+  if (cached) return cached;
+  const fields = message.fields.filter((field) => !(field.message && depth >= maxAnyValueDepth));
   const members = fc
     .constantFrom(...fields)
     .chain((field) =>
       fc.tuple(
         quoted(fc.constant(field.name)),
         fc.oneof(
-          { weight: 200, arbitrary: fieldText(message, field, depth) },
+          { weight: 200, arbitrary: fieldArbitrary(message, field, depth) },
           { weight: 10, arbitrary: fc.constant('null') },
           { weight: 1, arbitrary: anyJson },
         ),
@@ -150,52 +150,56 @@ function messageText(message: MessageSchema, depth: number): fc.Arbitrary<string
         .array(member, { minLength: length, maxLength: length })
         .map((pairs) => `{${gap}${pairs.map(([name, value]) => `${name}${gap}:${value}${gap}`).join(`,${gap}`)}}`),
     );
-  known.set(key, text);
+  arbitraryCache.set(key, text);
   return text;
 }
 
-function fieldText(message: MessageSchema, field: FieldSchema, depth: number): fc.Arbitrary<string> {
+function fieldArbitrary(message: MessageSchema, field: FieldSchema, depth: number): fc.Arbitrary<string> {
   const { type, message: inner, repeated } = field;
-  // Only made when it is drawn: the schema is deep, and most of it is the same.
+  // Nested generators are created lazily, because the schema is deep and recursive.
   if (inner && type === 'message') {
-    const text = fc.constant(null).chain(() => messageText(inner, inner === anyValue ? depth + 1 : depth));
+    const text = fc.constant(null).chain(() => messageArbitrary(inner, inner === anyValue ? depth + 1 : depth));
     return repeated ? list(text, message === tracesData ? 2 : 3) : text;
   }
   if (type === 'message') throw new Error(`${field.name} has no message`);
-  const usual = mostly(scalars[type], type === 'string' || type === 'bool' ? anyJson : maybeQuoted(oddNumbers), 60);
-  return repeated ? list(usual, 3) : usual;
+  const values = mostly(
+    scalars[type],
+    type === 'string' || type === 'bool' ? anyJson : maybeQuoted(edgeCaseNumbers),
+    60,
+  );
+  return repeated ? list(values, 3) : values;
 }
 
-/** An export of OTLP JSON. Most are valid. */
-export const documentText: fc.Arbitrary<string> = messageText(tracesData, 0);
+/** An export in OTLP JSON, which is usually valid. */
+export const documentArbitrary: fc.Arbitrary<string> = messageArbitrary(tracesData, 0);
 
-/** The same with the way down to a span, so that spans are not rare. */
-export const spanDocumentText: fc.Arbitrary<string> = fc
+/** An export that always contains a span, because `documentArbitrary` rarely does. */
+export const spanDocumentArbitrary: fc.Arbitrary<string> = fc
   .constant(null)
-  .chain(() => messageText(tracesData.fields[0]?.message?.fields[1]?.message?.fields[1]?.message ?? tracesData, 0))
+  .chain(() => messageArbitrary(tracesData.fields[0]?.message?.fields[1]?.message?.fields[1]?.message ?? tracesData, 0))
   .map((span) => `{"resourceSpans":[{"scopeSpans":[{"spans":[${span}]}]}]}`);
 
 interface Mutation {
   readonly kind: 'flip' | 'set' | 'insert' | 'remove' | 'cut' | 'repeat';
-  readonly at: number;
+  readonly position: number;
   readonly byte: number;
 }
 const mutations: fc.Arbitrary<Mutation[]> = fc.array(
   fc.record({
     kind: fc.constantFrom('flip', 'set', 'insert', 'remove', 'cut', 'repeat'),
-    at: fc.nat(),
+    position: fc.nat(),
     byte: fc.oneof(fc.nat(255), fc.constantFrom(...Buffer.from('{}[]",:\\0-.eEnu tf/'))),
   }),
   { minLength: 1, maxLength: 2 },
 );
 
-/** Texts with bytes changed, added and taken away: mostly no JSON, or no UTF-8. */
-export const damagedDocument: fc.Arbitrary<Uint8Array> = fc
-  .tuple(fc.oneof(documentText, spanDocumentText), mutations)
+/** A document with changed, inserted or removed bytes. It is usually invalid JSON or invalid UTF-8. */
+export const corruptDocumentArbitrary: fc.Arbitrary<Uint8Array> = fc
+  .tuple(fc.oneof(documentArbitrary, spanDocumentArbitrary), mutations)
   .map(([text, changes]) => changes.reduce(mutate, Buffer.from(text)));
 
-function mutate(bytes: Buffer, { kind, at, byte }: Mutation): Buffer {
-  const index = at % (bytes.length + 1);
+function mutate(bytes: Buffer, { kind, position, byte }: Mutation): Buffer {
+  const index = position % (bytes.length + 1);
   const before = bytes.subarray(0, index);
   const after = bytes.subarray(index + 1);
   const replacements: Readonly<Record<Mutation['kind'], () => readonly Uint8Array[]>> = {

@@ -1,6 +1,6 @@
 /**
- * A second decoder of OTLP JSON, made to be right and nothing else: JSON.parse of the whole text, every number kept as it
- * was written, then the object tree from the top. It shares the schema with the product's decoder and no other code.
+ * Reference decoder for OTLP JSON, optimized only for correctness. It parses the whole text with JSON.parse, preserving
+ * number literals, and then encodes the object tree. It shares only the schema with the production decoder.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../../src/common/limits.ts';
@@ -15,28 +15,30 @@ import {
 } from '../../../src/otlp/schema.ts';
 import { bytesField, doubleField, fixed32Field, fixed64Field } from '../../support/protobuf-writer.ts';
 
-/** What the two decoders made of a text that they agree on. */
-export type Agreement = 'accepted' | 'refused' | 'not compared';
+/** The outcome on which the two decoders agreed. */
+export type Agreement = 'accepted' | 'rejected' | 'not compared';
 
-/** Throws unless both decoders make the same bytes of `text`, or both refuse it with a JsonError. */
+/** Throws unless both decoders return the same bytes for `text`, or both reject it with a JsonError. */
 export function compareJsonDecoders(text: Uint8Array): Agreement {
-  const actual = outcomeOf(() => decodeJsonExport(text).request);
+  const actual = tryDecode(() => decodeJsonExport(text).request);
   let expected: Buffer | null;
   try {
-    expected = outcomeOf(() => referenceFromJson(text));
+    expected = tryDecode(() => referenceFromJson(text));
   } catch (error) {
-    // JSON.parse with a reviver recurses, so it gives up where the product must not.
+    // JSON.parse with a reviver is recursive, so it overflows the stack on input that the production decoder handles.
     if (error instanceof RangeError) return 'not compared';
     throw error;
   }
   if (!isDeepStrictEqual(actual, expected)) {
-    const inWords = (outcome: Buffer | null): string => outcome?.toString('hex') ?? 'refused';
-    throw new Error(`${inWords(actual)}, not ${inWords(expected)}, from ${Buffer.from(text).toString('latin1')}`);
+    const formatOutcome = (outcome: Buffer | null): string => outcome?.toString('hex') ?? 'rejected';
+    throw new Error(
+      `${formatOutcome(actual)}, not ${formatOutcome(expected)}, from ${Buffer.from(text).toString('latin1')}`,
+    );
   }
-  return expected === null ? 'refused' : 'accepted';
+  return expected === null ? 'rejected' : 'accepted';
 }
 
-function outcomeOf(decode: () => Uint8Array): Buffer | null {
+function tryDecode(decode: () => Uint8Array): Buffer | null {
   try {
     return Buffer.from(decode());
   } catch (error) {
@@ -45,11 +47,17 @@ function outcomeOf(decode: () => Uint8Array): Buffer | null {
   }
 }
 
-/** The bytes of an ExportTraceServiceRequest. Throws JsonError; a RangeError for what is too deep for JSON.parse with a reviver. */
+/**
+ * Returns an encoded ExportTraceServiceRequest. Throws a JsonError for invalid input, and a RangeError if the nesting
+ * is too deep for JSON.parse.
+ */
 export function referenceFromJson(text: Uint8Array): Uint8Array {
   let document: unknown;
   try {
-    document = JSON.parse(inCamelCase(new TextDecoder('utf-8', { fatal: true }).decode(text)), keepLiteral as Parse[1]);
+    document = JSON.parse(
+      camelCaseKeys(new TextDecoder('utf-8', { fatal: true }).decode(text)),
+      keepLiteral as JsonParseParameters[1],
+    );
   } catch (error) {
     if (error instanceof RangeError) throw error;
     throw new JsonError('not JSON in UTF-8');
@@ -57,24 +65,26 @@ export function referenceFromJson(text: Uint8Array): Uint8Array {
   return encode(tracesData, document, 0);
 }
 
-/** The text with the keys of protobuf, such as trace_id, as those of JSON. */
-function inCamelCase(text: string): string {
-  return text.replaceAll(/"((?:[^"\\]|\\.)*)"(\s*:)?/gs, (whole: string, key: string, colon?: string) => {
-    if (colon === undefined) return whole;
+/** Converts protobuf field names in keys, such as `trace_id`, to their JSON names. */
+function camelCaseKeys(text: string): string {
+  return text.replaceAll(/"((?:[^"\\]|\\.)*)"(\s*:)?/gs, (match: string, key: string, colon?: string) => {
+    if (colon === undefined) return match;
     try {
       const name = JSON.parse(`"${key}"`) as string;
       const isSnake = /^[a-z]+(?:_[a-z]+)+$/.test(name);
-      return isSnake ? `"${name.replaceAll(/_./g, (two) => two.slice(1).toUpperCase())}"${colon}` : whole;
+      return isSnake
+        ? `"${name.replaceAll(/_./g, (underscoreAndLetter) => underscoreAndLetter.slice(1).toUpperCase())}"${colon}`
+        : match;
     } catch {
-      return whole;
+      return match;
     }
   });
 }
 
-type Parse = Parameters<typeof JSON.parse>;
+type JsonParseParameters = Parameters<typeof JSON.parse>;
 
-/** A number as it stands in the text. */
-class Literal {
+/** A number, as written in the source text. */
+class NumberLiteral {
   readonly source: string;
   constructor(source: string) {
     this.source = source;
@@ -82,12 +92,12 @@ class Literal {
 }
 
 function keepLiteral(_key: string, value: unknown, { source }: { readonly source?: string }): unknown {
-  return typeof value === 'number' && source !== undefined ? new Literal(source) : value;
+  return typeof value === 'number' && source !== undefined ? new NumberLiteral(source) : value;
 }
 
-/** The message's bytes. `depth` counts the AnyValues around it. */
+/** Encodes a message. `depth` is the number of enclosing AnyValues. */
 function encode(message: MessageSchema, value: unknown, depth: number): Buffer {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Literal)
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof NumberLiteral)
     throw new JsonError('must be an object');
   if (message === anyValue && depth > limits.anyValueDepthMax) return Buffer.alloc(0);
   const object = value as Readonly<Record<string, unknown>>;
@@ -102,7 +112,7 @@ function encodeField(message: MessageSchema, field: FieldSchema, content: unknow
   return Buffer.concat(content.map((item) => encodeValue(message, field, item, depth, true)));
 }
 
-/** What cannot be read is empty, if that costs one attribute or one span. */
+/** Encodes a nested message. An invalid value, attribute or span becomes empty instead of failing the request. */
 function encodeInner(message: MessageSchema, content: unknown, depth: number): Buffer {
   try {
     return encode(message, content, depth);
@@ -129,50 +139,52 @@ function encodeValue(
   keepDefault: boolean,
 ): Buffer {
   if (inner) return bytesField(number, encodeInner(inner, content, inner === anyValue ? depth + 1 : depth));
-  const unless = (isDefault: boolean, field: Buffer): Buffer => (isDefault && !keepDefault ? Buffer.alloc(0) : field);
-  const varint = (value: bigint): Buffer => unless(value === 0n, Buffer.concat([tag(number), varint64(value)]));
+  const omitIfDefault = (isDefault: boolean, field: Buffer): Buffer =>
+    isDefault && !keepDefault ? Buffer.alloc(0) : field;
+  const varint = (value: bigint): Buffer =>
+    omitIfDefault(value === 0n, Buffer.concat([encodeVarintTag(number), encodeVarint64(value)]));
   switch (type) {
     case 'string': {
       const isPlain = typeof content === 'string' || typeof content === 'boolean';
-      const text = content instanceof Literal ? content.source : isPlain ? String(content) : '';
-      return unless(text === '', bytesField(number, text));
+      const text = content instanceof NumberLiteral ? content.source : isPlain ? String(content) : '';
+      return omitIfDefault(text === '', bytesField(number, text));
     }
     case 'id': {
       const isOwnId = message === span && name !== 'parentSpanId';
       if (typeof content !== 'string') throw new JsonError('must be a string');
       const isHex = /^(?:[0-9a-fA-F]{2})*$/.test(content);
       if (!isHex && !isOwnId) throw new JsonError('must be hex');
-      return unless(!isHex || content === '', bytesField(number, Buffer.from(isHex ? content : '', 'hex')));
+      return omitIfDefault(!isHex || content === '', bytesField(number, Buffer.from(isHex ? content : '', 'hex')));
     }
     case 'bytes':
       if (typeof content !== 'string' || !/^[\w+/-]*={0,2}$/.test(content) || /^[^=]{1}(?:[^=]{4})*=*$/.test(content))
         throw new JsonError('must be base64');
-      return unless(content.replaceAll('=', '') === '', bytesField(number, Buffer.from(content, 'base64')));
+      return omitIfDefault(content.replaceAll('=', '') === '', bytesField(number, Buffer.from(content, 'base64')));
     case 'bool':
       if (typeof content !== 'boolean') throw new JsonError('must be a boolean');
       return varint(content ? 1n : 0n);
     case 'uint32':
-      return varint(orZero(() => integer(content, 0n, 2n ** 32n - 1n)));
+      return varint(orZero(() => readInteger(content, 0n, 2n ** 32n - 1n)));
     case 'enum':
       if (typeof content === 'string') return varint(BigInt(Object.hasOwn(enums, content) ? (enums[content] ?? 0) : 0));
-      return varint(orZero(() => integer(content, -(2n ** 31n), 2n ** 31n - 1n)));
+      return varint(orZero(() => readInteger(content, -(2n ** 31n), 2n ** 31n - 1n)));
     case 'int64':
       try {
-        return varint(integer(content, -(2n ** 63n), 2n ** 63n - 1n));
+        return varint(readInteger(content, -(2n ** 63n), 2n ** 63n - 1n));
       } catch {
-        return doubleField(4, double(content));
+        return doubleField(4, readDouble(content));
       }
     case 'fixed32': {
-      const value = Number(orZero(() => integer(content, 0n, 2n ** 32n - 1n)));
-      return unless(value === 0, fixed32Field(number, value));
+      const value = Number(orZero(() => readInteger(content, 0n, 2n ** 32n - 1n)));
+      return omitIfDefault(value === 0, fixed32Field(number, value));
     }
     case 'fixed64': {
-      const value = integer(content, 0n, 2n ** 64n - 1n);
-      return unless(value === 0n, fixed64Field(number, value));
+      const value = readInteger(content, 0n, 2n ** 64n - 1n);
+      return omitIfDefault(value === 0n, fixed64Field(number, value));
     }
     case 'double': {
-      const value = double(content);
-      return unless(Object.is(value, 0), doubleField(number, value));
+      const value = readDouble(content);
+      return omitIfDefault(Object.is(value, 0), doubleField(number, value));
     }
     case 'message':
       break;
@@ -188,35 +200,35 @@ function orZero(read: () => bigint): bigint {
   }
 }
 
-function tag(number: number): Buffer {
-  return varint64(BigInt(number * 8));
+function encodeVarintTag(number: number): Buffer {
+  return encodeVarint64(BigInt(number * 8));
 }
 
-function varint64(value: bigint): Buffer {
+function encodeVarint64(value: bigint): Buffer {
   const bytes: number[] = [];
   let rest = BigInt.asUintN(64, value);
   for (; rest > 0x7fn; rest >>= 7n) bytes.push(Number(rest & 0x7fn) + 0x80);
   return Buffer.from([...bytes, Number(rest)]);
 }
 
-function integer(content: unknown, least: bigint, most: bigint): bigint {
-  const value = content instanceof Literal ? wholeNumber(content.source) : integerText(content);
-  if (value === null || value < least || value > most) throw new JsonError(`must be from ${least} to ${most}`);
+function readInteger(content: unknown, min: bigint, max: bigint): bigint {
+  const value = content instanceof NumberLiteral ? parseIntegerLiteral(content.source) : parseIntegerString(content);
+  if (value === null || value < min || value > max) throw new JsonError(`must be from ${min} to ${max}`);
   return value;
 }
 
-function integerText(content: unknown): bigint | null {
+function parseIntegerString(content: unknown): bigint | null {
   return typeof content === 'string' && /^-?\d{1,20}$/.test(content) ? BigInt(content) : null;
 }
 
-/** The value of a JSON number when it is whole and below 10^20. */
-function wholeNumber(source: string): bigint | null {
-  const [, sign = '', whole = '', fraction = '', power = '0'] =
+/** Returns the value of a JSON number, or null if it is not an integer or its exponent is huge. */
+function parseIntegerLiteral(source: string): bigint | null {
+  const [, sign = '', integerPart = '', fraction = '', power = '0'] =
     /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(source) ?? [];
-  const digits = BigInt(whole + fraction);
+  const digits = BigInt(integerPart + fraction);
   const exponent = Number(power) - fraction.length;
   if (digits === 0n) return 0n;
-  // Beyond, the value is no integer or far too large, whatever the digits of a text that a test makes.
+  // With a larger exponent, any literal that the tests generate is either fractional or far out of range.
   if (Math.abs(exponent) > 10_000) return null;
   const scale = 10n ** BigInt(Math.abs(exponent));
   if (exponent < 0 && digits % scale !== 0n) return null;
@@ -224,11 +236,11 @@ function wholeNumber(source: string): bigint | null {
   return sign === '-' ? -value : value;
 }
 
-function double(content: unknown): number {
+function readDouble(content: unknown): number {
   if (content === 'NaN') return Number.NaN;
   if (content === 'Infinity') return Infinity;
   if (content === '-Infinity') return -Infinity;
-  const source = content instanceof Literal ? content.source : content;
+  const source = content instanceof NumberLiteral ? content.source : content;
   if (typeof source !== 'string' || !/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/.test(source))
     throw new JsonError('must be a number');
   const value = Number(source);

@@ -1,89 +1,90 @@
-/** OTLP JSON in both directions. */
+/** Conversion between OTLP JSON and protobuf, in both directions. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
 import { streamTracesJson, tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { bytesField, doubleField, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { acceptedSpans, attributeOf, exportOf, hex, spanFields, walk } from '../bytes.ts';
+import { listAcceptedSpans, encodeSpanAttribute, encodeSpansAsExport, hex, spanFields, walk } from '../bytes.ts';
 import { encodeReference, exportArbitrary } from '../reference.ts';
 
 type Json = Record<string, unknown>;
-const requestOf = (text: Uint8Array): Uint8Array => decodeJsonExport(text).request;
-const fromJson = (document: unknown): Uint8Array => requestOf(Buffer.from(JSON.stringify(document)));
+const decodeRequest = (text: Uint8Array): Uint8Array => decodeJsonExport(text).request;
+const fromJson = (document: unknown): Uint8Array => decodeRequest(Buffer.from(JSON.stringify(document)));
 const ids = { traceId: '0102030405060708090a0b0c0d0e0f10', spanId: 'a1a2a3a4a5a6a7a8' };
 const exportWith = (span: Json): Json => ({ resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...span }] }] }] });
-/** The encoded span of an export of one. */
-const spanOf = (span: Json): string => hex(fromJson(exportWith(span)));
-const spanOfBytes = (...fields: Uint8Array[]): string => hex(exportOf(spanFields(...fields)));
+/** Returns the hex encoding of an export with a single span. */
+const spanJsonToHex = (span: Json): string => hex(fromJson(exportWith(span)));
+const spanFieldsToHex = (...fields: Uint8Array[]): string => hex(encodeSpansAsExport(spanFields(...fields)));
 const withValue = (value: unknown): Json => exportWith({ attributes: [{ key: 'key', value }] });
-const valueBytes = (value: unknown): string => hex(fromJson(withValue(value)));
-const valueOf = (anyValue: Uint8Array): string => spanOfBytes(attributeOf(anyValue));
-/** The value of the one attribute in the JSON made from an export. */
-function encodedValue(anyValue: Uint8Array): unknown {
-  const json = JSON.parse(tracesToJson(exportOf(spanFields(attributeOf(anyValue))))) as {
+const valueJsonToHex = (value: unknown): string => hex(fromJson(withValue(value)));
+const anyValueToHex = (anyValue: Uint8Array): string => spanFieldsToHex(encodeSpanAttribute(anyValue));
+/** Converts an export with one attribute to JSON, and returns the attribute's value. */
+function anyValueToJson(anyValue: Uint8Array): unknown {
+  const json = JSON.parse(tracesToJson(encodeSpansAsExport(spanFields(encodeSpanAttribute(anyValue))))) as {
     resourceSpans: { scopeSpans: { spans: { attributes: { value: unknown }[] }[] }[] }[];
   };
   return json.resourceSpans[0]?.scopeSpans[0]?.spans[0]?.attributes[0]?.value;
 }
 
 describe('JSON to protobuf', () => {
-  test('is what protobufjs encodes, whatever the message', () => {
+  test('produces the same bytes as protobufjs for any message', () => {
     fc.assert(
       fc.property(exportArbitrary, (traces) => {
         const bytes = encodeReference('TracesData', traces);
-        const again = requestOf(Buffer.from(tracesToJson(bytes)));
-        expect(tracesToJson(again)).toBe(tracesToJson(bytes));
-        expect(hex(again)).toBe(hex(bytes));
+        const roundTripped = decodeRequest(Buffer.from(tracesToJson(bytes)));
+        expect(tracesToJson(roundTripped)).toBe(tracesToJson(bytes));
+        expect(hex(roundTripped)).toBe(hex(bytes));
       }),
       { numRuns: 300 },
     );
   });
 
-  test('the order of keys does not matter', () => {
+  test('ignores the order of keys', () => {
     const span = { ...ids, name: 'n', kind: 2, startTimeUnixNano: '5', status: { message: 'm', code: 1 }, flags: 3 };
     const reversed = Object.fromEntries(Object.entries(span).toReversed());
     const wrap = (inner: Json): Json => ({ resourceSpans: [{ schemaUrl: 'u', scopeSpans: [{ spans: [inner] }] }] });
     expect(hex(fromJson(wrap(reversed)))).toBe(hex(fromJson(wrap(span))));
   });
 
-  test('ids are hex of any case', () => {
+  test('accepts hex IDs in either case', () => {
     const upper = { traceId: ids.traceId.toUpperCase(), spanId: ids.spanId.toUpperCase() };
-    expect(spanOf(upper)).toBe(spanOfBytes());
+    expect(spanJsonToHex(upper)).toBe(spanFieldsToHex());
   });
 
-  test('null, missing and default are the same', () => {
+  test('treats null, missing and default values alike', () => {
     const defaults = { name: '', kind: 0, flags: 0, startTimeUnixNano: '0', endTimeUnixNano: 0, attributes: [] };
     const nulls = { name: null, kind: null, flags: null, startTimeUnixNano: null, attributes: null, status: null };
-    expect(spanOf(defaults)).toBe(spanOfBytes());
-    expect(spanOf(nulls)).toBe(spanOfBytes());
+    expect(spanJsonToHex(defaults)).toBe(spanFieldsToHex());
+    expect(spanJsonToHex(nulls)).toBe(spanFieldsToHex());
   });
 
   test.each([
     ['instrumentationLibrarySpans', 'instrumentationLibrary'],
     ['instrumentation_library_spans', 'instrumentation_library'],
-  ])('%s, the name of scopeSpans before OTLP 0.15, is read', (oldSpans, oldScope) => {
+  ])('accepts %s, the name of scopeSpans before OTLP 0.15', (oldSpans, oldScope) => {
     const spans = [ids];
     const resourceSpans = [{ [oldSpans]: [{ [oldScope]: { name: 'lib' }, spans }] }];
     const scope = hex(messageField(1, [bytesField(1, 'lib')]));
-    expect(acceptedSpans(fromJson({ resourceSpans }))).toEqual([{ resource: '', scope, span: hex(spanFields()) }]);
-    // Generated encoders write empty lists, too.
-    const isEmptyAfter = { resourceSpans: [{ scopeSpans: [{ spans }], [oldSpans]: [] }] };
-    const isEmptyBefore = { resourceSpans: [{ scopeSpans: [], [oldSpans]: [{ spans }] }] };
-    for (const document of [isEmptyAfter, isEmptyBefore]) expect(acceptedSpans(fromJson(document))).toHaveLength(1);
+    expect(listAcceptedSpans(fromJson({ resourceSpans }))).toEqual([{ resource: '', scope, span: hex(spanFields()) }]);
+    // Generated encoders also write empty arrays.
+    const withEmptyOldField = { resourceSpans: [{ scopeSpans: [{ spans }], [oldSpans]: [] }] };
+    const withEmptyNewField = { resourceSpans: [{ scopeSpans: [], [oldSpans]: [{ spans }] }] };
+    for (const document of [withEmptyOldField, withEmptyNewField])
+      expect(listAcceptedSpans(fromJson(document))).toHaveLength(1);
   });
 
-  test('unknown keys are ignored: names at another level, hostile ones', () => {
+  test('ignores unknown keys, including misplaced and adversarial ones', () => {
     const text = `{"resource-spans": 7, "instrumentationLibrarySpans": [], "__proto__": {"resourceSpans": 5},
       "constructor": {"prototype": {"name": "x"}}, "resourceSpans": []}`;
-    expect(requestOf(Buffer.from(text))).toHaveLength(0);
-    expect(spanOf({ tracestate: 5, startTime: 'x' })).toBe(spanOfBytes());
+    expect(decodeRequest(Buffer.from(text))).toHaveLength(0);
+    expect(spanJsonToHex({ tracestate: 5, startTime: 'x' })).toBe(spanFieldsToHex());
     expect(({} as Json)['name']).toBeUndefined();
   });
 
-  test('the names of the protobuf schema are read, as C++ wrote them until 2023', () => {
+  test('accepts protobuf field names, which the C++ SDK wrote until 2023', () => {
     const span = { trace_id: ids.traceId, span_id: ids.spanId, start_time_unix_nano: 5, kind: 'SPAN_KIND_SERVER' };
     const document = { resource_spans: [{ scope_spans: [{ spans: [span] }] }] };
-    expect(hex(fromJson(document))).toBe(spanOf({ startTimeUnixNano: 5, kind: 2 }));
+    expect(hex(fromJson(document))).toBe(spanJsonToHex({ startTimeUnixNano: 5, kind: 2 }));
   });
 
   test.each([
@@ -95,7 +96,7 @@ describe('JSON to protobuf', () => {
     ['arrayValue', {}, messageField(5, [])],
     ['kvlistValue', {}, messageField(6, [])],
     ['bytesValue', '', bytesField(7, '')],
-    // JavaScript writes every whole number as an intValue.
+    // The JavaScript SDK writes every whole number as an intValue.
     ['intValue', Number.MAX_VALUE, doubleField(4, Number.MAX_VALUE)],
     ['intValue', -1e19, doubleField(4, -1e19)],
     ['intValue', 2 ** 63, doubleField(4, 2 ** 63)],
@@ -109,8 +110,8 @@ describe('JSON to protobuf', () => {
     ['bytesValue', '-_8', bytesField(7, Buffer.from([0xfb, 0xff]))],
     ['unknownValue', 5, Buffer.alloc(0)],
     ['stringValueStrindex', 5, Buffer.alloc(0)],
-  ])('an AnyValue of %s %j', (name, value, bytes) => {
-    expect(valueBytes({ [name]: value })).toBe(valueOf(bytes));
+  ])('encodes an AnyValue with %s %j', (name, value, bytes) => {
+    expect(valueJsonToHex({ [name]: value })).toBe(anyValueToHex(bytes));
   });
 
   test.each([
@@ -119,28 +120,28 @@ describe('JSON to protobuf', () => {
     ['9223372036854775807', 9_223_372_036_854_775_807n],
     ['-1', -1n],
     ['1e3', 1000n],
-  ])('the integer %s is exact, as a number and as a string', (text, value) => {
+  ])('decodes the integer %s exactly, as a number and as a string', (text, value) => {
     const bytes = (literal: string): Uint8Array =>
-      requestOf(Buffer.from(JSON.stringify(withValue({ intValue: 'here' })).replace('"here"', literal)));
+      decodeRequest(Buffer.from(JSON.stringify(withValue({ intValue: 'here' })).replace('"here"', literal)));
     expect(tracesToJson(bytes(text))).toContain(`{"intValue":"${value}"}`);
     if (!text.includes('e')) expect(hex(bytes(`"${text}"`))).toBe(hex(bytes(text)));
   });
 
-  test('a double that is null is an empty value, with a hint: it was NaN or infinite', () => {
+  test('decodes a null double, which stands for NaN or infinity, as an empty value with a hint', () => {
     const decode = (value: Json): DecodedExport => decodeJsonExport(Buffer.from(JSON.stringify(withValue(value))));
     const { request, hint } = decode({ doubleValue: null });
-    expect(hex(request)).toBe(valueOf(Buffer.alloc(0)));
+    expect(hex(request)).toBe(anyValueToHex(Buffer.alloc(0)));
     expect(hint).toMatch(/^resourceSpans.*\.attributes\[0\]\.value\.doubleValue: null is not a number/);
     expect(decode({ doubleValue: null, stringValue: 'x' }).hint).toBeNull();
     expect(decode({ stringValue: null }).hint).toBeNull();
   });
 
-  test('a time beyond 2^53 as a number, next to other numbers', () => {
+  test('decodes a numeric timestamp beyond 2^53 exactly, next to other numbers', () => {
     const text = JSON.stringify(
       exportWith({ kind: 2, startTimeUnixNano: 1, attributes: [{ value: { doubleValue: 2.5 } }] }),
     );
     const json = tracesToJson(
-      requestOf(Buffer.from(text.replace('"startTimeUnixNano":1', '"startTimeUnixNano":18446744073709551615'))),
+      decodeRequest(Buffer.from(text.replace('"startTimeUnixNano":1', '"startTimeUnixNano":18446744073709551615'))),
     );
     expect(json).toContain('"startTimeUnixNano":"18446744073709551615"');
     expect(json).toContain('"doubleValue":2.5');
@@ -148,7 +149,7 @@ describe('JSON to protobuf', () => {
   });
 });
 
-describe('faults of one span reach the walk, which rejects that span alone', () => {
+describe('invalid spans pass through the decoder, and the walker rejects them individually', () => {
   const nested = (depth: number): Json =>
     depth === 1 ? { intValue: 1 } : { arrayValue: { values: [nested(depth - 1)] } };
 
@@ -160,26 +161,26 @@ describe('faults of one span reach the walk, which rejects that span alone', () 
     [{ spanId: 'zz' }, 'span 0: span id must be 8 bytes, not 0'],
     [{ attributes: [{ value: nested(33) }] }, 'span 0: attribute values must not be nested deeper than 32'],
     [{ attributes: [{ value: nested(500) }] }, 'span 0: attribute values must not be nested deeper than 32'],
-  ])('%j', (fault, reason) => {
-    const document = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...fault }, ids] }] }] };
+  ])('rejects a span with %j', (invalidFields, reason) => {
+    const document = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...invalidFields }, ids] }] }] };
     expect(walk(fromJson(document))).toMatchObject({ spanCount: 1, rejected: { count: 1, firstMessage: reason } });
   });
 
-  test('nesting that would exhaust our stack', () => {
+  test('rejects a span whose nesting would overflow the stack', () => {
     const value = `${'{"arrayValue":{"values":['.repeat(20_000)}{}${']}}'.repeat(20_000)}`;
     const text = JSON.stringify(withValue('here')).replace('"here"', value);
-    expect(walk(requestOf(Buffer.from(text))).rejected.count).toBe(1);
+    expect(walk(decodeRequest(Buffer.from(text))).rejected.count).toBe(1);
   });
 
-  test('values nested exactly as deep as allowed are accepted', () => {
+  test('accepts values nested exactly to the limit', () => {
     const request = fromJson(withValue(nested(32)));
     expect(walk(request).spanCount).toBe(1);
     expect(tracesToJson(request)).toContain(JSON.stringify(nested(32)).replace(':1}', ':"1"}'));
   });
 });
 
-describe('one odd value costs no more than its span', () => {
-  const inSpan = 'resourceSpans[0].scopeSpans[0].spans[0]';
+describe('an invalid value affects at most its span', () => {
+  const spanPath = 'resourceSpans[0].scopeSpans[0].spans[0]';
   const decode = (span: Json): DecodedExport =>
     decodeJsonExport(
       Buffer.from(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...span }, ids] }] }] })),
@@ -194,10 +195,10 @@ describe('one odd value costs no more than its span', () => {
     [{ startTimeUnixNano: 1.5 }, 'startTimeUnixNano: must be an integer from 0 to'],
     [{ events: [{ timeUnixNano: 1e30 }] }, 'events[0].timeUnixNano: must be an integer from 0 to'],
     [{ attributes: { key: 'value' } }, 'attributes: must be an array'],
-  ])('%j is rejected alone', (span, message) => {
+  ])('rejects only the span with %j', (span, message) => {
     const { request, hint } = decode(span);
     expect(walk(request)).toMatchObject({ spanCount: 1, rejected: { count: 1 } });
-    expect(hint).toContain(`${inSpan}.${message}`);
+    expect(hint).toContain(`${spanPath}.${message}`);
     expect(hint).toMatch(/, so the span is rejected$/);
   });
 
@@ -228,15 +229,15 @@ describe('one odd value costs no more than its span', () => {
       `attributes[0].value${message}`,
     ]),
     [{ attributes: [null] }, { attributes: [{}] }, 'attributes[0]: must be an object'],
-  ])('%j is stored as %j', (span, stored, message) => {
+  ])('stores %j as %j', (span, stored, message) => {
     const { request, hint } = decode(span);
     expect(hex(request)).toBe(hex(decode(stored).request));
     expect(walk(request).spanCount).toBe(2);
     if (message === null) expect(hint).toBeNull();
-    else expect(hint).toContain(`${inSpan}.${message}`);
+    else expect(hint).toContain(`${spanPath}.${message}`);
   });
 
-  test('in a resource, too', () => {
+  test('tolerates invalid values in a resource or scope', () => {
     const attributes = [{ key: 'a', value: { boolValue: 1 } }];
     const scope = { name: 1, version: 2 };
     const { request } = decodeJsonExport(
@@ -248,7 +249,7 @@ describe('one odd value costs no more than its span', () => {
   });
 });
 
-describe('documents of another kind are refused, with the path', () => {
+describe('invalid documents', () => {
   test.each<[unknown, string]>([
     [[], 'the request body: must be an object'],
     [null, 'the request body: must be an object'],
@@ -259,7 +260,7 @@ describe('documents of another kind are refused, with the path', () => {
       { resourceSpans: [{ resource: { entityRefs: [{ idKeys: 1 }] } }] },
       'resourceSpans[0].resource.entityRefs[0].idKeys: must be an array',
     ],
-  ])('%j', (document, message) => {
+  ])('rejects %j, and reports the path', (document, message) => {
     expect(() => fromJson(document)).toThrow(message);
     expect(() => fromJson(document)).toThrow(JsonError);
   });
@@ -269,23 +270,23 @@ describe('documents of another kind are refused, with the path', () => {
     ['{"resourceSpans":[', 'the request body is not JSON'],
     ['{"resourceSpans":[]} x', 'the request body is not JSON'],
     ['\u00ff', 'the request body is not UTF-8'],
-  ])('the text %j', (text, message) => {
-    expect(() => requestOf(Buffer.from(text, 'latin1'))).toThrow(message);
+  ])('rejects the body %j', (text, message) => {
+    expect(() => decodeRequest(Buffer.from(text, 'latin1'))).toThrow(message);
   });
 
-  test('a document that would exhaust the stack of a recursive parser', () => {
+  test('decodes a document that would overflow the stack of a recursive parser', () => {
     const deep = `${'{"a":'.repeat(50_000)}1${'}'.repeat(50_000)}`;
-    expect(requestOf(Buffer.from(deep))).toHaveLength(0);
+    expect(decodeRequest(Buffer.from(deep))).toHaveLength(0);
     const exact = `{"x":${deep},"resourceSpans":[{"scopeSpans":[{"spans":[{"startTimeUnixNano":9007199254740993}]}]}]}`;
-    expect(tracesToJson(requestOf(Buffer.from(exact)))).toContain('"startTimeUnixNano":"9007199254740993"');
+    expect(tracesToJson(decodeRequest(Buffer.from(exact)))).toContain('"startTimeUnixNano":"9007199254740993"');
   });
 
-  test('any JSON at all is encoded or refused, and what is encoded can be walked', () => {
+  test('either rejects arbitrary JSON or produces bytes that can be walked', () => {
     fc.assert(
       fc.property(fc.json({ maxDepth: 6 }), (text) => {
         for (const document of [text, `{"resourceSpans":[{"scopeSpans":[{"spans":[${text}]}]}]}`]) {
           try {
-            walk(requestOf(Buffer.from(document)));
+            walk(decodeRequest(Buffer.from(document)));
           } catch (error) {
             expect(error).toBeInstanceOf(JsonError);
           }
@@ -296,44 +297,44 @@ describe('documents of another kind are refused, with the path', () => {
 });
 
 describe('protobuf to JSON', () => {
-  test('an empty trace', () => {
+  test('encodes an empty trace', () => {
     expect(tracesToJson(new Uint8Array(0))).toBe('{}');
     expect(tracesToJson(messageField(1, []))).toBe('{"resourceSpans":[{}]}');
   });
 
   test.each<[string, Uint8Array, unknown]>([
     ['an empty value', Buffer.alloc(0), {}],
-    ['a string of no characters', bytesField(1, ''), { stringValue: '' }],
+    ['an empty string', bytesField(1, ''), { stringValue: '' }],
     ['minus one', Buffer.concat([Buffer.from([0x18]), Buffer.alloc(9, 0xff), Buffer.from([1])]), { intValue: '-1' }],
     ['NaN', doubleField(4, Number.NaN), { doubleValue: 'NaN' }],
     ['infinity', doubleField(4, Infinity), { doubleValue: 'Infinity' }],
-    ['minus zero', doubleField(4, -0), { doubleValue: '-0' }],
+    ['negative zero', doubleField(4, -0), { doubleValue: '-0' }],
     ['bytes', bytesField(7, Buffer.from([0xfb, 0xff])), { bytesValue: '+/8=' }],
     ['the last of two kinds', Buffer.concat([bytesField(1, 'a'), varintField(2, 1)]), { boolValue: true }],
     ['a profile string index', Buffer.concat([bytesField(1, 'a'), varintField(8, 1)]), { stringValue: 'a' }],
     ['invalid UTF-8', bytesField(1, Buffer.from([0x61, 0xff])), { stringValue: 'a\ufffd' }],
-  ])('%s', (_name, bytes, value) => {
-    expect(encodedValue(bytes)).toEqual(value);
+  ])('encodes %s', (_name, bytes, value) => {
+    expect(anyValueToJson(bytes)).toEqual(value);
   });
 
-  test('a long trace comes in many pieces', () => {
-    const traces = exportOf(...Array.from({ length: 50 }, () => spanFields()));
-    const pieces = [...streamTracesJson(traces)];
-    // One for each span, and the end.
-    expect(pieces).toHaveLength(51);
-    expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(300);
-    expect(pieces.join('')).toBe(tracesToJson(traces));
+  test('streams a long trace in many chunks', () => {
+    const traces = encodeSpansAsExport(...Array.from({ length: 50 }, () => spanFields()));
+    const chunks = [...streamTracesJson(traces)];
+    // One chunk per span, plus the closing brackets.
+    expect(chunks).toHaveLength(51);
+    expect(Math.max(...chunks.map(({ length }) => length))).toBeLessThan(300);
+    expect(chunks.join('')).toBe(tracesToJson(traces));
     expect(JSON.parse(tracesToJson(traces))).toMatchObject({ resourceSpans: [{ scopeSpans: [{}] }] });
   });
 
-  test('a message that occurs twice is merged, a later default clears a scalar', () => {
-    const twice = spanFields(
+  test('merges a repeated message, and lets a later default value clear a scalar', () => {
+    const repeatedFields = spanFields(
       messageField(15, [bytesField(2, 'm')]),
       messageField(15, [varintField(3, 2)]),
       varintField(6, 2),
       varintField(6, 0),
     );
-    const json = tracesToJson(exportOf(twice));
+    const json = tracesToJson(encodeSpansAsExport(repeatedFields));
     expect(json).toContain('"status":{"message":"m","code":2}');
     expect(json).not.toContain('kind');
   });

@@ -37,19 +37,22 @@ const link = (...fields: Encoded[]): Encoded =>
   messageField(13, [bytesField(1, traceIdA), bytesField(2, spanIdA), ...fields]);
 const chat = attribute('gen_ai.operation.name', 'chat');
 
-interface Parts {
+interface ExportParts {
   readonly span?: readonly Encoded[];
   readonly scope?: readonly Encoded[];
   readonly resource?: readonly Encoded[];
 }
 
-/** Returns what is stored of one span, and of its scope and resource. */
-function redact({ span = [], scope = [], resource = [] }: Parts, rules = prompts): Record<keyof Parts, Buffer> {
-  const sent = messageField(1, [
+/** Redacts one span, and returns the stored bytes of the span, its scope and its resource. */
+function redact(
+  { span = [], scope = [], resource = [] }: ExportParts,
+  rules = prompts,
+): Record<keyof ExportParts, Buffer> {
+  const original = messageField(1, [
     messageField(1, resource),
     messageField(2, [messageField(1, scope), bytesField(2, spanFields(...span))]),
   ]);
-  const { request, walked } = runSync(new Redactor(rules).redact({ request: sent, walked: walk(sent) }));
+  const { request, walked } = runSync(new Redactor(rules).redact({ request: original, walked: walk(original) }));
   expect(walked.spanCount).toBe(1);
   return {
     span: Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0])),
@@ -58,12 +61,12 @@ function redact({ span = [], scope = [], resource = [] }: Parts, rules = prompts
   };
 }
 
-const hasMarker = (parts: Parts, rules = prompts): boolean =>
+const hasMarker = (parts: ExportParts, rules = prompts): boolean =>
   Object.values(redact(parts, rules)).some((bytes) => bytes.includes(marker));
 
 const unknownText = attribute('acme.question', marker);
 
-describe('a span loses text under an unknown name', () => {
+describe('removes the text of an unknown attribute from a span', () => {
   test.each([
     ...['gen_ai.x', 'llm.x', 'ai.x', 'mcp.x', 'openinference.x', 'traceloop.x', 'langsmith.x', 'langfuse.x'],
     ...['gcp.vertex.agent.x', 'input.value', 'user_prompt', 'retrieval.documents.0.document.content'],
@@ -148,7 +151,7 @@ describe('a GenAI span', () => {
     ['a sentence as its name', spanName(`what does a ${marker} eat`)],
     ['a name without spaces', spanName(`请问${marker}吃什么东西`)],
     ['a CrewAI task name', spanName(`Describe ${marker}.task`)],
-  ])('loses text in %s', (_, field) => {
+  ])('has text removed from %s', (_, field) => {
     expect(hasMarker({ span: [field] }, { ...prompts, prompts: false })).toBe(true);
     expect(hasMarker({ span: [field, chat] })).toBe(false);
   });
@@ -160,7 +163,7 @@ describe('a GenAI span', () => {
     ['the result of a tool', attribute('gen_ai.tool.call.result', integer(4_711))],
     ['a flattened argument', attribute('gen_ai.tool.call.arguments.pin', integer(4_711))],
     ['digits under an unknown name', attribute('acme.phone', '5550100')],
-  ])('loses numbers that are content: %s', (_, field) => {
+  ])('has numeric content removed: %s', (_, field) => {
     expect(redact({ span: [chat, field] }).span).toEqual(spanFields(chat));
   });
 
@@ -211,7 +214,7 @@ describe('a GenAI span', () => {
     expect(redact({ span: [chat], resource: [...resource, content] }).resource).toEqual(messageField(1, resource));
   });
 
-  test('keeps attributes that the operator names, and the other rules still apply', () => {
+  test('keeps attributes that the operator allows, and still applies the other rules', () => {
     const rules = { ...prompts, keep: ['acme.*'], hash: ['customer'], remove: ['user.id'], cards: true };
     const span = [
       chat,
@@ -229,7 +232,7 @@ describe('a GenAI span', () => {
   });
 });
 
-describe('any other span', () => {
+describe('a span that is not GenAI', () => {
   const span = [
     spanName('a name of more than three words'),
     bytesField(3, 'acme=1'),
@@ -250,19 +253,19 @@ describe('any other span', () => {
     },
   );
 
-  test('loses only the attribute if its name is ambiguous', () => {
+  test('loses only the ambiguous attribute, and is otherwise unchanged', () => {
     expect(redact({ span: [attribute('final_result', 'x'), ...span] }).span).toEqual(spanFields(...span));
   });
 });
 
-// In quadratic time, this would not finish.
-test('an attribute that repeats its key and its value many times is classified', () => {
+// A quadratic algorithm would time out on this input.
+test('classifies an attribute that repeats its key and value many times', () => {
   const fields = [bytesField(1, 'span.type'), bytesField(2, text('web'))];
   const repeated = messageField(9, Array.from({ length: 30_000 }, () => fields).flat());
   expect(hasMarker({ span: [repeated, unknownText] })).toBe(true);
 });
 
-test('random GenAI spans remain valid, and redacting them again changes nothing', () => {
+test('keeps random GenAI spans valid, and is idempotent', () => {
   fc.assert(
     fc.property(exportArbitrary, (traces) => {
       const request = encodeReference('TracesData', traces);
@@ -277,7 +280,7 @@ test('random GenAI spans remain valid, and redacting them again changes nothing'
   );
 });
 
-describe('what a deletion cannot rely on', () => {
+describe('predicates for data that redaction may have removed', () => {
   const rules = { ...prompts, remove: ['password'], hash: ['customer'], keep: ['acme.*'] };
 
   test.each([
@@ -295,7 +298,7 @@ describe('what a deletion cannot rely on', () => {
     expect(redact({ span: [chat, attribute(key, value)] }, rules).span.equals(spanFields(chat))).toBe(isRemoved);
   });
 
-  test('hashing alone removes nothing', () => {
+  test('reports that hashing alone removes nothing', () => {
     const hashing = { ...rules, prompts: false, remove: [] };
     expect([mayRemoveAttribute(hashing, 'order.id'), mayRemoveAttribute(hashing, null)]).toEqual([false, false]);
     expect([mayRemoveText(hashing), mayReplaceSpanName(hashing)]).toEqual([false, false]);
@@ -307,7 +310,7 @@ describe('what a deletion cannot rely on', () => {
   });
 });
 
-test("LangSmith's cache counts are kept, but no other text under their name", () => {
+test("keeps LangSmith's cache counts, but no other text under their key", () => {
   const [key] = genAiKeys.inputDetails;
   const counts = "{'cache_read': 99000, 'cache_creation': 0}";
   expect(redact({ span: [attribute(key, counts)] }).span.includes(counts)).toBe(true);

@@ -1,4 +1,4 @@
-/** Redaction compared with a naive rewrite of decoded exports, and cases that random exports do not reach. */
+/** Compares redaction with a reference implementation on decoded exports, and covers cases that random exports miss. */
 import { createHmac } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -6,16 +6,16 @@ import { maskCardNumbers } from '../../../src/otlp/redaction/card-numbers.ts';
 import { type ExportWithSpans, type RedactionRules, Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
-import { exportOf, spanFields, walk } from '../bytes.ts';
-import { encodeReference, exportArbitrary, referenceObject } from '../reference.ts';
+import { encodeSpansAsExport, spanFields, walk } from '../bytes.ts';
+import { encodeReference, exportArbitrary, decodeReference } from '../reference.ts';
 
 const hashKey = Buffer.from('a key that all nodes share');
-const everything: RedactionRules = {
+const allRules: RedactionRules = {
   ...{ remove: ['password', 'user.*'], hash: ['tenant', 'card.*'], hashKey },
   ...{ cards: true, prompts: false },
 };
 
-function redact(request: Uint8Array, rules = everything): ExportWithSpans & Pick<Redactor, 'counts'> {
+function redact(request: Uint8Array, rules = allRules): ExportWithSpans & Pick<Redactor, 'counts'> {
   const redactor = new Redactor(rules);
   const job = redactor.redact({ request, walked: walk(request) });
   for (;;) {
@@ -26,23 +26,23 @@ function redact(request: Uint8Array, rules = everything): ExportWithSpans & Pick
 
 type Json = Record<string, unknown>;
 
-/** Resource, scope and span of each span, decoded. */
-function decoded({ request, walked }: ExportWithSpans): Json[] {
+/** Decodes each span with its resource and scope. */
+function decodeSpans({ request, walked }: ExportWithSpans): Json[] {
   const { scopes, spans, spanCount } = walked;
   return Array.from({ length: spanCount }, (_, row) => {
     const scope = scopes[spans.scope[row] ?? -1];
-    const [traceIdAt = 0, spanIdAt = 0] = [spans.traceIdOffset[row], spans.spanIdOffset[row]];
+    const [traceIdOffset = 0, spanIdOffset = 0] = [spans.traceIdOffset[row], spans.spanIdOffset[row]];
     return {
-      resource: referenceObject('ResourceSpans', scope?.resourceBytes ?? request),
-      scope: referenceObject('ScopeSpans', scope?.scopeBytes ?? request),
-      span: referenceObject('Span', request.subarray(spans.start[row], spans.end[row])),
-      traceId: Buffer.from(request.subarray(traceIdAt, traceIdAt + 16)).toString('base64'),
-      spanId: Buffer.from(request.subarray(spanIdAt, spanIdAt + 8)).toString('base64'),
+      resource: decodeReference('ResourceSpans', scope?.resourceBytes ?? request),
+      scope: decodeReference('ScopeSpans', scope?.scopeBytes ?? request),
+      span: decodeReference('Span', request.subarray(spans.start[row], spans.end[row])),
+      traceId: Buffer.from(request.subarray(traceIdOffset, traceIdOffset + 16)).toString('base64'),
+      spanId: Buffer.from(request.subarray(spanIdOffset, spanIdOffset + 8)).toString('base64'),
     };
   });
 }
 
-/** Looks at every part of the text. */
+/** Masks card numbers by applying the Luhn check to every substring. */
 function naiveMask(text: string): string {
   for (let from = 0; from < text.length; from += 1)
     for (let to = from + 13; to <= Math.min(text.length, from + 30); to += 1) {
@@ -50,9 +50,9 @@ function naiveMask(text: string): string {
       const digits = part.replaceAll(/[ -]/g, '');
       if (!/^[2-9]\d{2,}([ -]\d{3,})*$/.test(part) || digits.length < 13 || digits.length > 19) continue;
       if (/\d/.test(`${text[from - 1]}${text[to]}`)) continue;
-      const sum = [...digits].toReversed().reduce((total, digit, at) => {
-        const twice = String((1 + (at % 2)) * Number(digit));
-        return total + [...twice].reduce((inner, each) => inner + Number(each), 0);
+      const sum = [...digits].toReversed().reduce((total, digit, position) => {
+        const weighted = String((1 + (position % 2)) * Number(digit));
+        return total + [...weighted].reduce((inner, character) => inner + Number(character), 0);
       }, 0);
       if (sum % 10 !== 0) continue;
       const word = `${/[\da-z]*$/i.exec(text.slice(0, from))?.[0]}${part}${/^[\da-z]*/i.exec(text.slice(to))?.[0]}`;
@@ -62,7 +62,7 @@ function naiveMask(text: string): string {
   return text;
 }
 
-const matches = (names: readonly string[], paths: readonly string[]): boolean =>
+const matchesAny = (names: readonly string[], paths: readonly string[]): boolean =>
   names.some((name) => paths.some((path) => (name.endsWith('*') ? path.startsWith(name.slice(0, -1)) : path === name)));
 
 function naiveHash(value: Json): Json {
@@ -81,7 +81,7 @@ function naiveHash(value: Json): Json {
   return { stringValue: createHmac('sha256', hashKey).update(text).digest('hex').slice(0, 16) };
 }
 
-function naive(value: unknown, name = '', path = ''): unknown {
+function naiveRedact(value: unknown, name = '', path = ''): unknown {
   if (typeof value === 'string') {
     if (['traceId', 'spanId', 'parentSpanId', 'intValue'].includes(name) || name.endsWith('UnixNano')) return value;
     if (name !== 'bytesValue') return naiveMask(value);
@@ -89,23 +89,27 @@ function naive(value: unknown, name = '', path = ''): unknown {
   }
   if (Array.isArray(value)) {
     return value.flatMap((element: unknown) => {
-      if (typeof element !== 'object' || element === null || name !== 'attributes') return [naive(element, name, path)];
+      if (typeof element !== 'object' || element === null || name !== 'attributes')
+        return [naiveRedact(element, name, path)];
       const { key = '', value: content } = element as { key?: string; value?: Json };
       const inner = path === '' ? key : `${path}.${key}`;
-      if (matches(everything.remove, [key, inner])) return [];
-      const named = key === '' ? {} : { key: naiveMask(key) };
-      if (matches(everything.hash, [key, inner])) return [{ ...named, value: naiveHash(content ?? {}) }];
-      return [{ ...named, ...(content && { value: naive(content, 'value', inner) }) }];
+      if (matchesAny(allRules.remove, [key, inner])) return [];
+      const keyField = key === '' ? {} : { key: naiveMask(key) };
+      if (matchesAny(allRules.hash, [key, inner])) return [{ ...keyField, value: naiveHash(content ?? {}) }];
+      return [{ ...keyField, ...(content && { value: naiveRedact(content, 'value', inner) }) }];
     });
   }
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, naive(inner, name === 'kvlistValue' ? 'attributes' : key, path)]),
+    Object.entries(value).map(([key, inner]) => [
+      key,
+      naiveRedact(inner, name === 'kvlistValue' ? 'attributes' : key, path),
+    ]),
   );
 }
 
-/** Lists that became empty are absent in protobuf. */
-const withoutEmpty = (spans: readonly unknown[]): unknown =>
+/** Drops empty arrays, which protobuf does not distinguish from absent ones. */
+const dropEmptyArrays = (spans: readonly unknown[]): unknown =>
   JSON.parse(
     JSON.stringify({ spans }, (_, inner: unknown) => (Array.isArray(inner) && inner.length === 0 ? undefined : inner)),
   );
@@ -113,37 +117,37 @@ const withoutEmpty = (spans: readonly unknown[]): unknown =>
 const names = ['password', 'user.email', 'user', 'email', 'users', 'tenant', 'card.holder', 'card', 'db.system', ''];
 const texts = ['4111 1111 1111 1111', 'paid with 5500-0000-0000-0004 12/28', '378282246310005', '4111111111111112'];
 
-/** Random exports in which names and texts that matter are frequent. */
+/** Random exports in which sensitive keys and card numbers are frequent. */
 const exports = fc.tuple(exportArbitrary, fc.infiniteStream(fc.nat(40))).map(([traces, numbers]) => {
-  const change = (value: unknown, name = ''): unknown => {
+  const injectSensitiveData = (value: unknown, name = ''): unknown => {
     if (typeof value === 'string' && !/Id$|UnixNano$|intValue/.test(name)) {
       const number = Number(numbers.next().value);
       if (name === 'key') return names[number] ?? value;
       return number < texts.length ? `${value}${texts[number]}` : value;
     }
-    if (Array.isArray(value)) return value.map((element) => change(element, name));
+    if (Array.isArray(value)) return value.map((element) => injectSensitiveData(element, name));
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
-    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, change(inner, key)]));
+    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, injectSensitiveData(inner, key)]));
   };
-  return encodeReference('TracesData', change(traces) as object);
+  return encodeReference('TracesData', injectSensitiveData(traces) as object);
 });
 
-test('the same as a naive rewrite of the decoded export', () => {
+test('matches the reference implementation on random exports', () => {
   fc.assert(
     fc.property(exports, (request) => {
-      const original = decoded({ request, walked: walk(request) });
+      const original = decodeSpans({ request, walked: walk(request) });
       const expected = original.map(({ traceId, spanId, ...parts }) => ({
-        ...(naive(parts) as Json),
+        ...(naiveRedact(parts) as Json),
         traceId,
         spanId,
       }));
-      expect(withoutEmpty(decoded(redact(request)))).toEqual(withoutEmpty(expected));
+      expect(dropEmptyArrays(decodeSpans(redact(request)))).toEqual(dropEmptyArrays(expected));
     }),
     { numRuns: isDeep ? 5_000 : 300 },
   );
 });
 
-describe('a card number', () => {
+describe('card numbers', () => {
   test.each([
     ['4111111111111111', '****************'],
     ['pan=4111111111111111;cvc=123', 'pan=****************;cvc=123'],
@@ -153,32 +157,36 @@ describe('a card number', () => {
     ['{"card":"6759649826438453"}', '{"card":"****************"}'],
     ['für 4222222222222', 'für *************'],
     ['card4111111111111111', 'card****************'],
-  ])('in %j', (text, masked) => {
+  ])('masks the number in %j', (text, masked) => {
     expect(Buffer.from(maskCardNumbers(Buffer.from(text))?.text ?? '').toString()).toBe(masked);
   });
 
   test.each([
     ['with a wrong check digit', '4111111111111112'],
-    ['that is a time in ms', '1797908928410'],
+    ['that is a timestamp in milliseconds', '1797908928410'],
     ['that is too short', '411111111111'],
     ['in a longer number', '41111111111111110000'],
     ['in a date', '2026-12-22 09-30-12 123'],
-    ['in a trace id', '4bf92f3577b34da6a4111111111111111'],
-  ])('is none %s', (_what, text) => expect(maskCardNumbers(Buffer.from(text))).toBeNull());
+    ['in a trace ID', '4bf92f3577b34da6a4111111111111111'],
+  ])('does not mask a number %s', (_label, text) => expect(maskCardNumbers(Buffer.from(text))).toBeNull());
 });
 
-test('an export without anything sensitive is not copied', () => {
-  const request = exportOf(spanFields(bytesField(5, 'GET /'), bytesField(9, messageField(1, [bytesField(1, 'x')]))));
+test('does not copy an export without sensitive data', () => {
+  const request = encodeSpansAsExport(
+    spanFields(bytesField(5, 'GET /'), bytesField(9, messageField(1, [bytesField(1, 'x')]))),
+  );
   expect(redact(request).request).toBe(request);
 });
 
-test('a card number in a field that OTLP does not define goes with the field', () => {
-  const known = [bytesField(5, 'pay'), bytesField(99, 'something new')];
-  const { request, walked } = redact(exportOf(spanFields(...known, bytesField(100, 'card 4111111111111111'))));
-  expect(Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0]))).toEqual(spanFields(...known));
+test('drops an unknown field that contains a card number', () => {
+  const keptFields = [bytesField(5, 'pay'), bytesField(99, 'something new')];
+  const { request, walked } = redact(
+    encodeSpansAsExport(spanFields(...keptFields, bytesField(100, 'card 4111111111111111'))),
+  );
+  expect(Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0]))).toEqual(spanFields(...keptFields));
 });
 
-test('what is redacted is counted', () => {
+test('counts removed, hashed and masked values', () => {
   const attribute = (key: string, text: string): Uint8Array =>
     messageField(9, [bytesField(1, key), messageField(2, [bytesField(1, text)])]);
   const span = spanFields(
@@ -187,17 +195,17 @@ test('what is redacted is counted', () => {
     attribute('tenant', 'acme'),
     attribute('note', '4111111111111111 and 4111111111111111'),
   );
-  expect(redact(exportOf(span, span)).counts).toEqual({ removed: 4, hashed: 2, cards: 4 });
+  expect(redact(encodeSpansAsExport(span, span)).counts).toEqual({ removed: 4, hashed: 2, cards: 4 });
 });
 
-test('large exports are redacted in many steps, however few spans or resources they have', () => {
-  const stepsOf = (request: Uint8Array): number =>
-    [...new Redactor(everything).redact({ request, walked: walk(request) })].length;
+test('redacts large exports in many steps, even with few spans or resources', () => {
+  const countSteps = (request: Uint8Array): number =>
+    [...new Redactor(allRules).redact({ request, walked: walk(request) })].length;
   const large = bytesField(5, 'x'.repeat(100_000));
-  expect(stepsOf(exportOf(...Array.from({ length: 10 }, () => spanFields(large))))).toBe(10);
+  expect(countSteps(encodeSpansAsExport(...Array.from({ length: 10 }, () => spanFields(large))))).toBe(10);
   const scope = messageField(2, [bytesField(3, 'x'.repeat(100_000)), bytesField(2, spanFields())]);
   expect(
-    stepsOf(
+    countSteps(
       messageField(
         1,
         Array.from({ length: 10 }, () => scope),
@@ -206,14 +214,14 @@ test('large exports are redacted in many steps, however few spans or resources t
   ).toBe(10);
 });
 
-test('the names of maps count, however long those inside of them are', () => {
-  const inMap = (name: string, value: Buffer): Buffer =>
+test('matches the key of a map even if the keys inside it are very long', () => {
+  const mapEntry = (name: string, value: Buffer): Buffer =>
     messageField(1, [bytesField(1, name), messageField(2, [messageField(6, [value])])]);
   const leaf = messageField(1, [bytesField(1, 'z'), messageField(2, [bytesField(1, 'secret')])]);
   const span = (name: string): Uint8Array =>
     spanFields(
-      messageField(9, [bytesField(1, name), messageField(2, [messageField(6, [inMap('y'.repeat(900), leaf)])])]),
+      messageField(9, [bytesField(1, name), messageField(2, [messageField(6, [mapEntry('y'.repeat(900), leaf)])])]),
     );
-  expect(redact(exportOf(span('user'))).counts.removed).toBe(1);
-  expect(redact(exportOf(span('users'))).counts.removed).toBe(0);
+  expect(redact(encodeSpansAsExport(span('user'))).counts.removed).toBe(1);
+  expect(redact(encodeSpansAsExport(span('users'))).counts.removed).toBe(0);
 });

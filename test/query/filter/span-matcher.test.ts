@@ -13,7 +13,7 @@ import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { toCandidateCondition } from '../../../src/query/traceql/translate.ts';
 import { generateExport } from '../../fuzz/generate-export.ts';
 import { encodeStoredSpan } from '../../fuzz/stored-spans.ts';
-import { exportOf, spanFields } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, spanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { bytesField, doubleField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
@@ -112,7 +112,7 @@ describe('conditions on a failed payment span', () => {
 describe('attribute values', () => {
   const isMatch = (anyValue: Uint8Array, value: ValueTest): boolean | undefined =>
     matchSpans(
-      exportOf(spanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))),
+      encodeSpansAsExport(spanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))),
       hasAttribute('k', value),
     )[0];
   const int = (value: bigint): Uint8Array => {
@@ -128,7 +128,7 @@ describe('attribute values', () => {
       values.map((value) => bytesField(1, value)),
     );
   const hasText = (anyValue: Uint8Array, text: string): boolean | undefined =>
-    matchSpans(exportOf(spanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))), {
+    matchSpans(encodeSpansAsExport(spanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))), {
       kind: 'text',
       text,
     })[0];
@@ -144,7 +144,7 @@ describe('attribute values', () => {
 
   test('does not find text in a field that a later occurrence overrides', () => {
     const span = spanFields(bytesField(5, 'GET /before'), bytesField(5, 'GET /after'));
-    const findText = (text: string): boolean[] => matchSpans(exportOf(span), { kind: 'text', text });
+    const findText = (text: string): boolean[] => matchSpans(encodeSpansAsExport(span), { kind: 'text', text });
     expect([findText('before'), findText('after')]).toEqual([[false], [true]]);
   });
 
@@ -222,7 +222,7 @@ describe('attribute values', () => {
 
 describe('regular expressions', () => {
   const operation = (pattern: string): SpanCondition => ({ kind: 'operation', test: { kind: 'pattern', pattern } });
-  const exportWithName = (name: string): Uint8Array => exportOf(spanFields(bytesField(5, name)));
+  const exportWithName = (name: string): Uint8Array => encodeSpansAsExport(spanFields(bytesField(5, name)));
 
   test('tests a simple pattern against the whole string, and one with repetitions against the first 16 KiB', () => {
     const text = `${'x'.repeat(limits.patternTextBytesMax - 1)}yz`;
@@ -318,9 +318,7 @@ test('uses the linked trace ID as the required substring of a link search', () =
   const candidate = toCandidateCondition(spans);
   if (candidate.kind !== 'some') throw new Error('expected a span condition');
   expect(compileSpanCondition(candidate.spans).requiredSubstring?.toString('hex')).toBe(traceId);
-  expect(matchSpans(exportOf(spanWithLink(spanId), spanWithLink(otherSpanId), spanFields()), candidate.spans)).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  expect(
+    matchSpans(encodeSpansAsExport(spanWithLink(spanId), spanWithLink(otherSpanId), spanFields()), candidate.spans),
+  ).toEqual([true, false, false]);
 });

@@ -33,7 +33,7 @@ import {
 } from '../../../src/store/blocks/canonical-value.ts';
 import { VarintReader } from '../../../src/store/varint.ts';
 import { generateExport } from '../../fuzz/generate-export.ts';
-import { exportOf, spanFields } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, spanFields } from '../../otlp/bytes.ts';
 import {
   type AnyValue,
   naiveAttributes,
@@ -250,7 +250,7 @@ function getSearchColumns(summary: BlockSummary): object {
 function summarizeSpans(spans: readonly Uint8Array[]): BlockSummary {
   const start = fixed64Field(7, BigInt(blockTimeMs) * nsPerMs);
   const end = fixed64Field(8, BigInt(blockTimeMs) * nsPerMs);
-  return expectComplete([exportOf(...spans.map((span) => spanFields(start, end, span)))]);
+  return expectComplete([encodeSpansAsExport(...spans.map((span) => spanFields(start, end, span)))]);
 }
 
 const generate = (count: number, make: (number: number) => Uint8Array): Uint8Array[] =>
@@ -338,7 +338,7 @@ describe('edge cases', () => {
     const near = [now - 600_000n * nsPerMs, now + 999_999n, now + 60_000n * nsPerMs + 999_999n];
     const far = [0n, now - 600_000n * nsPerMs - 1n, now + 60_001n * nsPerMs, 2n ** 64n - 6n];
     const { columns } = expectComplete([
-      exportOf(...[...near, ...far].map((ns) => encodeSpanAt(ns, ns + 5n)), encodeSpanAt(now, now - 1n)),
+      encodeSpansAsExport(...[...near, ...far].map((ns) => encodeSpanAt(ns, ns + 5n)), encodeSpanAt(now, now - 1n)),
     ]);
     const range = (times: readonly bigint[]): object => ({
       min: Number((times[0] as bigint) / nsPerMs),
