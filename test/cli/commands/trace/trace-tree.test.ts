@@ -178,8 +178,8 @@ describe('a malformed trace still shows every span once', () => {
       id: toSpanId(index),
       parent: index === 0 ? '' : toSpanId(index - 1),
       name: 'step',
-      from: index,
-      to: 100_000,
+      startUs: index,
+      endUs: 100_000,
     }));
     const lines = getSpanLines(render(createTraceJson(...chain)));
     expect(lines).toHaveLength(100_000);
