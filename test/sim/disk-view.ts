@@ -135,7 +135,7 @@ export class DiskView {
   }
 
   /**
-   * Returns the highest index that is followed by at least `tailBytes` of entries, but no less than the base of a
+   * Returns the highest index that is followed by at least `tailBytes` of entries, but never less than the base of a
    * non-empty log.
    */
   findIndexBeforeTail(tailBytes: number): number {

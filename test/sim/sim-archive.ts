@@ -82,7 +82,7 @@ export class SimArchive {
   /** The current holds, according to the log. */
   #holds: readonly Hold[] = [];
   /** Number of files that the log has recorded. */
-  files = 0;
+  fileCount = 0;
   readonly #deleted = new DeletedTraces();
   /**
    * The files that the log currently references, each with the index up to which its deletions are recorded as purged.
@@ -95,7 +95,7 @@ export class SimArchive {
   /** The cached value of `isPurged`, or null if it is outdated. */
   #isPurgedCache: boolean | null = null;
   /** Number of copies of held traces that the log has recorded. */
-  held = 0;
+  heldCopyCount = 0;
 
   constructor(options: SimArchiveOptions) {
     this.#options = options;
@@ -173,14 +173,14 @@ export class SimArchive {
           return prepared === null ? [task.file] : upload(prepared);
         },
         sweep: (task) => sweep(bucket, task),
-        hasFiles: (files) => Promise.resolve(files.every(({ name }) => this.#files.has(name))),
+        hasFiles: (archivedFiles) => Promise.resolve(archivedFiles.every(({ name }) => this.#files.has(name))),
         copyTraces: async (file, traceIds) => {
           await sleep(random.between(10, 400));
           if (random.chance(0.2)) throw new Error('a copy was refused');
           return this.#copy(file, traceIds);
         },
-        remove: (files) => {
-          for (const { name } of files)
+        remove: (archivedFiles) => {
+          for (const { name } of archivedFiles)
             if (!this.#expired.has(name))
               this.#options.reportViolation(`V2: ${name} is deleted, and the log does not say so`);
           return Promise.resolve();
@@ -290,7 +290,7 @@ export class SimArchive {
           `V1: the files of entry ${index} have ${actual.length} of ${expected.length} blocks`,
         );
       for (const [blockIndex] of expected) this.#blocks.delete(blockIndex);
-      this.files += recordedFiles.length;
+      this.fileCount += recordedFiles.length;
     }
     if (record.what === 'clean') {
       for (const { name } of record.files)
@@ -305,7 +305,7 @@ export class SimArchive {
   }
 
   #expire(index: LogIndex, { names, held: copies }: Pick<ArchiveRecord & { what: 'expire' }, 'names' | 'held'>): void {
-    this.held += copies.length;
+    this.heldCopyCount += copies.length;
     for (const name of names) {
       this.#expired.add(name);
       for (const { traceId, ticket } of this.#holds) {

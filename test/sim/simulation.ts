@@ -232,7 +232,7 @@ class Simulation {
           disks,
           isDamaged: (node) => {
             const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
-            return [damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(asNodeId(node)));
+            return [damaged, damagedNonVoters, lostVoters].some((nodeIds) => nodeIds.has(asNodeId(node)));
           },
           isCommitted: (spanId) => this.#checker.isCommitted(spanId),
           getStep: () => this.#scheduler.eventCount,
@@ -294,7 +294,7 @@ class Simulation {
         const node = this.#getNode(asNodeId(id));
         const state = node.view.hardState();
         const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
-        const isDamaged = [damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(node.id));
+        const isDamaged = [damaged, damagedNonVoters, lostVoters].some((nodeIds) => nodeIds.has(node.id));
         return isDamaged || state === null
           ? null
           : { replica: toReplicaId(node.id, state.incarnation), commit: state.commit };
@@ -483,9 +483,9 @@ class Simulation {
       ['search in pages', this.#workload.searches.counts.pagedSearches > 0],
       ['counted spans', this.#workload.counters.counts.responses > 0],
       ['told change', this.#workload.changes.counts.published > 0],
-      ['archived file', this.#archive.files > 0],
+      ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
-      ['copy of a held trace', this.#archive.held > 0],
+      ['copy of a held trace', this.#archive.heldCopyCount > 0],
     ];
     for (const [mark, reached] of marks) if (reached) this.#marks.add(mark);
     return {
@@ -570,7 +570,7 @@ class Simulation {
     );
     const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
     for (const { id, disk } of nodes) {
-      if ([damaged, damagedNonVoters, lostVoters].some((hurt) => hurt.has(id))) continue;
+      if ([damaged, damagedNonVoters, lostVoters].some((nodeIds) => nodeIds.has(id))) continue;
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
           if (name === 'log' && this.#purgeChecker.hasPurged(id, parseEntryKey(fromByteKey(key)))) continue;

@@ -227,7 +227,9 @@ export class SimWorkload {
     const sent = this.#spanIds.get(request.trace) ?? [];
     this.#spanIds.set(request.trace, sent);
     sent.push(...request.spanIds.filter((spanId) => !sent.includes(spanId)));
-    const adds = request.spanIds.map((span) => history.add(`${client} through ${target.id}`, request.trace, span));
+    const pendingAdds = request.spanIds.map((span) =>
+      history.add(`${client} through ${target.id}`, request.trace, span),
+    );
     const outcome = await this.#withTimeout(
       target.store.write(request.body).then(
         ({ mode }) => (mode === 'ap' ? ('alone' as const) : ('ok' as const)),
@@ -241,7 +243,7 @@ export class SimWorkload {
       target,
     );
     // A linearizable read returns a locally acknowledged span eventually, but not necessarily at once (rule H7).
-    for (const add of adds) add.finish(outcome === 'alone' ? 'unknown' : outcome);
+    for (const add of pendingAdds) add.finish(outcome === 'alone' ? 'unknown' : outcome);
     const journalOutcome = outcome === 'fail' ? 'refused' : outcome === 'alone' ? 'ok' : outcome;
     recordOperation({ client, node: target.id, action: 'write', startMs, outcome: journalOutcome });
     if (outcome === 'ok' || outcome === 'alone') {
@@ -355,8 +357,8 @@ export class SimWorkload {
   }
 
   #pick(): ClientTarget | undefined {
-    const stores = this.#options.getTargets();
-    return stores[this.#options.random.below(Math.max(1, stores.length))];
+    const targets = this.#options.getTargets();
+    return targets[this.#options.random.below(Math.max(1, targets.length))];
   }
 
   #withTimeout<Result>(operation: Promise<Result>, timeoutResult: Result, target: ClientTarget): Promise<Result> {

@@ -22,8 +22,8 @@ const parentSpanIdField = 4;
  * service name. Returns the input if nothing needs to change. If `isRaw`, shared IDs are kept. Yields periodically.
  */
 export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generator<void, Uint8Array, void> {
-  const walked = yield* walkExport(traces, noSpanLimits);
-  const { spanCount, scopes, spans } = walked;
+  const parsed = yield* walkExport(traces, noSpanLimits);
+  const { spanCount, scopes, spans } = parsed;
   const bytes = Buffer.from(traces.buffer, traces.byteOffset, traces.length);
   const fields = new SpanFields();
   const ids: { readonly id: string; readonly parent: string; readonly kind: number }[] = [];

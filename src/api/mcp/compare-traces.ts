@@ -28,18 +28,18 @@ export function formatTraceDiff(firstSpans: readonly DecodedSpan[], secondSpans:
     .filter(({ a, b, deltaNs }) => deltaNs !== 0n || a.calls !== b.calls || a.errors !== b.errors)
     .toSorted((x, y) => Number(abs(y.deltaNs) - abs(x.deltaNs)));
   const failures = differences.filter(({ a, b }) => a.errors !== b.errors);
-  const shown = [...new Set([...failures, ...differences])].slice(0, maxOperations);
+  const listed = [...new Set([...failures, ...differences])].slice(0, maxOperations);
   return [
     `First: ${formatTotals(firstSpans)}. Second: ${formatTotals(secondSpans)}.`,
     differences.length === 0
       ? 'Both have the same calls, which took the same time.'
       : 'Own time, calls and failures of each operation, first / second:',
-    ...shown.map(
+    ...listed.map(
       ({ operation, a, b, deltaNs }) =>
         `- ${operation}: ${deltaNs < 0n ? '' : '+'}${formatDuration(deltaNs)} (${formatDuration(a.selfNs)} / ${formatDuration(b.selfNs)}), calls ${a.calls} / ${b.calls}, failed ${a.errors} / ${b.errors}`,
     ),
-    ...(differences.length > shown.length
-      ? [`… ${differences.length - shown.length} operations with smaller differences`]
+    ...(differences.length > listed.length
+      ? [`… ${differences.length - listed.length} operations with smaller differences`]
       : []),
     ...formatAttributeDiffs(firstSpans, secondSpans),
   ].join('\n');

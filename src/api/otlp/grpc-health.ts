@@ -8,7 +8,7 @@ import { startResponse, encodeGrpcFrame } from './grpc-framing.ts';
 const servingStatus = { serving: 1, notServing: 2, serviceUnknown: 3 } as const;
 type ServingStatus = (typeof servingStatus)[keyof typeof servingStatus];
 
-/** How often `TransportObserver` checks the node's readiness. */
+/** How often `Watch` checks the node's readiness. */
 const pollIntervalMs = 250;
 const serviceTag = makeTag(1, wireTypes.bytes);
 
@@ -30,13 +30,13 @@ export function checkHealth(request: Uint8Array, options: HealthOptions): Uint8A
   return encodeHealthResponse(status);
 }
 
-/** A `TransportObserver` call in progress. */
+/** A `Watch` call in progress. */
 export interface HealthWatch {
   /** Sends NOT_SERVING and ends the call. */
   readonly end: () => void;
 }
 
-/** Serves `TransportObserver`: sends the status now and after each change, until the client disconnects. */
+/** Serves `Watch`: sends the status now and after each change, until the client disconnects. */
 export function watchHealth(stream: ServerHttp2Stream, request: Uint8Array, options: HealthOptions): HealthWatch {
   const service = decodeServiceName(request);
   let lastStatus: ServingStatus | null = null;

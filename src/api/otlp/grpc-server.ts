@@ -382,7 +382,7 @@ class Call {
     return { source, coding, declaredBytes: length };
   }
 
-  /** Limits the health calls per connection, because they need no credentials and a `TransportObserver` never ends. */
+  /** Limits the health calls per connection, because they need no credentials and a `Watch` never ends. */
   #countHealthCall(): void {
     const { healthCalls } = this.#options;
     const { session } = this.#stream;

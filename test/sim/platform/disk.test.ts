@@ -67,8 +67,8 @@ describe('crash', () => {
   });
 
   it('a power loss drops any subset of the unsynced batches', async () => {
-    const all = ['', 'a=1', 'a=1 b=1', 'a=1 b=1 c=1', 'a=1 c=1', 'b=1', 'b=1 c=1', 'c=1'];
-    expect(await collectOutcomes(300, (machine) => crashAfterUnsyncedBatches(machine, 'power'))).toEqual(all);
+    const allSubsets = ['', 'a=1', 'a=1 b=1', 'a=1 b=1 c=1', 'a=1 c=1', 'b=1', 'b=1 c=1', 'c=1'];
+    expect(await collectOutcomes(300, (machine) => crashAfterUnsyncedBatches(machine, 'power'))).toEqual(allSubsets);
   });
 
   it('a power loss keeps every synced batch, and never splits a batch', async () => {
