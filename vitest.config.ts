@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
-import { deepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
+import { listDeepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
 
 /** These only detect hangs. No test may come close to them, even on a slow, busy machine. */
 const timeouts = { testTimeout: 600_000, hookTimeout: 600_000, expect: { poll: { timeout: hangTimeoutMs } } };
@@ -131,7 +131,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'deep',
-          include: [...deepFiles()],
+          include: [...listDeepFiles()],
           env: { ...compileCache, DEEP: '1' },
           setupFiles: ['test/support/seed-fast-check.ts', 'test/support/patient-searches.ts'],
           ...timeouts,

@@ -9,7 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { limits } from '../../src/common/limits.ts';
 import { KiB } from '../../src/common/units.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
-import { type HttpAnswer, HttpClient } from '../../test/support/http.ts';
+import { type BufferedResponse, HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { logProgress } from '../harness/command-line.ts';
 import type { SystemUnderTest, QuorateUnderTest } from '../harness/system-under-test.ts';
@@ -180,7 +180,7 @@ async function readLargeTrace(url: string, isStopped: () => boolean): Promise<nu
       const startedMs = performance.now();
       let path: string | undefined = `/api/v1/traces/${traceId}`;
       while (path !== undefined) {
-        const { status, headers }: HttpAnswer = await client.send({ path, timeoutMs });
+        const { status, headers }: BufferedResponse = await client.send({ path, timeoutMs });
         if (status !== 200) throw new Error(`a page of the large trace was answered ${status}`);
         path = /<([^>]+)>/.exec([headers['link']].join())?.[1];
       }

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
-import { type HttpAnswer, HttpClient, type HttpRequest } from '../support/http.ts';
+import { type BufferedResponse, HttpClient, type HttpRequest } from '../support/http.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -375,7 +375,7 @@ describe('cross-origin requests', () => {
     client = new HttpClient(url);
   });
   afterAll(() => client.close());
-  const send = (request: Omit<HttpRequest, 'timeoutMs'>): Promise<HttpAnswer> =>
+  const send = (request: Omit<HttpRequest, 'timeoutMs'>): Promise<BufferedResponse> =>
     client.send({ ...request, timeoutMs: hangTimeoutMs });
   const unknownOrigin = 'https://stranger.example';
 

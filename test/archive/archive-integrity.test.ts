@@ -50,7 +50,7 @@ test('a paginated verification checks each file once, and ignores faults of file
   const checked: string[] = [];
   const { archive, clock, integrity } = setUp(['d', 'b', 'a', 'c', 'e'], ({ name }) => {
     checked.push(name);
-    clock.pass(3_000);
+    clock.advance(3_000);
     if (name === 'b') archive.files = archive.files.filter((file) => file.name > 'b');
     return name === 'b' || name === 'd' ? [createFault(name)] : [];
   });

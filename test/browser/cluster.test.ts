@@ -21,7 +21,7 @@ test('reports the loss of quorum, and offers a stale read from the local node', 
 
   const page = await browser.open(`${url}/ui/`);
   await page.getByText('3 of 3').waitFor();
-  await Promise.all(cluster.others(survivorId).map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
+  await Promise.all(cluster.clientsExcept(survivorId).map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
   await page.getByText('no leader · 1 of 3 nodes · writes wait').waitFor();
 
   await page.goto(`${url}/ui/trace/${traceId}`);
@@ -103,7 +103,7 @@ test('shows the outage and the new leader after a kill under load, and is operab
     await cluster.stop();
   });
   const { id: firstLeaderId } = await cluster.leader();
-  const [pageNode, otherNode] = cluster.others(firstLeaderId);
+  const [pageNode, otherNode] = cluster.clientsExcept(firstLeaderId);
   if (pageNode === undefined || otherNode === undefined) throw new Error('there are three nodes');
   const traffic = startLoad(pageNode.url);
   onTestFinished(traffic.stop);

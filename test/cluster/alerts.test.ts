@@ -1,6 +1,6 @@
 /**
- * The alerts and the dashboard of cluster/prometheus/: each alert has a test and a page to read, and a node really has the metrics.
- * test/system/promtool.test.ts runs their tests.
+ * Checks the alerts and the dashboard in cluster/prometheus/: each alert has a test and a runbook, and a node exports
+ * every metric that they use. test/system/promtool.test.ts runs the alert tests.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,16 +13,19 @@ import { writeOidcFiles } from '../support/oidc-files.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
 const rules = read('cluster/prometheus/alerts.yaml');
-const all = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, name = '']) => name);
-const alerts = all(rules, /- alert: (\w+)/g);
+const findMatches = (text: string, pattern: RegExp): string[] =>
+  Array.from(text.matchAll(pattern), ([, name = '']) => name);
+const alerts = findMatches(rules, /- alert: (\w+)/g);
 
 test('each alert has a test, and a section in docs/operations.md', () => {
   expect(alerts.length).toBeGreaterThan(10);
-  expect(all(read('cluster/prometheus/alerts.test.yaml'), /labels: ALERTS\{alertname="(\w+)"/g)).toEqual(alerts);
-  expect(all(read('docs/operations.md'), /^## (Quorate\w+)/gm)).toEqual(alerts);
+  expect(findMatches(read('cluster/prometheus/alerts.test.yaml'), /labels: ALERTS\{alertname="(\w+)"/g)).toEqual(
+    alerts,
+  );
+  expect(findMatches(read('docs/operations.md'), /^## (Quorate\w+)/gm)).toEqual(alerts);
 });
 
-test('a node has every metric that the alerts and the dashboard name', async () => {
+test('a node exports every metric that the alerts and the dashboard use', async () => {
   const directory = createTestDirectory('alerts');
   // Some metrics exist only on nodes with these flags.
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens: [], anonymous: ['metrics'] });
@@ -32,9 +35,9 @@ test('a node has every metric that the alerts and the dashboard name', async () 
   const node = await OneNode.start({ auth, oidc, audit: join(directory, 'audit.log') });
   onTestFinished(async () => node.stop());
   const page = await (await fetch(`${node.url}/metrics`)).text();
-  const metrics = new Set(all(page, /^# TYPE (\w+)/gm));
+  const metrics = new Set(findMatches(page, /^# TYPE (\w+)/gm));
   const queries = `${rules}${read('cluster/prometheus/dashboard.json')}`;
-  const named = new Set(all(queries, /\b((?:quorate|process|http_server|rpc_server)_\w+)/g));
-  // A histogram has its name without these endings.
-  expect([...named].filter((name) => !metrics.has(name.replace(/_(bucket|sum|count)$/, '')))).toEqual([]);
+  const referenced = new Set(findMatches(queries, /\b((?:quorate|process|http_server|rpc_server)_\w+)/g));
+  // A histogram is declared without these suffixes.
+  expect([...referenced].filter((name) => !metrics.has(name.replace(/_(bucket|sum|count)$/, '')))).toEqual([]);
 });

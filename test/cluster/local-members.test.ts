@@ -1,4 +1,4 @@
-/** Which nodes `cluster/bootstrap` starts, by the data that is left. */
+/** How `cluster/bootstrap` decides which nodes to start from the existing data directories. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,17 +9,24 @@ import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Configuration, toNodeId } from '../../src/raft/types.ts';
 import { OneNode } from '../api/one-node.ts';
 
-const voters = (...replicas: string[]): Configuration => createVoterConfiguration(replicas.map(asReplicaId));
-const three = voters('n1#a', 'n2#b', 'n3#c');
+const createConfiguration = (...replicas: string[]): Configuration =>
+  createVoterConfiguration(replicas.map(asReplicaId));
+const threeVoters = createConfiguration('n1#a', 'n2#b', 'n3#c');
 
-function data(replica: string, configuration: Configuration | null = three, index = 0): DataDirectoryInfo {
+function createDirectoryInfo(
+  replica: string,
+  configuration: Configuration | null = threeVoters,
+  index = 0,
+): DataDirectoryInfo {
   const newest = configuration && { index: asIndex(index), configuration };
   return { id: toNodeId(asReplicaId(replica)), replica: asReplicaId(replica), newest };
 }
 
-describe('the members come from the data that is left', () => {
-  it('all of them', () => {
-    expect(deriveMembers([data('n1#a'), data('n2#b'), data('n3#c')])).toEqual({
+describe('deriveMembers', () => {
+  it('lists all members if all directories exist', () => {
+    expect(
+      deriveMembers([createDirectoryInfo('n1#a'), createDirectoryInfo('n2#b'), createDirectoryInfo('n3#c')]),
+    ).toEqual({
       ids: ['n1', 'n2', 'n3'],
       withData: ['n1', 'n2', 'n3'],
       withoutData: [],
@@ -28,10 +35,10 @@ describe('the members come from the data that is left', () => {
   });
 
   it.each([
-    ['is gone', []],
-    ['was emptied and has not been taken back', [data('n2#new', null)]],
-  ])('one whose directory %s is a member without data', (_, found) => {
-    expect(deriveMembers([data('n1#a'), ...found, data('n3#c')])).toEqual({
+    ['is missing', []],
+    ['was wiped and has not rejoined', [createDirectoryInfo('n2#new', null)]],
+  ])('lists a node whose directory %s as a member without data', (_, directories) => {
+    expect(deriveMembers([createDirectoryInfo('n1#a'), ...directories, createDirectoryInfo('n3#c')])).toEqual({
       ids: ['n1', 'n2', 'n3'],
       withData: ['n1', 'n3'],
       withoutData: ['n2'],
@@ -39,32 +46,45 @@ describe('the members come from the data that is left', () => {
     });
   });
 
-  it('a lost majority', () => {
-    expect(deriveMembers([data('n3#c')])).toMatchObject({
+  it('detects a lost majority', () => {
+    expect(deriveMembers([createDirectoryInfo('n3#c')])).toMatchObject({
       withData: ['n3'],
       withoutData: ['n1', 'n2'],
       hasMajority: false,
     });
   });
 
-  it('n4 was added and n1 removed: the newest says so, wherever it stands', () => {
-    const found = [data('n1#a'), data('n2#b'), data('n3#c', voters('n2#b', 'n3#c', 'n4#d'), 70), data('n4#d')];
-    expect(deriveMembers(found)).toMatchObject({ ids: ['n2', 'n3', 'n4'], withoutData: [], hasMajority: true });
+  it('uses the newest configuration, whichever directory contains it', () => {
+    const directories = [
+      createDirectoryInfo('n1#a'),
+      createDirectoryInfo('n2#b'),
+      createDirectoryInfo('n3#c', createConfiguration('n2#b', 'n3#c', 'n4#d'), 70),
+      createDirectoryInfo('n4#d'),
+    ];
+    expect(deriveMembers(directories)).toMatchObject({ ids: ['n2', 'n3', 'n4'], withoutData: [], hasMajority: true });
   });
 
-  it('while the members change, both halves decide', () => {
-    const joint = { ...voters('n1#a', 'n4#d', 'n5#e'), outgoing: three.voters };
-    expect(deriveMembers([data('n1#a', joint), data('n2#b', joint)])?.hasMajority).toBe(false);
-    expect(deriveMembers([data('n1#a', joint), data('n2#b', joint), data('n4#d', joint)])?.hasMajority).toBe(true);
+  it('requires a majority of both voter sets during joint consensus', () => {
+    const joint = { ...createConfiguration('n1#a', 'n4#d', 'n5#e'), outgoing: threeVoters.voters };
+    expect(deriveMembers([createDirectoryInfo('n1#a', joint), createDirectoryInfo('n2#b', joint)])?.hasMajority).toBe(
+      false,
+    );
+    expect(
+      deriveMembers([
+        createDirectoryInfo('n1#a', joint),
+        createDirectoryInfo('n2#b', joint),
+        createDirectoryInfo('n4#d', joint),
+      ])?.hasMajority,
+    ).toBe(true);
   });
 
-  it('none, where no directory belongs to a cluster', () => {
+  it('returns null if no directory belongs to a cluster', () => {
     expect(deriveMembers([])).toBeNull();
-    expect(deriveMembers([data('n1#a', null)])).toBeNull();
+    expect(deriveMembers([createDirectoryInfo('n1#a', null)])).toBeNull();
   });
 });
 
-test('a data directory says who the members are; not while a node runs on it', async () => {
+test('reads the members from a data directory, but not while its node is running', async () => {
   const parent = mkdtempSync(join(tmpdir(), 'quorate-members-'));
   const node = await OneNode.start({}, join(parent, 'n1'));
   await expect(readDataDirectories(parent)).rejects.toMatchObject({ code: 'locked' });
@@ -79,8 +99,8 @@ test('a data directory says who the members are; not while a node runs on it', a
   expect(await readDataDirectories(parent)).toEqual([]);
 });
 
-test('a node has the same ports whoever else is there', () => {
-  const ports = (...ids: string[]): number[] => assignPorts(4317, ids).map(({ grpc }) => grpc);
-  expect(ports('n1', 'n2', 'n3')).toEqual([4317, 4327, 4337]);
-  expect(ports('n2', 'spare', 'n4')).toEqual([4327, 4357, 4347]);
+test('assigns a node the same ports regardless of the other nodes', () => {
+  const getGrpcPorts = (...ids: string[]): number[] => assignPorts(4317, ids).map(({ grpc }) => grpc);
+  expect(getGrpcPorts('n1', 'n2', 'n3')).toEqual([4317, 4327, 4337]);
+  expect(getGrpcPorts('n2', 'spare', 'n4')).toEqual([4327, 4357, 4347]);
 });

@@ -1,4 +1,7 @@
-/** What Kubernetes makes of the StatefulSet in cluster/k8s: the pods, as far as tests need them. */
+/**
+ * Derives the pods that Kubernetes would create from the StatefulSet in cluster/k8s, with only the fields that tests
+ * need.
+ */
 import { parseAge } from '../../src/config/flag-values.ts';
 import type { Manifest } from './manifest-schema.ts';
 
@@ -25,25 +28,25 @@ interface Container {
 export interface Pod {
   readonly name: string;
   readonly environment: Readonly<Record<string, string>>;
-  /** What Kubernetes runs in the pod before it stops the node. */
+  /** The command that Kubernetes runs before it stops the node. */
   readonly preStop: readonly string[];
 }
 
-export function podOf({ metadata, spec }: StatefulSet, ordinal: number): Pod {
+export function derivePod({ metadata, spec }: StatefulSet, ordinal: number): Pod {
   const name = `${metadata.name}-${ordinal}`;
   const [{ env, lifecycle }] = spec.template.spec.containers;
-  const valueOf = ({ value, valueFrom }: Container['env'][number]): string => {
+  const resolveValue = ({ value, valueFrom }: Container['env'][number]): string => {
     if (value !== undefined) return value;
     if (valueFrom?.fieldRef.fieldPath === 'metadata.name') return name;
     throw new Error(`this test does not know ${JSON.stringify(valueFrom)}`);
   };
-  const environment = Object.fromEntries(env.map((one) => [one.name, valueOf(one)]));
+  const environment = Object.fromEntries(env.map((variable) => [variable.name, resolveValue(variable)]));
   return { name, environment, preStop: lifecycle.preStop.exec.command };
 }
 
-/** How long a pod waits at most before the node in it is told to stop. */
-export function waitMsOf(set: StatefulSet): number {
-  const { preStop } = podOf(set, 0);
+/** Returns the maximum time that the preStop hook waits. */
+export function getPreStopWaitMs(statefulSet: StatefulSet): number {
+  const { preStop } = derivePod(statefulSet, 0);
   const waitMs = parseAge(preStop[preStop.indexOf('--wait') + 1] ?? '');
   if (typeof waitMs !== 'number') throw new Error('preStop has no --wait');
   return waitMs;

@@ -1,4 +1,4 @@
-/** The agent of the sample shop: its traces lead from the question of a customer to what failed. */
+/** The traces of the sample shop's agent lead from a customer's question to the failing service. */
 import { expect, test } from 'vitest';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../../cluster/sample/seeded-random.ts';
@@ -8,16 +8,16 @@ import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { runSync } from '../../src/platform/executor.ts';
 
-test('the first conversation has a question, a tool, and the failed payment behind it', () => {
+test('the first conversation contains a question, tool calls, and the failed payment behind one of them', () => {
   const random = new SeededRandom(1);
   const shop = createSampleShop(random);
   const agent = new SupportAgent(shop, random);
-  const said = new Conversation();
+  const conversation = new Conversation();
   const [first = [], second = []] = [1, 2].map(() => {
-    const spansOf: SampleSpans = new Map();
-    shop.encode(agent.nextTurn(), 1_798_000_000_000, spansOf);
-    const spans = readTrace(encodeSampleExport(spansOf));
-    return [...toTurnSteps(spans, runSync(said.readSteps(spans)).steps)];
+    const sampleSpans: SampleSpans = new Map();
+    shop.encode(agent.nextTurn(), 1_798_000_000_000, sampleSpans);
+    const spans = readTrace(encodeSampleExport(sampleSpans));
+    return [...toTurnSteps(spans, runSync(conversation.readSteps(spans)).steps)];
   });
   expect(first.map(({ tool }) => tool?.name ?? null)).toEqual([null, 'find_order', null, 'place_order', null]);
   expect(first[0]?.said[1]?.parts).toMatchObject([

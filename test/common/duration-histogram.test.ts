@@ -1,4 +1,4 @@
-/** Durations in buckets, against the durations themselves. */
+/** Compares the bucketed duration histogram with the exact durations. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { getBucketUpperBoundNs, toFineBucket } from '../../src/common/duration-buckets.ts';
@@ -9,33 +9,33 @@ import {
   computeQuantileNs,
 } from '../../src/common/duration-histogram.ts';
 
-const counted = (ns: readonly number[]): DurationHistogram =>
-  mergeDurations(ns.map((one) => ({ longestNs: one, buckets: [toFineBucket(one)], counts: [1] })));
+const createHistogram = (ns: readonly number[]): DurationHistogram =>
+  mergeDurations(ns.map((durationNs) => ({ longestNs: durationNs, buckets: [toFineBucket(durationNs)], counts: [1] })));
 
-test('a single call is what all of them stayed within', () => {
-  for (const ms of [300, 120, 0.004]) expect(computeQuantileNs(counted([ms * 1e6]), 0.5)).toBe(ms * 1e6);
-  expect(computeQuantileNs(counted([]), 0.5)).toBeNull();
+test('the median of a single duration is exact, and an empty histogram has none', () => {
+  for (const ms of [300, 120, 0.004]) expect(computeQuantileNs(createHistogram([ms * 1e6]), 0.5)).toBe(ms * 1e6);
+  expect(computeQuantileNs(createHistogram([]), 0.5)).toBeNull();
 });
 
-test('what a share of the calls stayed within is true, and at most 6.25 % too long', () => {
+test('a quantile is never too low, and at most 6.25% too high', () => {
   const duration = fc.oneof(fc.nat(100), fc.nat(), fc.integer({ min: 1, max: 2 ** 52 }));
   fc.assert(
     fc.property(
       fc.array(duration, { minLength: 1, maxLength: 40 }),
       fc.integer({ min: 1, max: 100 }),
-      (all, percent) => {
-        const ordered = all.toSorted((one, other) => one - other);
-        const exact = ordered[Math.ceil((percent * all.length) / 100) - 1] as number;
-        const within = computeQuantileNs(counted(all), percent / 100) as number;
-        expect(within).toBeGreaterThanOrEqual(exact);
-        expect(within).toBeLessThanOrEqual(Math.max(1, 1.0625 * exact));
-        expect(within).toBeLessThanOrEqual(Math.max(...all));
+      (durationsNs, percent) => {
+        const sorted = durationsNs.toSorted((a, b) => a - b);
+        const exact = sorted[Math.ceil((percent * durationsNs.length) / 100) - 1] as number;
+        const estimate = computeQuantileNs(createHistogram(durationsNs), percent / 100) as number;
+        expect(estimate).toBeGreaterThanOrEqual(exact);
+        expect(estimate).toBeLessThanOrEqual(Math.max(1, 1.0625 * exact));
+        expect(estimate).toBeLessThanOrEqual(Math.max(...durationsNs));
       },
     ),
   );
 });
 
-test('a duration is in the bucket that ends with it or later, and not in the one before', () => {
+test('a duration falls in the first bucket whose upper bound is not below it', () => {
   fc.assert(
     fc.property(fc.integer({ min: 2, max: 2 ** 52 }), (ns) => {
       const bucket = toFineBucket(ns);
@@ -45,8 +45,10 @@ test('a duration is in the bucket that ends with it or later, and not in the one
   );
 });
 
-test('buckets that double still give limits that hold', () => {
+test('quantiles from power-of-two buckets are valid upper bounds', () => {
   const durations = fromPowerOfTwoBuckets([0, 0, 3, 1]);
-  expect([0.5, 0.75, 0.95].map((share) => computeQuantileNs(durations as DurationHistogram, share))).toEqual([4, 4, 8]);
+  expect([0.5, 0.75, 0.95].map((quantile) => computeQuantileNs(durations as DurationHistogram, quantile))).toEqual([
+    4, 4, 8,
+  ]);
   expect(fromPowerOfTwoBuckets([0, 0])).toBeNull();
 });

@@ -1,4 +1,4 @@
-/** The file of --auth: what it means, and what is refused. */
+/** Parsing and validation of the `--auth` file. */
 import { describe, expect, test } from 'vitest';
 import { parseAuthFile } from '../../src/config/auth-file.ts';
 
@@ -7,7 +7,7 @@ const hashB = 'b'.repeat(64);
 const shop = { name: 'shop', sha256: hashA, roles: ['write'] };
 const parse = (...tokens: object[]) => parseAuthFile(JSON.stringify({ tokens }));
 
-test('tokens, roles and limits', () => {
+test('parses tokens, certificates, roles and rate limits', () => {
   const file = parseAuthFile(
     JSON.stringify({
       tokens: [
@@ -31,20 +31,20 @@ test('tokens, roles and limits', () => {
   });
 });
 
-test('what has one meaning is taken: a hash as `sha256sum` prints it, numbers, and a text in place of a list', () => {
+test('accepts unambiguous variants: `sha256sum` output, plain numbers, and a string instead of a list', () => {
   const tokens = [{ name: 'a', sha256: `${hashA}  -\n`, roles: 'Read, write', services: 'cart', bytesPerSecond: 5e6 }];
   expect(parseAuthFile(`\uFEFF${JSON.stringify({ tokens })}`)).toEqual(
     parse({ name: 'a', sha256: hashA, roles: ['read', 'write'], services: ['cart'], bytesPerSecond: '5MB' }),
   );
 });
 
-test('a mistake has its line', () => {
+test('reports the line of an error', () => {
   const text = JSON.stringify({ tokens: [shop, { ...shop, sha256: hashB, roles: ['reed'] }] }, null, 1);
-  const line = text.split('\n').findIndex((one) => one.includes('reed'));
+  const line = text.split('\n').findIndex((candidate) => candidate.includes('reed'));
   expect(() => parseAuthFile(text)).toThrow(`line ${line}: tokens[1].roles can have write`);
 });
 
-describe('a mistake is named by its place, and nothing of the file is quoted', () => {
+describe('an error names its location without quoting the file', () => {
   const secret = 'my-real-token';
   test.each([
     ['', 'the file is not JSON'],
@@ -78,10 +78,10 @@ describe('a mistake is named by its place, and nothing of the file is quoted', (
     [{ bytesPerSecond: 10 }, 'line 1: tokens[1].bytesPerSecond must be text such as "10MB"'],
     [{ burstBytes: '10MB' }, 'tokens[1] has burstBytes without bytesPerSecond'],
     [{ bytesPerSecond: '2MB' }, 'tokens[1] has another limit than an entry before it with the same name'],
-  ])('%j', (wrong, message) => {
+  ])('%j', (overrides, message) => {
     const both = [
       { ...shop, bytesPerSecond: '1MB' },
-      { ...shop, sha256: hashB, ...wrong },
+      { ...shop, sha256: hashB, ...overrides },
     ];
     expect(() => parse(...both)).toThrow(message);
     expect(() => parse(...both)).not.toThrow(secret);

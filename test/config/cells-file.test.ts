@@ -1,11 +1,11 @@
-/** The file of --cells: what it means, and what is refused. */
+/** Parsing and validation of the `--cells` file. */
 import { expect, test } from 'vitest';
 import { parseCellsFile } from '../../src/config/cells-file.ts';
 
 const a = { name: 'a', state: 'write', urls: ['http://10.0.0.1:4318', 'http://10.0.0.2:4318/'] };
 const parse = (...cells: unknown[]) => parseCellsFile(JSON.stringify({ cells }));
 
-test('each cell has a name, a state and addresses', () => {
+test('parses the name, state and URLs of each cell', () => {
   const b = { name: 'old.eu-1', state: 'gone', urls: ['https://quorate.example'], weight: 2.5 };
   expect(parse(a, b)).toEqual([{ ...a, urls: ['http://10.0.0.1:4318', 'http://10.0.0.2:4318'] }, b]);
 });
@@ -23,6 +23,6 @@ test.each([
   [[{ ...a, url: 'http://b' }], 'cells[0] has an unknown key: did you mean "urls"?'],
   [[a, { ...a, urls: ['http://b'] }], 'cells[1] has the same name as a cell before it'],
   [[a, { ...a, name: 'b' }], 'cells[1] has an address that a cell before it has, too'],
-])('%j: %s', (cells, message) => {
+])('rejects %j: %s', (cells, message) => {
   expect(() => parse(...cells)).toThrow(message);
 });

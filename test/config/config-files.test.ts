@@ -1,4 +1,4 @@
-/** All JSON configuration files have the same tolerance, error format and exit code. */
+/** All JSON configuration files share the same lenient syntax, error format and exit code. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

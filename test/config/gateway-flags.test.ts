@@ -1,18 +1,18 @@
-/** What `quorate gateway` says about wrong settings. */
+/** Parsing and validation of the `quorate gateway` flags. */
 import { expect, test } from 'vitest';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 
 const read = (flags: Readonly<Record<string, string>>) =>
   readGatewayConfig({ flags, environment: {}, readFile: () => '' });
 
-test('addresses of members may lack the scheme, and each counts once', () => {
+test('member URLs may omit the scheme, and are deduplicated', () => {
   expect(read({ members: '10.0.0.1:4318, http://10.0.0.1:4318/,https://n2:4318' }).members).toEqual([
     'http://10.0.0.1:4318',
     'https://n2:4318',
   ]);
 });
 
-test('headers for the endpoints of other signals have the form of OTEL_EXPORTER_OTLP_HEADERS', () => {
+test('headers for forwarded signals use the format of OTEL_EXPORTER_OTLP_HEADERS', () => {
   const flags = { members: 'n1:4318', 'logs-headers': 'X-Scope-OrgID=shop, authorization=Basic%20YTpi=' };
   expect(read(flags).signals.headers).toEqual({
     metrics: {},
@@ -29,6 +29,6 @@ test.each([
   [{ members: 'http://n1:4318/v1/traces' }, 'Use HTTP addresses of nodes'],
   [{ members: 'http://n1:4318', http: 'localhost:4317' }, 'both listen at port 4317'],
   [{ members: 'http://n1:4318', 'client-certificates': 'required' }, '--tls is missing'],
-])('%j: %s', (flags, message) => {
+])('rejects %j: %s', (flags, message) => {
   expect(() => read(flags)).toThrow(message);
 });

@@ -1,4 +1,4 @@
-/** What is wrong with a JSON file, in words: the line, and what to write. */
+/** The JSON configuration parser, whose errors give the line and suggest a fix. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readJson } from '../../src/config/json-text.ts';
@@ -19,17 +19,17 @@ test.each([
   ['{"a": 1', 'line 1: the file ends too early: write "}" at its end'],
   ['{"a": 1}}', 'line 1: remove what follows the last bracket'],
   ['{"a": }', 'line 1: a value is missing'],
-])('%j', (text, message) => {
+])('rejects %j', (text, message) => {
   expect(() => readJson(text)).toThrow(new SyntaxError(message));
 });
 
-test('comments and a last comma are fine', () => {
+test('accepts comments and trailing commas', () => {
   const text = '// mine\n{\n# a week\n"a": [1, "//", /* two\n lines */ 2,], // http://x\n"b": 7,\n}\n';
   const { value, findLine } = readJson(text);
   expect({ value, line: findLine('b') }).toEqual({ value: { a: [1, '//', 2], b: 7 }, line: 6 });
 });
 
-test('every JSON is read, and each value has its line', () => {
+test('parses any valid JSON object or array, and finds the line of each value', () => {
   fc.assert(
     fc.property(fc.oneof(fc.dictionary(fc.string(), fc.jsonValue()), fc.array(fc.jsonValue())), (value) => {
       expect(readJson(JSON.stringify(value, null, 2)).value).toEqual(JSON.parse(JSON.stringify(value)));

@@ -8,7 +8,7 @@ const read = (flags: Record<string, string>) =>
     readFile: () => '{}',
   }).config.nats;
 
-test('several servers, with the usual port where none is given', () => {
+test('parses several servers, and applies the default port', () => {
   expect(read({ nats: 'nats://a:4333,nats://b', 'nats-ingest': 'otel.spans' })).toEqual({
     servers: ['a:4333', 'b:4222'],
     isTls: false,
@@ -28,6 +28,6 @@ test.each([
   [{ nats: 'http://a' }, /is not the URL of a NATS server/],
   [{ nats: 'nats://a', 'nats-ingest': 'otel.>' }, /is not the subject of a message/],
   [{ 'nats-ingest': 'otel.spans' }, /^--nats is missing\. With --nats-ingest/],
-])('%j is refused', (flags, why) => {
-  expect(() => read(flags as Record<string, string>)).toThrow(why);
+])('rejects %j', (flags, message) => {
+  expect(() => read(flags as Record<string, string>)).toThrow(message);
 });

@@ -9,92 +9,98 @@ import { limits, settableLimits } from '../../src/common/limits.ts';
 import { findNearestName } from '../../src/common/nearest-name.ts';
 
 const cluster = 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319';
-const complete = { id: 'n1', data: '/data/n1', cluster };
+const requiredFlags = { id: 'n1', data: '/data/n1', cluster };
 
-interface Given {
+interface Inputs {
   readonly flags?: Record<string, unknown>;
   readonly environment?: Record<string, string>;
   readonly file?: unknown;
 }
-function read({ flags = {}, environment = {}, file }: Given): { config: NodeConfig; warnings: string[] } {
+function read({ flags = {}, environment = {}, file }: Inputs): { config: NodeConfig; warnings: string[] } {
   const readFile = (path: string): string => {
     if (file === undefined) throw Object.assign(new Error(`no file ${path}`), { code: 'ENOENT' });
     return typeof file === 'string' ? file : JSON.stringify(file);
   };
   return readNodeConfig({ flags, environment, readFile });
 }
-const config = (given: Given): NodeConfig => read(given).config;
-function mistake(given: Given): string {
+const config = (inputs: Inputs): NodeConfig => read(inputs).config;
+function readError(inputs: Inputs): string {
   try {
-    read(given);
+    read(inputs);
   } catch (error) {
     return (error as Error).message;
   }
   throw new Error('accepted');
 }
 
-describe('where a setting comes from', () => {
-  it('flag over environment over file over default', () => {
-    const file = { ...complete, http: '127.0.0.1:1', 'log-level': 'trace', peer: '127.0.0.1:2' };
+describe('setting sources', () => {
+  it('the order of precedence is flag, environment, file, default', () => {
+    const file = { ...requiredFlags, http: '127.0.0.1:1', 'log-level': 'trace', peer: '127.0.0.1:2' };
     const environment = { QUORATE_CONFIG: '/c.json', QUORATE_HTTP: '127.0.0.1:3', QUORATE_LOG_LEVEL: 'debug' };
     const { http, logLevel, peer, mode } = config({ flags: { 'log-level': 'warn' }, environment, file });
     expect([logLevel, http.port, peer.port, mode]).toEqual(['warn', 3, 2, null]);
   });
 
-  it('every setting has a variable of its own', () => {
+  it('every setting has a distinct environment variable', () => {
     const names = [...Object.keys(nodeSettings), ...Object.keys(traceGetSettings)].map(toVariableName);
     expect(new Set(names).size).toBe(names.length);
   });
 
-  it('the data directory is absolute', () => {
-    expect(config({ flags: { ...complete, data: 'x/../y' } }).data).toBe(`${process.cwd()}/y`);
+  it('the data directory is resolved to an absolute path', () => {
+    expect(config({ flags: { ...requiredFlags, data: 'x/../y' } }).data).toBe(`${process.cwd()}/y`);
   });
 
-  it('IPv6 addresses stand in brackets, there and back', () => {
-    const { http } = config({ flags: { ...complete, http: '[::1]:4318' } });
+  it('IPv6 addresses are parsed and formatted with brackets', () => {
+    const { http } = config({ flags: { ...requiredFlags, http: '[::1]:4318' } });
     expect(http).toEqual({ host: '::1', port: 4318 });
     expect(formatAddress(http)).toBe('[::1]:4318');
   });
 });
 
-describe('pages that may use a node', () => {
+describe('CORS origins', () => {
   it.each([
     ['*', ['*']],
     ['HTTPS://Shop.Example:443/, http://localhost:8080', ['https://shop.example', 'http://localhost:8080']],
     ['chrome-extension://abcdef,http://[::1]:80', ['chrome-extension://abcdef', 'http://[::1]']],
-  ])('%s', (text, origins) => {
-    expect(config({ flags: { ...complete, 'cors-origins': text } }).corsOrigins).toEqual(origins);
+  ])('normalizes %s', (text, origins) => {
+    expect(config({ flags: { ...requiredFlags, 'cors-origins': text } }).corsOrigins).toEqual(origins);
   });
 
   it.each(['', 'shop.example', 'https://shop.example/app', 'https://*.shop.example', 'null', 'https://a b'])(
-    '"%s" is refused',
+    'rejects "%s"',
     (text) => {
-      expect(() => config({ flags: { ...complete, 'cors-origins': text } })).toThrow(
+      expect(() => config({ flags: { ...requiredFlags, 'cors-origins': text } })).toThrow(
         `--cors-origins: ${JSON.stringify(text)} is not ORIGIN,ORIGIN,... or *, for example https://shop.example`,
       );
     },
   );
 });
 
-describe('where a node listens for the others, and what it says of itself', () => {
+describe('listen and advertised addresses', () => {
   const joining = { cluster: undefined, join: '10.0.0.1:4319' };
   it.each([
-    ['an address that may be that of a router', {}, '[::]:4319', '10.0.0.1:4319', '10.0.0.1:4318'],
-    ['its own name, here perhaps 127.0.1.1', { cluster: 'n1=m1:5' }, '[::]:5', 'm1:5', 'm1:4318'],
+    ['an address that may belong to a router', {}, '[::]:4319', '10.0.0.1:4319', '10.0.0.1:4318'],
+    ['a host name that may resolve to 127.0.1.1 locally', { cluster: 'n1=m1:5' }, '[::]:5', 'm1:5', 'm1:4318'],
     ['a local cluster', { cluster: 'n1=127.0.0.1:5' }, '127.0.0.1:5', '127.0.0.1:5', 'localhost:4318'],
     ['localhost', { cluster: 'n1=localhost:5', http: '[::1]:6' }, 'localhost:5', 'localhost:5', '[::1]:6'],
     ['one interface', { peer: '10.9.0.1:7' }, '10.9.0.1:7', '10.0.0.1:4319', '10.0.0.1:4318'],
     ['HTTP on one interface', { http: '10.9.0.1:80' }, '[::]:4319', '10.0.0.1:4319', '10.9.0.1:80'],
-    ['HTTP on all', { http: '0.0.0.0:80' }, '[::]:4319', '10.0.0.1:4319', '10.0.0.1:80'],
-    ['an outer name', { advertise: 'q.example' }, '[::]:4319', '10.0.0.1:4319', 'q.example:4318'],
-    ['an outer address', { advertise: 'fd00::1' }, '[::]:4319', '10.0.0.1:4319', '[fd00::1]:4318'],
-    ['alone and everywhere', { cluster: 'n1=0.0.0.0:5' }, '[::]:5', '0.0.0.0:5', 'localhost:4318'],
-    ['joining', { ...joining, peer: '10.0.0.4:5' }, '10.0.0.4:5', '10.0.0.4:5', '10.0.0.4:4318'],
-    ['joining by its name', { ...joining, peer: 'm4:5' }, '[::]:5', 'm4:5', 'm4:4318'],
-    ['joining, an outer name', { ...joining, peer: '0.0.0.0:5', advertise: 'm4' }, '0.0.0.0:5', 'm4:5', 'm4:4318'],
-  ])('%s', (_title, flags, listens, reached, http) => {
-    const { peer, advertised } = config({ flags: { ...complete, ...flags } });
-    expect([peer, advertised.peer, advertised.http].map(formatAddress)).toEqual([listens, reached, http]);
+    ['HTTP on all interfaces', { http: '0.0.0.0:80' }, '[::]:4319', '10.0.0.1:4319', '10.0.0.1:80'],
+    ['an external name', { advertise: 'q.example' }, '[::]:4319', '10.0.0.1:4319', 'q.example:4318'],
+    ['an external address', { advertise: 'fd00::1' }, '[::]:4319', '10.0.0.1:4319', '[fd00::1]:4318'],
+    ['a single node on all interfaces', { cluster: 'n1=0.0.0.0:5' }, '[::]:5', '0.0.0.0:5', 'localhost:4318'],
+    ['a joining node', { ...joining, peer: '10.0.0.4:5' }, '10.0.0.4:5', '10.0.0.4:5', '10.0.0.4:4318'],
+    ['a joining node with a host name', { ...joining, peer: 'm4:5' }, '[::]:5', 'm4:5', 'm4:4318'],
+    [
+      'a joining node with an external name',
+      { ...joining, peer: '0.0.0.0:5', advertise: 'm4' },
+      '0.0.0.0:5',
+      'm4:5',
+      'm4:4318',
+    ],
+  ])('derives them for %s', (_title, flags, listenAddress, reached, http) => {
+    const { peer, advertised } = config({ flags: { ...requiredFlags, ...flags } });
+    expect([peer, advertised.peer, advertised.http].map(formatAddress)).toEqual([listenAddress, reached, http]);
   });
 
   it.each([
@@ -104,57 +110,57 @@ describe('where a node listens for the others, and what it says of itself', () =
     [{ cluster: 'n1=0.0.0.0:5,n2=m2:5' }, 'gives n1 the host 0.0.0.0, where no other node reaches it'],
     [{ http: '127.0.0.1:4319' }, '--http and --peer both listen at port 4319; give each a port of its own.'],
     [{ grpc: '127.0.0.1:4318' }, '--http and --grpc both listen at port 4318; give each a port of its own.'],
-  ])('refused: %o', (flags, message) => {
-    expect(mistake({ flags: { ...complete, ...flags } })).toContain(message);
+  ])('rejects %o', (flags, message) => {
+    expect(readError({ flags: { ...requiredFlags, ...flags } })).toContain(message);
   });
 });
 
-describe('a node that joins', () => {
-  const { cluster: _, ...alone } = complete;
-  const joining = { ...alone, join: '10.0.0.1:4319', peer: '10.0.0.4:4319' };
+describe('a joining node', () => {
+  const { cluster: _, ...withoutCluster } = requiredFlags;
+  const joining = { ...withoutCluster, join: '10.0.0.1:4319', peer: '10.0.0.4:4319' };
 
-  it('names a member and itself instead of all members', () => {
+  it('needs only the address of one member and its own', () => {
     const { cluster: members, join, peer } = config({ flags: joining });
     expect({ members, join, peer }).toEqual({
       members: new Map(),
       join: { host: '10.0.0.1', port: 4319 },
       peer: { host: '10.0.0.4', port: 4319 },
     });
-    expect(config({ flags: complete }).join).toBeNull();
+    expect(config({ flags: requiredFlags }).join).toBeNull();
   });
 
   it.each([
     [
-      'neither',
-      alone,
+      'neither --cluster nor --join',
+      withoutCluster,
       '--cluster is missing. For a new cluster, give --cluster ID=HOST:PORT,... or set QUORATE_CLUSTER,',
     ],
-    ['both', { ...complete, join: '10.0.0.1:4319' }, '--cluster and --join are both given'],
+    ['both --cluster and --join', { ...requiredFlags, join: '10.0.0.1:4319' }, '--cluster and --join are both given'],
     [
-      'no address of its own',
-      { ...alone, join: '10.0.0.1:4319' },
+      'no --peer',
+      { ...withoutCluster, join: '10.0.0.1:4319' },
       '--peer is missing. With --join, give --peer HOST:PORT',
     ],
-    ['no address of a member', { ...joining, join: 'n1' }, '--join: "n1" is not an address. Use HOST:PORT'],
-  ])('%s', (_title, flags, message) => {
-    expect(mistake({ flags })).toContain(message);
+    ['an invalid --join address', { ...joining, join: 'n1' }, '--join: "n1" is not an address. Use HOST:PORT'],
+  ])('is rejected with %s', (_title, flags, message) => {
+    expect(readError({ flags })).toContain(message);
   });
 });
 
 describe('limits', () => {
-  it('every limit that can be set has a flag, with the value of limits.ts as its default', () => {
+  it('every configurable limit has a flag whose default comes from limits.ts', () => {
     for (const name of settableLimits) {
       const setting = nodeSettings[toLimitFlagName(name) as keyof typeof nodeSettings];
-      const byDefault = 'default' in setting ? setting.parse(setting.default) : null;
-      expect([name, byDefault]).toEqual([name, limits[name]]);
+      const defaultValue = 'default' in setting ? setting.parse(setting.default) : null;
+      expect([name, defaultValue]).toEqual([name, limits[name]]);
     }
-    expect(config({ flags: complete }).limits).toEqual(
+    expect(config({ flags: requiredFlags }).limits).toEqual(
       Object.fromEntries(settableLimits.map((name) => [name, limits[name]])),
     );
   });
 
-  it('sizes have units, and what is set is what counts', () => {
-    const flags = { ...complete, 'request-bytes-max': '1MiB', 'value-bytes-max': '4096', 'events-max': '0' };
+  it('flags override the defaults, and sizes accept units', () => {
+    const flags = { ...requiredFlags, 'request-bytes-max': '1MiB', 'value-bytes-max': '4096', 'events-max': '0' };
     expect(config({ flags }).limits).toMatchObject({ requestBytesMax: 1 << 20, valueBytesMax: 4096, eventsMax: 0 });
   });
 
@@ -166,36 +172,39 @@ describe('limits', () => {
     ['span-bytes-max', '5MiB', 'to 4MiB'],
     ['attributes-max', '-1', 'is not allowed. Use a whole number from 1 to 1000000.'],
     ['headers-timeout-ms', '40000', 'more than --request-timeout-ms 30000'],
-  ])('--%s %s', (name, value, message) => {
-    expect(mistake({ flags: { ...complete, [name]: value } })).toContain(message);
-    expect(mistake({ flags: { ...complete, [name]: value } })).toContain(`--${name}: `);
+  ])('rejects --%s %s', (name, value, message) => {
+    expect(readError({ flags: { ...requiredFlags, [name]: value } })).toContain(message);
+    expect(readError({ flags: { ...requiredFlags, [name]: value } })).toContain(`--${name}: `);
   });
 
-  it('no two of the ports are the same', () => {
-    const flags = { ...complete, grpc: '127.0.0.1:9', http: '127.0.0.1:9' };
-    expect(mistake({ flags })).toContain('--http and --grpc both listen at port 9');
+  it('rejects two listeners on the same port', () => {
+    const flags = { ...requiredFlags, grpc: '127.0.0.1:9', http: '127.0.0.1:9' };
+    expect(readError({ flags })).toContain('--http and --grpc both listen at port 9');
   });
 });
 
 describe('retention', () => {
-  const day = 86_400_000;
+  const dayMs = 86_400_000;
 
-  it('is for ever unless something is said, of age and of bytes each', () => {
-    expect(config({ flags: complete }).retention).toEqual({ ageMs: null, bytes: null });
-    expect(config({ flags: { ...complete, retention: '7d' } }).retention).toEqual({ ageMs: 7 * day, bytes: null });
+  it('is unlimited by default, and age and size are set independently', () => {
+    expect(config({ flags: requiredFlags }).retention).toEqual({ ageMs: null, bytes: null });
+    expect(config({ flags: { ...requiredFlags, retention: '7d' } }).retention).toEqual({
+      ageMs: 7 * dayMs,
+      bytes: null,
+    });
     const environment = { QUORATE_RETENTION_BYTES: '50GB' };
-    expect(config({ flags: complete, environment }).retention).toEqual({ ageMs: null, bytes: 50e9 });
+    expect(config({ flags: requiredFlags, environment }).retention).toEqual({ ageMs: null, bytes: 50e9 });
   });
 
   it.each([
-    ['7d', 7 * day],
-    ['36h', 1.5 * day],
+    ['7d', 7 * dayMs],
+    ['36h', 1.5 * dayMs],
     ['90m', 5_400_000],
     ['45s', 45_000],
     ['1s', 1_000],
-    ['36500d', 36_500 * day],
-  ])('ages have units: %s', (text, ageMs) => {
-    expect(config({ flags: { ...complete, retention: text } }).retention.ageMs).toBe(ageMs);
+    ['36500d', 36_500 * dayMs],
+  ])('parses and formats the age %s', (text, ageMs) => {
+    expect(config({ flags: { ...requiredFlags, retention: text } }).retention.ageMs).toBe(ageMs);
     expect(formatAge(ageMs)).toBe(text);
   });
 
@@ -206,111 +215,111 @@ describe('retention', () => {
     ['1000KiB', 1_024_000],
     ['1234567B', 1_234_567],
     ['1000TB', 1e15],
-  ])('bytes have units, of disks and of memory: %s', (text, bytes) => {
-    expect(config({ flags: { ...complete, 'retention-bytes': text } }).retention.bytes).toBe(bytes);
-    expect(config({ flags: { ...complete, 'retention-bytes': formatBytes(bytes) } }).retention.bytes).toBe(bytes);
+  ])('parses sizes in decimal and binary units: %s', (text, bytes) => {
+    expect(config({ flags: { ...requiredFlags, 'retention-bytes': text } }).retention.bytes).toBe(bytes);
+    expect(config({ flags: { ...requiredFlags, 'retention-bytes': formatBytes(bytes) } }).retention.bytes).toBe(bytes);
   });
 
-  it('bytes alone are bytes', () => {
-    expect(config({ flags: { ...complete, 'retention-bytes': '1000000' } }).retention.bytes).toBe(1e6);
+  it('treats a size without a unit as bytes', () => {
+    expect(config({ flags: { ...requiredFlags, 'retention-bytes': '1000000' } }).retention.bytes).toBe(1e6);
     expect([2 ** 31, 50e9, 1_234_567].map(formatBytes)).toEqual(['2GiB', '50GB', '1234567B']);
   });
 
-  it.each(['x', '7', '0d', '-1d', '3M', 'd', '36501d', '1,5d', '500ms', '7d 3'])('"%s" is no age', (text) => {
-    expect(mistake({ flags: { ...complete, retention: text } })).toBe(
+  it.each(['x', '7', '0d', '-1d', '3M', 'd', '36501d', '1,5d', '500ms', '7d 3'])('rejects the age "%s"', (text) => {
+    expect(readError({ flags: { ...requiredFlags, retention: text } })).toBe(
       `--retention: ${JSON.stringify(text)} is not an age. Use 1s to 36500d, for example 7d, 36h, 90m or 45s.`,
     );
   });
 
-  it.each(['x', '0', '999999', '1,5GB', '-1GB', '1001TB', 'GB', '1000000i'])('"%s" is no number of bytes', (text) => {
-    expect(mistake({ flags: { ...complete, 'retention-bytes': text } })).toBe(
+  it.each(['x', '0', '999999', '1,5GB', '-1GB', '1001TB', 'GB', '1000000i'])('rejects the size "%s"', (text) => {
+    expect(readError({ flags: { ...requiredFlags, 'retention-bytes': text } })).toBe(
       `--retention-bytes: ${JSON.stringify(text)} is not a number of bytes. Use 1MB to 1000TB, for example 50GB, 500MB or 2GiB.`,
     );
   });
 });
 
 describe('free space', () => {
-  const gibi = 1024 ** 3;
+  const gibibyte = 1024 ** 3;
 
   it.each([
     ['3%', { percent: 3, bytes: Number.POSITIVE_INFINITY }],
-    ['10GiB', { percent: 50, bytes: 10 * gibi }],
-  ])('is a share of the disk or bytes: %s', (text, freeSpaceMin) => {
-    expect(config({ flags: { ...complete, 'free-space-min': text } }).freeSpaceMin).toEqual(freeSpaceMin);
-    expect(config({ flags: complete }).freeSpaceMin).toEqual({ percent: 5, bytes: 2 * gibi });
+    ['10GiB', { percent: 50, bytes: 10 * gibibyte }],
+  ])('accepts a percentage or a size: %s', (text, freeSpaceMin) => {
+    expect(config({ flags: { ...requiredFlags, 'free-space-min': text } }).freeSpaceMin).toEqual(freeSpaceMin);
+    expect(config({ flags: requiredFlags }).freeSpaceMin).toEqual({ percent: 5, bytes: 2 * gibibyte });
   });
 
-  it.each(['x', '5', '51%', '5,5%', '%'])('"%s" is none', (text) => {
-    expect(mistake({ flags: { ...complete, 'free-space-min': text } })).toBe(
+  it.each(['x', '5', '51%', '5,5%', '%'])('rejects "%s"', (text) => {
+    expect(readError({ flags: { ...requiredFlags, 'free-space-min': text } })).toBe(
       `--free-space-min: ${JSON.stringify(text)} is not an amount of free space. Use 0% to 50% of the disk, or bytes, for example 500MB or 2GiB.`,
     );
   });
 });
 
-describe('a wrong value names itself and what is allowed', () => {
-  const cases: readonly [title: string, given: Given, sentence: string][] = [
+describe('an error names the invalid value and what is allowed', () => {
+  const cases: readonly [title: string, inputs: Inputs, message: string][] = [
     [
       'from the environment',
-      { flags: complete, environment: { QUORATE_HTTP: 'abc' } },
+      { flags: requiredFlags, environment: { QUORATE_HTTP: 'abc' } },
       '--http: "abc" (from QUORATE_HTTP) is not an address. Use HOST:PORT, for example 127.0.0.1:4318.',
     ],
     [
       'from a flag',
-      { flags: { ...complete, peer: 'a:99999' } },
+      { flags: { ...requiredFlags, peer: 'a:99999' } },
       '--peer: "a:99999" is not an address. Use HOST:PORT, for example 127.0.0.1:4318.',
     ],
     [
       'from the file',
-      { flags: { config: '/etc/q.json' }, file: { ...complete, 'log-level': 'loud' } },
+      { flags: { config: '/etc/q.json' }, file: { ...requiredFlags, 'log-level': 'loud' } },
       '--log-level: "loud" (from /etc/q.json, line 1) is not allowed. Use one of trace, debug, info, warn, error, silent.',
     ],
     [
-      'of another type in the file',
-      { flags: { config: '/q.json' }, file: { ...complete, http: { port: 4318 } } },
+      'a wrong type in the file',
+      { flags: { config: '/q.json' }, file: { ...requiredFlags, http: { port: 4318 } } },
       '--http: {"port":4318} (from /q.json, line 1) is not HOST:PORT. Put the value in double quotes.',
     ],
     [
       'an unknown mode',
-      { flags: { ...complete, mode: 'eventual' } },
+      { flags: { ...requiredFlags, mode: 'eventual' } },
       '--mode: "eventual" is not allowed. Use one of cp, ap.',
     ],
     [
       'an empty id',
-      { flags: { ...complete, id: '' } },
+      { flags: { ...requiredFlags, id: '' } },
       '--id: "" is not a node id. Use at most 63 letters, digits, dots, dashes and underscores, for example n1.',
     ],
     [
       'an id outside the cluster',
-      { flags: { ...complete, id: 'n9' } },
+      { flags: { ...requiredFlags, id: 'n9' } },
       '--id: "n9" is not in --cluster, which lists n1, n2, n3. Give the id of one of these nodes, or use --join instead of --cluster to add a new node to a running cluster.',
     ],
     [
       'a cluster without addresses',
-      { flags: { ...complete, cluster: 'n1,n2,n3' } },
+      { flags: { ...requiredFlags, cluster: 'n1,n2,n3' } },
       '--cluster: "n1,n2,n3" is not a list of nodes. Use ID=HOST:PORT,..., for example n1=127.0.0.1:4319,n2=127.0.0.1:4329,n3=127.0.0.1:4339.',
     ],
     [
-      'a member twice',
-      { flags: { ...complete, cluster: 'n1=a:1,n1=b:1' } },
+      'a duplicate member',
+      { flags: { ...requiredFlags, cluster: 'n1=a:1,n1=b:1' } },
       '--cluster: "n1=a:1,n1=b:1" lists n1 twice. List each node once.',
     ],
     [
-      'an address twice',
-      { flags: { ...complete, cluster: 'n1=a:1,n2=a:1' } },
+      'a duplicate address',
+      { flags: { ...requiredFlags, cluster: 'n1=a:1,n2=a:1' } },
       '--cluster: "n1=a:1,n2=a:1" gives the address a:1 to two nodes. Each node needs its own.',
     ],
     [
-      'one port for both',
-      { flags: { ...complete, http: '10.0.0.1:4319' } },
+      'the same port for HTTP and peers',
+      { flags: { ...requiredFlags, http: '10.0.0.1:4319' } },
       '--http and --peer both listen at port 4319; give each a port of its own.',
     ],
     [
-      'nothing for a required one',
+      'a missing required setting',
       { flags: { id: 'n1', cluster } },
       '--data is missing. Give --data DIR or set QUORATE_DATA.',
     ],
     [
-      'a file that is not there',
+      'a missing file',
       { flags: { config: '/q.json' } },
       '--config: /q.json cannot be read (ENOENT). Correct it, and start again.',
     ],
@@ -320,48 +329,48 @@ describe('a wrong value names itself and what is allowed', () => {
       '--config: /q.json is invalid (the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}). Correct it, and start again.',
     ],
   ];
-  it.each(cases)('%s', (_title, given, message) => expect(mistake(given)).toBe(message));
+  it.each(cases)('%s', (_title, inputs, message) => expect(readError(inputs)).toBe(message));
 
-  it('a file that is not JSON', () => {
-    expect(mistake({ flags: { config: '/q.json' }, file: '{id' })).toMatch(
+  it('a file that is not valid JSON', () => {
+    expect(readError({ flags: { config: '/q.json' }, file: '{id' })).toMatch(
       /^--config: \/q\.json is invalid \(the file is not JSON at line 1: .+\)/,
     );
   });
 
-  it('more members than can sensibly vote', () => {
+  it('too many members', () => {
     const many = Array.from({ length: 8 }, (_, index) => `n${index}=h:${index + 1}`).join(',');
-    expect(mistake({ flags: { ...complete, cluster: many } })).toMatch(
+    expect(readError({ flags: { ...requiredFlags, cluster: many } })).toMatch(
       /lists 8 nodes, and a cluster has at most 7\. Use three or five\./,
     );
   });
 });
 
-describe('an unknown name is refused with the nearest known one', () => {
-  it('flag, key of the file', () => {
-    expect(mistake({ flags: { ...complete, htpp: 'x' } })).toBe(
+describe('unknown settings', () => {
+  it('an unknown flag or file key is rejected with the closest match', () => {
+    expect(readError({ flags: { ...requiredFlags, htpp: 'x' } })).toBe(
       '--htpp is not a setting of this command. Did you mean --http?',
     );
-    expect(mistake({ flags: { config: '/q.json' }, file: { ...complete, pear: 'x' } })).toBe(
+    expect(readError({ flags: { config: '/q.json' }, file: { ...requiredFlags, pear: 'x' } })).toBe(
       '"pear" (in /q.json, line 1) is not a setting of this command. Did you mean "peer"?',
     );
   });
 
-  it('lists all when none is near', () => {
-    expect(mistake({ flags: { ...complete, sampling: '7d' } })).toMatch(
+  it('the error lists all settings if none is close', () => {
+    expect(readError({ flags: { ...requiredFlags, sampling: '7d' } })).toMatch(
       /^--sampling is not a setting of this command\. The settings are --id, /,
     );
   });
 
-  it("a variable is warned of, with the one that was probably meant: it may be another program's", () => {
+  it('an unknown variable only causes a warning, because it may belong to another program', () => {
     const environment = { QUORATE_LOGLEVEL: 'x', QUORATE_DEPLOYED_BY: 'helm', QUORATE_URL: 'http://h:1', HOME: '/' };
-    expect(config({ flags: complete, environment }).logLevel).toBe('info');
+    expect(config({ flags: requiredFlags, environment }).logLevel).toBe('info');
     expect(listVariableWarnings(environment)).toEqual([
       'QUORATE_LOGLEVEL is not a setting and has no effect. Did you mean QUORATE_LOG_LEVEL?',
       'QUORATE_DEPLOYED_BY is not a setting and has no effect.',
     ]);
   });
 
-  it('leaves alone what Kubernetes sets beside a service called quorate', () => {
+  it('the variables that Kubernetes injects for a service named quorate are ignored', () => {
     const environment = {
       QUORATE_SERVICE_HOST: '10.0.0.9',
       QUORATE_SERVICE_PORT_OTLP: '4318',
@@ -372,7 +381,7 @@ describe('an unknown name is refused with the nearest known one', () => {
     expect(listVariableWarnings(environment)).toEqual([]);
   });
 
-  it('nearest is by edits', () => {
+  it('the closest match is chosen by edit distance', () => {
     expect(findNearestName('clutser', ['cluster', 'config'])).toBe('cluster');
     expect(findNearestName('zzz', ['cluster', 'config'])).toBeUndefined();
     expect(findNearestName('fo', ['id', 'to'])).toBe('to');
@@ -380,84 +389,87 @@ describe('an unknown name is refused with the nearest known one', () => {
   });
 });
 
-describe('what is taken out of spans', () => {
-  const hashing = { ...complete, 'redact-hash': 'tenant', 'redact-key-file': '/key' };
+describe('redaction', () => {
+  const hashing = { ...requiredFlags, 'redact-hash': 'tenant', 'redact-key-file': '/key' };
 
-  it('nothing, unless a flag says so', () => {
-    expect(config({ flags: complete }).redaction).toBeNull();
-    expect(config({ flags: { ...complete, 'redact-key-file': '/key' } }).redaction).toBeNull();
+  it('is off by default', () => {
+    expect(config({ flags: requiredFlags }).redaction).toBeNull();
+    expect(config({ flags: { ...requiredFlags, 'redact-key-file': '/key' } }).redaction).toBeNull();
   });
 
-  it('names, beginnings of names, and card numbers', () => {
-    const flags = { ...complete, redact: 'user.email, card.*', 'redact-cards': '' };
+  it('accepts attribute names, prefixes and --redact-cards', () => {
+    const flags = { ...requiredFlags, redact: 'user.email, card.*', 'redact-cards': '' };
     expect(config({ flags }).redaction).toMatchObject({ remove: ['user.email', 'card.*'], hash: [], cards: true });
   });
 
-  it('the texts of AI agents', () => {
-    const flags = { ...complete, 'redact-prompts': '' };
+  it('accepts --redact-prompts', () => {
+    const flags = { ...requiredFlags, 'redact-prompts': '' };
     expect(config({ flags }).redaction).toMatchObject({ remove: [], cards: false, prompts: true });
   });
 
   it('--redact-keep lists attributes, and requires --redact-prompts', () => {
-    const flags = { ...complete, 'redact-keep': 'tenant.id,app.*' };
+    const flags = { ...requiredFlags, 'redact-keep': 'tenant.id,app.*' };
     expect(config({ flags: { ...flags, 'redact-prompts': '' } }).redaction?.keep).toEqual(['tenant.id', 'app.*']);
-    expect(mistake({ flags })).toMatch(/^--redact-keep requires --redact-prompts/);
+    expect(readError({ flags })).toMatch(/^--redact-keep requires --redact-prompts/);
   });
 
-  it('the key is the text of its file', () => {
+  it('reads the hash key from its file', () => {
     const { redaction } = config({ flags: hashing, file: `${'k'.repeat(32)}\n` });
     expect(redaction).toMatchObject({ hash: ['tenant'], hashKey: new TextEncoder().encode('k'.repeat(32)) });
   });
 
-  it.each(['', 'a,,b', '*', 'a*b', '*.email'])('%j names no attributes', (names) => {
-    expect(mistake({ flags: { ...complete, redact: names } })).toMatch(
+  it.each(['', 'a,,b', '*', 'a*b', '*.email'])('rejects the attribute list %j', (names) => {
+    expect(readError({ flags: { ...requiredFlags, redact: names } })).toMatch(
       / is not KEY,KEY,\.\.\. Use names of attributes/,
     );
   });
 
-  it('a hash without a good key is refused, and the message does not show the key', () => {
-    expect(mistake({ flags: { ...complete, 'redact-hash': 'tenant' } })).toMatch(/^--redact-key-file is missing\./);
-    expect(mistake({ flags: hashing })).toMatch(/^--redact-key-file: the file \/key cannot be read/);
-    const short = mistake({ flags: hashing, file: 'my key' });
-    expect(short).toMatch(/^--redact-key-file: the file \/key does not hold 32 characters/);
-    expect(short).not.toContain('my key');
+  it('rejects a missing or short hash key without revealing it', () => {
+    expect(readError({ flags: { ...requiredFlags, 'redact-hash': 'tenant' } })).toMatch(
+      /^--redact-key-file is missing\./,
+    );
+    expect(readError({ flags: hashing })).toMatch(/^--redact-key-file: the file \/key cannot be read/);
+    const shortKeyError = readError({ flags: hashing, file: 'my key' });
+    expect(shortKeyError).toMatch(/^--redact-key-file: the file \/key does not hold 32 characters/);
+    expect(shortKeyError).not.toContain('my key');
   });
 });
 
-describe('what is legal but unwise is a warning', () => {
-  const reached = { ...complete, http: '0.0.0.0:4318', auth: '/etc/quorate/auth.json', 'peer-tls': '/tls' };
+describe('valid but risky configurations', () => {
+  const reached = { ...requiredFlags, http: '0.0.0.0:4318', auth: '/etc/quorate/auth.json', 'peer-tls': '/tls' };
   it.each([
     ['n1=a:1', /one node loses its spans/],
     ['n1=a:1,n2=a:2', /2 nodes survives no more failures than one of 1/],
     ['n1=a:1,n2=a:2,n3=a:3,n4=a:4', /Use 3 or 5/],
-  ])('%s', (members, warning) => {
+  ])('warns about the cluster size of %s', (members, warning) => {
     const { warnings } = read({ flags: { ...reached, cluster: members } });
     expect(warnings).toEqual([expect.stringMatching(warning)]);
   });
 
-  it('three and five are fine', () => {
+  it('does not warn about three nodes', () => {
     expect(read({ flags: reached }).warnings).toEqual([]);
   });
 
-  it('no --auth, where others can reach the node', () => {
-    const warningsAt = (grpc: string): string[] => read({ flags: { ...reached, auth: undefined, grpc } }).warnings;
-    const end = 'may read all spans, write, and change the cluster. Use --auth FILE to change that (docs/security.md).';
-    expect(warningsAt('127.0.0.1:4317')).toEqual([`Everybody who reaches --http 0.0.0.0:4318 ${end}`]);
-    expect(warningsAt('10.0.0.1:4317')).toEqual([
-      `Everybody who reaches --http 0.0.0.0:4318 and --grpc 10.0.0.1:4317 ${end}`,
+  it('warns if the node is reachable from other hosts without --auth', () => {
+    const listWarnings = (grpc: string): string[] => read({ flags: { ...reached, auth: undefined, grpc } }).warnings;
+    const suffix =
+      'may read all spans, write, and change the cluster. Use --auth FILE to change that (docs/security.md).';
+    expect(listWarnings('127.0.0.1:4317')).toEqual([`Everybody who reaches --http 0.0.0.0:4318 ${suffix}`]);
+    expect(listWarnings('10.0.0.1:4317')).toEqual([
+      `Everybody who reaches --http 0.0.0.0:4318 and --grpc 10.0.0.1:4317 ${suffix}`,
     ]);
   });
 
-  it('a lock for clients, and none for nodes', () => {
+  it('warns if clients are authenticated but peers are not', () => {
     expect(read({ flags: { ...reached, 'peer-tls': undefined } }).warnings).toEqual([
       expect.stringMatching(/^Everybody who reaches --peer \[::\]:4319 can pass for a node, .* Use --peer-tls DIR/),
     ]);
   });
 
-  it('HTTP for the own machine alone, in a cluster of several', () => {
+  it('warns if HTTP listens only on loopback in a multi-host cluster', () => {
     const warning = /^Only this machine reaches --http localhost:4318, .* Use --http 0.0.0.0:4318 to change that.$/;
-    expect(read({ flags: complete }).warnings).toEqual([expect.stringMatching(warning)]);
+    expect(read({ flags: requiredFlags }).warnings).toEqual([expect.stringMatching(warning)]);
     const local = 'n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3';
-    expect(read({ flags: { ...complete, cluster: local } }).warnings).toEqual([]);
+    expect(read({ flags: { ...requiredFlags, cluster: local } }).warnings).toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-/** The file of --oidc: what it means, and how it says what is wrong. */
+/** Parsing and validation of the `--oidc` file. */
 import { expect, test } from 'vitest';
 import { parseOidcFile } from '../../src/config/oidc-file.ts';
 
@@ -6,15 +6,19 @@ const issuer = { issuer: 'https://login.example.com/realms/main' };
 const signIn = { url: 'https://traces.example.com/', clientId: 'quorate', keyFile: '/etc/quorate/session.key' };
 const parse = (file: object) => parseOidcFile(JSON.stringify(file));
 
-test('what is left out has the usual value', () => {
-  const { signIn: means, issuers } = parse({ ...signIn, issuers: [{ ...issuer, audience: 'grafana' }] });
-  expect(means).toMatchObject({ url: 'https://traces.example.com', scopes: 'openid profile email', sessionMs: null });
+test('applies defaults to omitted fields', () => {
+  const { signIn: signInConfig, issuers } = parse({ ...signIn, issuers: [{ ...issuer, audience: 'grafana' }] });
+  expect(signInConfig).toMatchObject({
+    url: 'https://traces.example.com',
+    scopes: 'openid profile email',
+    sessionMs: null,
+  });
   expect(issuers).toMatchObject([
     { audience: ['grafana'], idTokens: false, nameClaim: 'email', groupsClaim: 'groups' },
   ]);
 });
 
-test('only programs use the issuers of a file that says nothing of signing in', () => {
+test('disables sign-in if the file lists only issuers', () => {
   expect(parse({ issuers: [{ ...issuer, audience: 'quorate' }] }).signIn).toBe(null);
 });
 
@@ -37,6 +41,6 @@ test.each([
   [{ ...signIn, keyFile: 'session.key', issuers: [issuer] }, 'keyFile must be a whole path'],
   [{ ...signIn, session: 'long', issuers: [issuer] }, 'session must be an age'],
   [{ ...signIn, clientID: 'x', issuers: [issuer] }, 'did you mean "clientId"?'],
-])('%j: %s', (file, message) => {
+])('rejects %j: %s', (file, message) => {
   expect(() => parse(file)).toThrow(message);
 });

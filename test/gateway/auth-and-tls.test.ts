@@ -59,7 +59,7 @@ test('the node identifies the client by its forwarded token', async () => {
 
 test("a client restricted to one service cannot read other services' spans", async () => {
   const { body, traceId } = createSmallExport(random, { spans: 1 });
-  const client = new GrpcClient(gateway.grpcAddress, { keyPair: await authority.client('unknown') });
+  const client = new GrpcClient(gateway.grpcAddress, { keyPair: await authority.issueClientCertificate('unknown') });
   expect(await client.export(body, { headers: getAuthHeaders('shop') })).toMatchObject({ code: 0 });
   client.close();
   const getLookupStatus = async (name: string): Promise<number> =>
@@ -70,7 +70,7 @@ test("a client restricted to one service cannot read other services' spans", asy
 });
 
 test('the gateway exports on behalf of a client that authenticates with a certificate', async () => {
-  const client = new GrpcClient(gateway.grpcAddress, { keyPair: await authority.client('cart') });
+  const client = new GrpcClient(gateway.grpcAddress, { keyPair: await authority.issueClientCertificate('cart') });
   expect(await client.export(createSmallExport(random, { spans: 1 }).body)).toMatchObject({ code: 0, message: '' });
   client.close();
 });

@@ -119,23 +119,23 @@ test('marks an unresponsive member as down and moves its pending requests to oth
   silent.onProbe = silent.onRequest = () => undefined;
   const responses = Array.from({ length: 30 }, async () => send());
   await eventually('a pending request', async () => silent.requestCount > 0);
-  clock.pass(limits.memberSilenceMs);
+  clock.advance(limits.memberSilenceMs);
   await eventually('a health probe', async () => silent.probeCount > 1);
-  clock.pass(limits.memberAnswerMs);
+  clock.advance(limits.memberAnswerMs);
   expect(new Set(await Promise.all(responses))).toEqual(new Set(['200 ok']));
   expect(listHealthyIds().toSorted()).toEqual(['n2', 'n3']);
   const before = silent.requestCount;
   for (let n = 0; n < 20; n += 1) await send();
   expect(silent.requestCount).toBe(before);
   Object.assign(silent, { onProbe, answer: onRequest });
-  clock.pass(limits.memberOutMsMin);
+  clock.advance(limits.memberOutMsMin);
   await waitForHealthy('n1', 'n2', 'n3');
 });
 
 test('keeps the pending requests of the only member until a second probe fails', async () => {
   const [only] = members;
   for (const member of members) member.members = [{ id: only.id, http: only.url }];
-  clock.pass(limits.memberLookMs);
+  clock.advance(limits.memberLookMs);
   await waitForHealthy('n1');
   const { onProbe } = only;
   for (const isBusy of [true, false]) {
@@ -145,21 +145,21 @@ test('keeps the pending requests of the only member until a second probe fails',
     const { probeCount, requestCount } = only;
     const pending = send('export').catch((error: unknown) => error);
     await eventually('the request', async () => only.requestCount > requestCount);
-    clock.pass(limits.memberSilenceMs);
+    clock.advance(limits.memberSilenceMs);
     await eventually('a health probe', async () => only.probeCount > probeCount);
-    clock.pass(limits.memberAnswerMs);
+    clock.advance(limits.memberAnswerMs);
     await waitForHealthy();
     if (isBusy) {
       only.onProbe = onProbe;
       unblock();
     } else {
-      clock.pass(limits.memberOutMsMin);
+      clock.advance(limits.memberOutMsMin);
       await eventually('the next probe', async () => only.probeCount > probeCount + 1);
-      clock.pass(limits.memberAnswerMs);
+      clock.advance(limits.memberAnswerMs);
     }
     expect(await pending).toEqual(isBusy ? '200 ok' : expect.objectContaining({ code: 'unavailable' }));
     only.onProbe = onProbe;
-    if (!isBusy) clock.pass(limits.memberOutMsMax);
+    if (!isBusy) clock.advance(limits.memberOutMsMax);
     await waitForHealthy('n1');
   }
 });
@@ -167,7 +167,7 @@ test('keeps the pending requests of the only member until a second probe fails',
 test('fails with a retryable error if all members are down, and keeps trying them', async () => {
   await Promise.all(members.map(async (member) => member.stop()));
   await expect(send()).rejects.toMatchObject({ code: 'unavailable' });
-  clock.pass(limits.memberLookMs);
+  clock.advance(limits.memberLookMs);
   await waitForHealthy();
   await expect(send()).rejects.toMatchObject({ code: 'unavailable' });
 });
@@ -176,7 +176,7 @@ test('a member that is down recovers as soon as it serves a request, without wai
   const [recovering] = members;
   const { onProbe } = recovering;
   for (const member of members) member.onRequest = member.onProbe = (request) => void request.socket.destroy();
-  clock.pass(limits.memberLookMs);
+  clock.advance(limits.memberLookMs);
   await waitForHealthy();
   Object.assign(recovering, { onProbe, answer: ((_, response) => void response.end('ok')) satisfies typeof onProbe });
   await eventually('a request that reaches n1', async () => (await send().catch(() => '')) === '200 ok');
@@ -187,7 +187,7 @@ test('prefers a member that is not ready to members that are down', async () => 
   const [starting, ...down] = members;
   starting.ready = false;
   await Promise.all(down.map(async (member) => member.stop()));
-  clock.pass(limits.memberLookMs);
+  clock.advance(limits.memberLookMs);
   await waitForHealthy('n1');
   await eventually('its status', async () => cell.members.every(({ isReady }) => !isReady));
   for (let request = 0; request < 20; request += 1) expect(await send('change')).toBe('200 ok');
@@ -196,7 +196,7 @@ test('prefers a member that is not ready to members that are down', async () => 
 test('sends requests that prefer the leader to the leader', async () => {
   const [, leader] = members;
   leader.role = 'leader';
-  clock.pass(limits.memberLookMs);
+  clock.advance(limits.memberLookMs);
   await eventually('the new leader to be reported', async () =>
     cell.members.some(({ status }) => status?.role === 'leader'),
   );
@@ -212,7 +212,7 @@ test('follows membership changes', async () => {
   const [first, , last] = members;
   for (const member of [...members, added])
     member.members = [first, last, added].map(({ id, url }) => ({ id, http: url }));
-  clock.pass(limits.memberLookMs);
+  clock.advance(limits.memberLookMs);
   await waitForHealthy('n1', 'n3', 'n4');
   for (let n = 0; n < 50; n += 1) await send();
   expect(added.requestCount).toBeGreaterThan(0);
@@ -257,20 +257,20 @@ test('aborts a request that is waiting for a connection when its client disconne
 
 test('fails a request to a member that is down when the next probe fails', async () => {
   for (const member of members) member.onProbe = member.onRequest = () => undefined;
-  clock.pass(limits.memberLookMs);
+  clock.advance(limits.memberLookMs);
   await eventually('the probes', async () => members.every(({ probeCount }) => probeCount > 1));
-  clock.pass(limits.memberAnswerMs);
+  clock.advance(limits.memberAnswerMs);
   await waitForHealthy();
   const before = sum(getRequestCounts());
   const pending = send('change');
   pending.catch(() => undefined);
   await eventually('the request', async () => sum(getRequestCounts()) > before);
   const probeCounts = members.map((member) => member.probeCount);
-  clock.pass(limits.memberOutMsMin);
+  clock.advance(limits.memberOutMsMin);
   await eventually('more probes', async () =>
     members.every((member, index) => member.probeCount > (probeCounts[index] ?? 0)),
   );
-  clock.pass(limits.memberAnswerMs);
+  clock.advance(limits.memberAnswerMs);
   await expect(pending).rejects.toMatchObject({ code: 'unavailable' });
 });
 

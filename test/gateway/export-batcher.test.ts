@@ -65,7 +65,7 @@ async function batchThree(): Promise<{ bodies: Buffer[]; results: Promise<unknow
   expect(await takeRequests()).toEqual([]);
   first.acknowledge(full);
   await firstResult;
-  clock.pass(limits.returnMsMax);
+  clock.advance(limits.returnMsMax);
   return { bodies, results, batch: await takeOneRequest() };
 }
 
@@ -93,7 +93,7 @@ test('briefly waits for the other clients of the previous batch', async () => {
   const bodies = [createExport(), createExport()];
   void bodies.map(write);
   expect(await takeRequests()).toEqual([]);
-  clock.pass(limits.returnMsMax);
+  clock.advance(limits.returnMsMax);
   expect((await takeOneRequest()).body).toEqual(Buffer.concat(bodies));
 });
 
@@ -103,7 +103,7 @@ test('an unresponsive member delays other exports only briefly', async () => {
   const next = createExport();
   void write(next);
   expect(await takeRequests()).toEqual([]);
-  clock.pass(limits.joinMsMax);
+  clock.advance(limits.joinMsMax);
   expect((await takeOneRequest()).body).toEqual(next);
 });
 
@@ -160,7 +160,7 @@ test('resends a partially rejected batch separately, so each client receives onl
   // Resending costs more than batching saves, so batching is suspended for a while.
   void [createExport(), createExport()].map(write);
   expect(await takeRequests()).toHaveLength(2);
-  clock.pass(limits.apartMs);
+  clock.advance(limits.apartMs);
   void [createExport(), createExport()].map(write);
   expect(await takeRequests()).toHaveLength(1);
 });

@@ -81,7 +81,7 @@ test('batches small exports only if their clients present the same token', async
   for (const client of clients) write(createExport(), client);
   const next = [...clients, ...clients].map((client) => ({ client, body: createExport() }));
   for (const { client, body } of next) write(body, client);
-  clock.pass(limits.joinMsMax);
+  clock.advance(limits.joinMsMax);
   expect(requests.splice(0, clients.length)).toHaveLength(clients.length);
   expect(requests.map(({ headers, body }) => [headers['authorization'], body])).toEqual(
     clients.map((client) => [
@@ -114,7 +114,7 @@ test('marks a resent export, because another cell may already have stored it', a
   const write = async (body: Buffer): Promise<boolean | undefined> => {
     // Complete each export before sending the next.
     const writing = sender.write(body, { quota: null }).catch(() => undefined);
-    clock.pass(limits.joinMsMax);
+    clock.advance(limits.joinMsMax);
     await writing;
     return resendFlags.at(-1);
   };
@@ -123,8 +123,8 @@ test('marks a resent export, because another cell may already have stored it', a
   await write(rejected);
   headers = modeHeader;
   expect(await write(rejected)).toBe(false);
-  clock.pass(2 * limits.repeatedExportMs + 2);
+  clock.advance(2 * limits.repeatedExportMs + 2);
   await write(rejected);
-  clock.pass(limits.repeatedExportMs + 1);
+  clock.advance(limits.repeatedExportMs + 1);
   expect(await write(first)).toBe(false);
 });

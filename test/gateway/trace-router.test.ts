@@ -154,7 +154,7 @@ test.each([
     const { write, clock, sent, locate, countFailovers } = create();
     const writing = write(createExport(traces));
     await nextTurn();
-    clock.pass(limits.cellPatienceMs);
+    clock.advance(limits.cellPatienceMs);
     expect(await writing).toEqual(stored);
     expect(locate(traces, 'b')).toEqual(assign({ a: 1, c: 1 }, traces));
     expect(sent.some((attempt) => attempt.isFailover)).toBe(isFailover);

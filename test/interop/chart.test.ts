@@ -7,14 +7,14 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { folder, manifestsIn, withAllComponents } from '../cluster/kustomize.ts';
+import { manifestDirectory, parseManifests, kustomizeAllComponents } from '../cluster/kustomize.ts';
 import type { Manifest } from '../cluster/manifest-schema.ts';
-import { podOf, type StatefulSet } from '../cluster/pod.ts';
+import { derivePod, type StatefulSet } from '../cluster/pod.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { installKubernetes, startKubernetes } from './kubernetes-api.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-chart-'));
-execFileSync(join(folder, '../../packaging/chart.sh'), [directory]);
+execFileSync(join(manifestDirectory, '../../packaging/chart.sh'), [directory]);
 const chart = join(directory, readdirSync(directory)[0] ?? '');
 afterAll(() => rmSync(directory, { recursive: true }));
 const allComponents = ['--set=gateways=2,tls=true,monitoring=true'];
@@ -37,23 +37,25 @@ function renderChart(helm: string, ...args: readonly string[]): string {
 test('the chart renders the same objects as cluster/k8s', async ({ skip }) => {
   const programs = await installKubernetes(skip);
   const [helm, kubectl] = [join(programs, 'helm'), join(programs, 'kubectl')];
-  const plain = manifestsIn(spawnSync(kubectl, ['kustomize', folder], { encoding: 'utf8' }).stdout);
-  expect(normalize(manifestsIn(renderChart(helm, 'quorate', chart)))).toEqual(normalize(plain));
-  const all = normalize(withAllComponents(kubectl));
-  expect(normalize(manifestsIn(renderChart(helm, 'quorate', chart, ...allComponents)))).toEqual(all);
+  const plain = parseManifests(spawnSync(kubectl, ['kustomize', manifestDirectory], { encoding: 'utf8' }).stdout);
+  expect(normalize(parseManifests(renderChart(helm, 'quorate', chart)))).toEqual(normalize(plain));
+  const all = normalize(kustomizeAllComponents(kubectl));
+  expect(normalize(parseManifests(renderChart(helm, 'quorate', chart, ...allComponents)))).toEqual(all);
   // Two releases in one namespace share no objects.
   const other = renderChart(helm, 'traces', chart, ...allComponents);
-  expect(normalize(manifestsIn(other.replaceAll('traces-quorate', 'quorate')))).toEqual(all);
-  const names = manifestsIn(other).map(({ metadata }) => metadata.name);
+  expect(normalize(parseManifests(other.replaceAll('traces-quorate', 'quorate')))).toEqual(all);
+  const names = parseManifests(other).map(({ metadata }) => metadata.name);
   expect(names.filter((name) => !name.startsWith('traces-quorate'))).toEqual([]);
 });
 
 test('passes settings to the nodes verbatim, and rejects misspelled ones', async ({ skip }) => {
   const helm = join(await installKubernetes(skip), 'helm');
   const settings = { 'retention-bytes': 40_000_000_000, 'events-max': 30, 'service-graph': true, redact: 'a "b"' };
-  const objects = manifestsIn(renderChart(helm, 'quorate', chart, `--set-json=settings=${JSON.stringify(settings)}`));
+  const objects = parseManifests(
+    renderChart(helm, 'quorate', chart, `--set-json=settings=${JSON.stringify(settings)}`),
+  );
   const statefulSet = objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
-  expect(podOf(statefulSet, 0).environment).toMatchObject({
+  expect(derivePod(statefulSet, 0).environment).toMatchObject({
     QUORATE_RETENTION_BYTES: '40000000000',
     QUORATE_EVENTS_MAX: '30',
     QUORATE_SERVICE_GRAPH: 'true',
@@ -79,7 +81,7 @@ test('Helm adopts a cluster created from the manifests, then scales and uninstal
     (field) => (): string => run(kubectl, 'get', 'statefulset', 'quorate', `--output=jsonpath={.metadata.${field}}`),
   ) as [() => string, () => string];
 
-  run(kubectl, 'apply', `--kustomize=${folder}`);
+  run(kubectl, 'apply', `--kustomize=${manifestDirectory}`);
   const before = [uid(), generation()];
   run(helm, 'install', 'quorate', chart, '--take-ownership', '--server-side=false');
   // The StatefulSet is unchanged, so Kubernetes replaces no pod.
@@ -135,7 +137,7 @@ test('members and gateways get variables, volumes, scheduling and authentication
     serviceAccount: { create: true, automountToken: true, annotations: { 'eks.amazonaws.com/role-arn': 'role' } },
   };
   const flags = Object.entries(values).map(([name, value]) => `--set-json=${name}=${JSON.stringify(value)}`);
-  const objects = normalize(manifestsIn(renderChart(join(programs, 'helm'), 'quorate', chart, ...flags)));
+  const objects = normalize(parseManifests(renderChart(join(programs, 'helm'), 'quorate', chart, ...flags)));
   const including = (...items: readonly unknown[]): unknown => expect.arrayContaining([...items]);
   const workload = (token: string, extraSpec: object): object => {
     const variables = { QUORATE_AUTH: '/secret/auth', QUORATE_OIDC: '/secret/oidc', QUORATE_TOKEN_FILE: token };

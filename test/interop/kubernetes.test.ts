@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { folder, manifestsIn, withAllComponents } from '../cluster/kustomize.ts';
+import { manifestDirectory, parseManifests, kustomizeAllComponents } from '../cluster/kustomize.ts';
 import { installKubernetes, startKubernetes } from './kubernetes-api.ts';
 
 /** API groups that are unknown unless their operators are installed. */
@@ -11,8 +11,8 @@ const operatorApiGroups = /^(?:cert-manager\.io|monitoring\.coreos\.com)\//;
 test('the Kubernetes API server accepts the manifests', async ({ skip }) => {
   const programs = await installKubernetes(skip);
   const { kubectl } = await startKubernetes(programs);
-  const sidecar = manifestsIn(readFileSync(join(folder, 'sidecar.yaml'), 'utf8'));
-  const items = [...withAllComponents(join(programs, 'kubectl')), ...sidecar].filter(
+  const sidecar = parseManifests(readFileSync(join(manifestDirectory, 'sidecar.yaml'), 'utf8'));
+  const items = [...kustomizeAllComponents(join(programs, 'kubectl')), ...sidecar].filter(
     ({ apiVersion }) => !operatorApiGroups.test(apiVersion),
   );
   const list = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });

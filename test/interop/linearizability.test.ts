@@ -102,7 +102,7 @@ test('stale lookups and searches on a partitioned node are rejected', async ({ s
   const { cluster, client } = fixture;
   const { id: leader } = await waitForLeader(cluster.clients, waitOptions.timeoutMs);
   const random = new SeededRandom(testSeed);
-  const isolated = random.pick(cluster.others(leader)).id;
+  const isolated = random.pick(cluster.clientsExcept(leader)).id;
   const [firstSpan, secondSpan] = ['1'.repeat(16), '2'.repeat(16)];
   // Use one trace for each combination, so that each stale read must be rejected independently.
   const cases = (['lookup', 'search'] as const).flatMap((read) =>
@@ -157,9 +157,9 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
     for (const { kind, role } of createSchedule(random)) {
       const leader = await waitForLeader(cluster.clients, waitOptions.timeoutMs);
       terms.add(leader.term);
-      const follower = random.pick(cluster.others(leader.id)).id;
+      const follower = random.pick(cluster.clientsExcept(leader.id)).id;
       const victim = role === 'leader' ? leader.id : follower;
-      const majority = cluster.others(victim).map(({ id }) => id);
+      const majority = cluster.clientsExcept(victim).map(({ id }) => id);
       const recover = await injectFault(fixture, kind, victim);
       await waitForProgress(majority);
 
@@ -250,7 +250,7 @@ function createSchedule(random: SeededRandom): { kind: FaultKind; role: (typeof 
 async function injectFault({ cluster, links }: Fixture, kind: FaultKind, id: string): Promise<() => Promise<void>> {
   const node = cluster.node(id);
   if (kind === 'partition') {
-    for (const peer of cluster.others(id)) {
+    for (const peer of cluster.clientsExcept(id)) {
       links.cut(id, peer.id, 'bytes');
       links.cut(peer.id, id, 'bytes');
     }

@@ -7,7 +7,7 @@ import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
 import { allocatePort, allocateNodePorts } from '../../cluster/local-ports.ts';
 import type { LocalProcess } from '../../cluster/local-process.ts';
-import { type HttpAnswer, HttpClient } from '../support/http.ts';
+import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { testHashKey, deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { ArchiveDirectory } from './archive-files.ts';
@@ -44,7 +44,7 @@ export interface HttpRequest {
 }
 
 /** The status is 0 if the connection failed. */
-export interface HttpResponse extends HttpAnswer {
+export interface HttpResponse extends BufferedResponse {
   readonly text: string;
 }
 

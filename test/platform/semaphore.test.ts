@@ -28,7 +28,7 @@ test('a waiter is rejected at its deadline, and the permit goes to the next one'
   const release = await semaphore.acquire(Infinity);
   const expired = semaphore.acquire(clock.monotonicMs() + 100).catch((error: unknown) => error);
   const next = semaphore.acquire(clock.monotonicMs() + 200);
-  clock.pass(100);
+  clock.advance(100);
   expect(await expired).toMatchObject(timeout);
   release();
   expect(await next).toBeTypeOf('function');
@@ -50,7 +50,7 @@ test('a limiter skips a task whose deadline expired in the queue', async () => {
   const release = await semaphore.acquire(Infinity);
   const task = vi.fn<() => Promise<string>>().mockResolvedValue('done');
   const results = Promise.allSettled([semaphore.limiter(clock.monotonicMs() + 100)(task), semaphore.limiter()(task)]);
-  clock.pass(100);
+  clock.advance(100);
   release();
   expect(await results).toMatchObject([{ reason: timeout }, { value: 'done' }]);
   expect(task).toHaveBeenCalledOnce();

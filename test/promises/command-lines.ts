@@ -1,4 +1,7 @@
-/** Every command, argument, flag and variable of `quorate` and of `cluster/bootstrap`, as the programs tell them to yargs. */
+/**
+ * Lists every command, argument, flag and environment variable of `quorate` and `cluster/bootstrap`, as declared to
+ * yargs.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -8,7 +11,7 @@ import { toVariableName } from '../../src/config/settings.ts';
 
 const fakeYargs = new URL('fake-yargs.ts', import.meta.url);
 
-export async function commandLines(): Promise<string[]> {
+export async function listCommandLineContract(): Promise<string[]> {
   const lines = [
     ...(await listDeclarations('quorate', 'src/cli/main.ts')),
     ...(await listDeclarations('cluster/bootstrap', 'cluster/bootstrap.ts')),

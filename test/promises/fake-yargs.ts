@@ -19,22 +19,27 @@ export default (): object => createRecorder('');
 
 /** A stand-in for the yargs parser of the command at `path`. */
 function createRecorder(path: string): object {
-  const needed: string[] = [];
+  const requiredFlags: string[] = [];
   const methods = {
-    command(given: string | CommandModule, _description?: string, build?: Builder) {
-      const { command, aliases = [], builder } = typeof given === 'string' ? { command: given, builder: build } : given;
-      for (const words of [command ?? [], aliases].flat()) {
-        lines.push(`${path} ${words}`);
-        (builder as Builder | undefined)?.(createRecorder(`${path} ${words.replace(/ [<[].*/, '')}`));
+    command(definition: string | CommandModule, _description?: string, build?: Builder) {
+      const {
+        command,
+        aliases = [],
+        builder,
+      } = typeof definition === 'string' ? { command: definition, builder: build } : definition;
+      for (const usage of [command ?? [], aliases].flat()) {
+        lines.push(`${path} ${usage}`);
+        (builder as Builder | undefined)?.(createRecorder(`${path} ${usage.replace(/ [<[].*/, '')}`));
       }
     },
     options(flags: Readonly<Record<string, Options>>) {
       for (const [name, flag] of Object.entries(flags)) {
-        for (const one of [name, flag.alias ?? []].flat())
-          for (const value of listValueForms(flag)) lines.push(`${path} --${one}${value}`);
-        if (flag.demandOption === true || flag.description?.endsWith('(required)') === true) needed.push(`--${name}`);
+        for (const flagName of [name, flag.alias ?? []].flat())
+          for (const value of listValueForms(flag)) lines.push(`${path} --${flagName}${value}`);
+        if (flag.demandOption === true || flag.description?.endsWith('(required)') === true)
+          requiredFlags.push(`--${name}`);
       }
-      if (needed.length > 0) lines.push(`${path} needs only ${needed.join(' ')}`);
+      if (requiredFlags.length > 0) lines.push(`${path} needs only ${requiredFlags.join(' ')}`);
     },
     parseAsync: () => {
       process.stdout.write(lines.join('\n'), () => process.exit(0));
@@ -44,8 +49,8 @@ function createRecorder(path: string): object {
   const parser: object = new Proxy(methods, {
     get:
       (_, method) =>
-      (...given: never) =>
-        (Reflect.get(methods, method) as undefined | ((...all: never) => unknown))?.(...given) ?? parser,
+      (...args: never) =>
+        (Reflect.get(methods, method) as undefined | ((...values: never) => unknown))?.(...args) ?? parser,
   });
   return parser;
 }

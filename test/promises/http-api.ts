@@ -1,4 +1,4 @@
-/** All that clients can use over HTTP and gRPC, and /metrics, from real answers to real requests. */
+/** Records the HTTP, gRPC and /metrics contract from real responses to real requests. */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { Shop } from '../../demo/shop.ts';
@@ -11,61 +11,63 @@ import { ConversationGenerator } from '../support/agents/conversation-generator.
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
-import { fieldsOf, linesOfAnswer } from './http-answers.ts';
-import { followServers } from './http-routes.ts';
-import { followMetrics } from './metrics.ts';
-import { inPaths, queries, zipkinSpan } from './requests.ts';
-import { TwoNodes } from './two-nodes.ts';
+import { describeFields, describeResponse } from './http-responses.ts';
+import { recordRoutes } from './http-routes.ts';
+import { recordMetrics } from './metrics.ts';
+import { pathParameters, queries, zipkinSpan } from './requests.ts';
+import { InProcessCluster } from './in-process-cluster.ts';
 
-/** Repeats the requests until `isComplete`, because some fields appear only after a while. */
-export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>> {
+/** Repeats the requests until `isComplete` returns true, because some fields appear only after a while. */
+export async function listHttpContract(
+  isComplete: (lines: ReadonlySet<string>) => boolean,
+): Promise<ReadonlySet<string>> {
   const lines = new Set<string>();
   for (const [code, { http, grpc }] of Object.entries(errorCodes)) lines.add(`error ${code}: ${http}, gRPC ${grpc}`);
   for (const method of Object.keys(methodRoles)) lines.add(`gRPC ${method}`);
   for (const method of new SignalProxy({ metrics: '', logs: '' }).grpcHandlers.keys())
     lines.add(`gateway gRPC ${method}`);
-  const metricsAt = followMetrics();
-  let whose = '';
-  followServers(lines, () => whose);
-  const cluster = new TwoNodes();
+  const describeMetrics = recordMetrics();
+  let serverPrefix = '';
+  recordRoutes(lines, () => serverPrefix);
+  const cluster = new InProcessCluster();
   const [peer, otherPeer] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
-  const first = await cluster.node('n1', { cluster: `n1=${peer}` });
+  const first = await cluster.addNode('n1', { cluster: `n1=${peer}` });
 
-  const ask = async (route: string, url: string, request: RequestInit = {}): Promise<void> => {
-    // A busy node may refuse at first.
-    const answer = await eventually(`an answer at ${route}`, async () => {
-      const found = await linesOfAnswer(url, request);
-      return !/^(409|429|503) /.test(found[0] ?? '') && found;
+  const record = async (route: string, url: string, request: RequestInit = {}): Promise<void> => {
+    // A busy node may reject the first attempts.
+    const responseLines = await eventually(`an answer at ${route}`, async () => {
+      const attemptLines = await describeResponse(url, request);
+      return !/^(409|429|503) /.test(attemptLines[0] ?? '') && attemptLines;
     });
-    for (const line of answer) lines.add(`${request.method ?? 'GET'} ${route} ${line}`);
+    for (const line of responseLines) lines.add(`${request.method ?? 'GET'} ${route} ${line}`);
   };
   const send = (path: string, body: object, method = 'POST', route = path): Promise<void> => {
     const headers = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
-    return ask(route, first + path, { method, headers, body: JSON.stringify(body) });
+    return record(route, first + path, { method, headers, body: JSON.stringify(body) });
   };
-  const status = `${first}/api/v1/cluster`;
-  const until = (text: string, url = status): Promise<boolean> =>
+  const statusUrl = `${first}/api/v1/cluster`;
+  const waitForText = (text: string, url = statusUrl): Promise<boolean> =>
     eventually(text, async () => (await (await fetch(url)).text()).includes(text));
 
-  await until('"ready":true');
-  const second = await cluster.node('n2', { join: peer, peer: otherPeer });
-  await until('"applicants":[{');
-  await ask('/api/v1/cluster', status);
+  await waitForText('"ready":true');
+  const second = await cluster.addNode('n2', { join: peer, peer: otherPeer });
+  await waitForText('"applicants":[{');
+  await record('/api/v1/cluster', statusUrl);
   await send('/api/v1/cluster/members', { id: 'n2' });
-  await until('"voterSets":[["n1","n2"]]');
+  await waitForText('"voterSets":[["n1","n2"]]');
   const shop = new Shop(() => new OTLPTraceExporter({ url: `${first}/v1/traces` }));
   const orders = Array.from({ length: 24 }, () => shop.placeOrder());
-  // One has errors, the other one has links.
+  // One trace has errors, and the other has links.
   const ids = [true, false].map((failed) => orders.find((order) => order.failed === failed)?.traceId ?? '');
   await shop.flush();
-  // An AI agent, in a form with all that usage has.
-  const talk = new ConversationGenerator('pydantic-ai', new SeededRandom(1), { startMs: Date.now() - 60_000 });
-  await send('/v1/traces', talk.next().body as object);
+  // This SDK format reports every usage field.
+  const conversation = new ConversationGenerator('pydantic-ai', new SeededRandom(1), { startMs: Date.now() - 60_000 });
+  await send('/v1/traces', conversation.nextTurn().body as object);
   await send('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans: [{ name: 'without ids' }] }] }] });
   await send('/v1/traces', []);
 
-  await until(`"formatLevel":${formatRange.newest}`);
-  await until('"holdsBack":true');
+  await waitForText(`"formatLevel":${formatRange.newest}`);
+  await waitForText('"holdsBack":true');
   await send('/api/v1/deletions/found', { where: 'service:payment', from: '0', to: 'now' });
   const deleted = orders.find(({ traceId }) => !ids.includes(traceId))?.traceId;
   await send('/api/v1/deletions', { where: `trace:${deleted}`, confirm: 1, ticket: 'DSR-812' });
@@ -75,50 +77,50 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
   await shop.flush();
 
   await send('/api/v1/cluster/mode', { mode: 'ap' });
-  await ask('/api/v1/cluster', status);
-  // The history notes a change when the node next looks.
-  await until('"from":"cp"', `${status}/history`);
+  await record('/api/v1/cluster', statusUrl);
+  // The history records the change at the node's next poll.
+  await waitForText('"from":"cp"', `${statusUrl}/history`);
   await send('/api/v1/cluster/mode', { mode: 'cp' });
   for (const route of ['/api/v1/cluster/archive', '/api/v1/cluster/holds'])
-    await ask(route, first + route, {
+    await record(route, first + route, {
       ...{ method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' },
     });
-  await ask('/api/v1/cluster/checkpoint', `${first}/api/v1/cluster/checkpoint`);
-  await ask('/api/v1/cluster/proofs/:traceId', `${first}/api/v1/cluster/proofs/${ids[0]}`);
-  await ask('/api/v1/cluster/holds/:traceId', `${first}/api/v1/cluster/holds/1`, { method: 'DELETE' });
+  await record('/api/v1/cluster/checkpoint', `${first}/api/v1/cluster/checkpoint`);
+  await record('/api/v1/cluster/proofs/:traceId', `${first}/api/v1/cluster/proofs/${ids[0]}`);
+  await record('/api/v1/cluster/holds/:traceId', `${first}/api/v1/cluster/holds/1`, { method: 'DELETE' });
   await send('/api/v1/cluster/leader', { to: 'n2' });
   await send('/api/v1/cluster/ok-to-stop', {});
   await send('/api/v1/cluster/members/n2', {}, 'DELETE', '/api/v1/cluster/members/:id');
 
-  whose = 'gateway ';
-  const gateway = await cluster.gateway({ members: first });
-  for (const line of await metricsAt(gateway)) lines.add(whose + line);
-  whose = 'gateway --cells ';
+  serverPrefix = 'gateway ';
+  const gateway = await cluster.addGateway({ members: first });
+  for (const line of await describeMetrics(gateway)) lines.add(serverPrefix + line);
+  serverPrefix = 'gateway --cells ';
   const cells = [{ name: 'a', state: 'write', urls: [first, second] }];
-  await cluster.gateway({ cells: cluster.write('cells.json', { cells }) });
+  await cluster.addGateway({ cells: cluster.writeJsonFile('cells.json', { cells }) });
 
-  const agent = new Client({ name: 'test', version: '1' });
-  await agent.connect(new StreamableHTTPClientTransport(new URL(`${first}/mcp`)));
-  for (const { name, inputSchema } of (await agent.listTools()).tools) {
+  const mcpClient = new Client({ name: 'test', version: '1' });
+  await mcpClient.connect(new StreamableHTTPClientTransport(new URL(`${first}/mcp`)));
+  for (const { name, inputSchema } of (await mcpClient.listTools()).tools) {
     lines.add(`MCP ${name} needs only ${inputSchema.required?.join(' ') ?? 'its name'}`);
     for (const [argument, schema] of Object.entries(inputSchema.properties ?? {}))
       lines.add(`MCP ${name} ${argument}: ${(schema as { readonly type: string }).type}`);
   }
-  await agent.close();
+  await mcpClient.close();
 
   const readAll = async (): Promise<void> => {
     await send('/zipkin/api/v2/spans', [zipkinSpan]);
     for (const route of [...lines].flatMap((line) => /^GET (\S+)$/.exec(line)?.[1] ?? [])) {
       const headers = { accept: route === '/api/v1/tail' ? 'text/event-stream' : 'text/html, */*' };
       for (const traceId of route.includes(':traceId') ? ids : ['']) {
-        const values: Readonly<Record<string, string>> = { ...inPaths, traceId };
-        const path = route.replaceAll(/:(\w+)|\*/g, (all, name: string | undefined) => values[name ?? all] ?? '');
+        const values: Readonly<Record<string, string>> = { ...pathParameters, traceId };
+        const path = route.replaceAll(/:(\w+)|\*/g, (match, name: string | undefined) => values[name ?? match] ?? '');
         for (const query of queries[route] ?? [''])
-          await ask(route, `${first}${path}?${query.replace('IDS', ids.join(','))}`, { headers });
+          await record(route, `${first}${path}?${query.replace('IDS', ids.join(','))}`, { headers });
       }
     }
-    for (const line of await metricsAt(first)) lines.add(line);
-    for (const field of fieldsOf(cluster.audit())) lines.add(`--audit ${field}`);
+    for (const line of await describeMetrics(first)) lines.add(line);
+    for (const field of describeFields(cluster.readAuditLog())) lines.add(`--audit ${field}`);
   };
   const endMs = performance.now() + hangTimeoutMs;
   do await readAll();

@@ -1,9 +1,12 @@
-/** The metrics of a node or a gateway, with their types and labels. */
+/** Describes the metrics of a node or gateway, with their types and labels. */
 import { type Metric, Registry } from 'prom-client';
 import { vi } from 'vitest';
 
-/** Also notes the labels of the metrics that are made from now on, because some have no series for long. */
-export function followMetrics(): (url: string) => Promise<string[]> {
+/**
+ * Returns a function that describes the metrics at a URL. Also captures the declared labels of metrics registered from
+ * now on, because some metrics have no series for a long time.
+ */
+export function recordMetrics(): (url: string) => Promise<string[]> {
   const { mock } = vi.spyOn(Registry.prototype, 'registerMetric');
   return async (url) => {
     const text = await (await fetch(`${url}/metrics`)).text();
@@ -16,7 +19,7 @@ export function followMetrics(): (url: string) => Promise<string[]> {
     );
     return [...text.matchAll(/^# TYPE (\S+) (\S+)$/gm)].flatMap(([, name, type]) => [
       `metric ${name} ${type}`,
-      ...[...declared, ...used].filter((one) => one.startsWith(`${name}{`)).map((one) => `metric ${one}`),
+      ...[...declared, ...used].filter((entry) => entry.startsWith(`${name}{`)).map((entry) => `metric ${entry}`),
     ]);
   };
 }

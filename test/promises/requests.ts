@@ -1,17 +1,17 @@
-/** A request to each route that reads, with all its parameters, for answers with all their fields. */
+/** Requests for each read route that use all its parameters, so that the responses contain every field. */
 
 const nowMs = Date.now();
-const [sinceMs, deadlineMs] = [nowMs - 1_800_000, nowMs + 1_800_000];
-const range = `from=${sinceMs}000000&to=${deadlineMs}000000&step=60000&consistency=stale`;
-const seconds = `start=${Math.floor(sinceMs / 1_000)}&end=${Math.floor(deadlineMs / 1_000)}`;
+const [sinceMs, untilMs] = [nowMs - 1_800_000, nowMs + 1_800_000];
+const range = `from=${sinceMs}000000&to=${untilMs}000000&step=60000&consistency=stale`;
+const seconds = `start=${Math.floor(sinceMs / 1_000)}&end=${Math.floor(untilMs / 1_000)}`;
 const tempoTags = `${seconds}&limit=50&scope=none&q={}`;
-const jaegerRates = `service=payment&endTs=${deadlineMs}&lookback=3600000&step=60000&ratePer=600000&groupByOperation=true&spanKind=server`;
-const [since, until] = [new Date(sinceMs).toISOString(), new Date(deadlineMs).toISOString()];
+const jaegerRates = `service=payment&endTs=${untilMs}&lookback=3600000&step=60000&ratePer=600000&groupByOperation=true&spanKind=server`;
+const [since, until] = [new Date(sinceMs).toISOString(), new Date(untilMs).toISOString()];
 const jaegerTimes = `query.start_time_min=${since}&query.start_time_max=${until}&query.search_depth=30`;
 const jaegerSearch = `${jaegerTimes}&query.service_name=payment&query.operation_name=payment/Charge&query.duration_min=1ms&query.duration_max=9s`;
 
-/** The values of the parameters in paths. */
-export const inPaths = {
+/** Values for path parameters. */
+export const pathParameters = {
   service: 'payment',
   key: 'payment.amount',
   tag: 'name',
@@ -19,13 +19,13 @@ export const inPaths = {
   number: '1',
 };
 
-/** It names another service, as spans of OpenTelemetry do not. */
+/** A span with a remote endpoint, which OpenTelemetry spans lack. */
 export const zipkinSpan = {
   ...{ traceId: 'a1', id: 'b2', kind: 'CLIENT', name: 'get', timestamp: nowMs * 1_000, duration: 5_000 },
   ...{ localEndpoint: { serviceName: 'payment' }, remoteEndpoint: { serviceName: 'bank', port: 443 } },
 };
 
-/** By route. `IDS` stands for the ids of two traces. Other routes are asked without parameters. */
+/** Query strings by route. `IDS` is replaced with two trace IDs. Other routes are requested without parameters. */
 export const queries: Readonly<Record<string, readonly string[]>> = {
   '/api/v1/traces': [
     `q=service:payment&${range}&over=1&upTo=99999999999&limit=1`,
@@ -72,9 +72,9 @@ export const queries: Readonly<Record<string, readonly string[]>> = {
   '/jaeger/api/metrics/errors': [jaegerRates],
   '/jaeger/api/metrics/latencies': [`${jaegerRates}&quantile=0.95`],
   '/jaeger/api/operations': ['service=payment&spanKind=server'],
-  '/jaeger/api/dependencies': [`endTs=${deadlineMs}&lookback=3600000`],
+  '/jaeger/api/dependencies': [`endTs=${untilMs}&lookback=3600000`],
   '/jaeger/api/traces': [
-    `service=payment&operation=payment/Charge&start=${sinceMs}000&end=${deadlineMs}000&minDuration=1ms&maxDuration=9s&limit=30&tag=rpc.system:grpc`,
+    `service=payment&operation=payment/Charge&start=${sinceMs}000&end=${untilMs}000&minDuration=1ms&maxDuration=9s&limit=30&tag=rpc.system:grpc`,
     'service=payment&tags={"error":"true"}',
   ],
   '/jaeger/api/v3/operations': ['service=payment&span_kind=server'],
@@ -83,9 +83,9 @@ export const queries: Readonly<Record<string, readonly string[]>> = {
   '/zipkin/api/v2/spans': ['serviceName=payment'],
   '/zipkin/api/v2/remoteServices': ['serviceName=payment'],
   '/zipkin/api/v2/autocompleteValues': ['key=http.route'],
-  '/zipkin/api/v2/dependencies': [`endTs=${deadlineMs}&lookback=3600000`],
+  '/zipkin/api/v2/dependencies': [`endTs=${untilMs}&lookback=3600000`],
   '/zipkin/api/v2/traceMany': ['traceIds=IDS'],
   '/zipkin/api/v2/traces': [
-    `serviceName=payment&spanName=all&endTs=${deadlineMs}&lookback=3600000&limit=30&annotationQuery=error`,
+    `serviceName=payment&spanName=all&endTs=${untilMs}&lookback=3600000&limit=30&annotationQuery=error`,
   ],
 };

@@ -60,7 +60,7 @@ test('reports being behind while the oldest export has waited too long for a blo
   const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () => ingest.write(largeExport));
   await runEventLoop();
   expect(ingest.isBehind).toBe(false);
-  clock.pass(limits.queueWaitMsMax + 1);
+  clock.advance(limits.queueWaitMsMax + 1);
   expect(ingest.isBehind).toBe(true);
   for (let committed = 0; committed < writes.length; committed += 1) {
     proposals[committed]?.('committed');
@@ -76,7 +76,7 @@ test('removes a write from the queue if it is not in a block by its deadline', a
     ingest.write(largeExport).catch((error: unknown) => error),
   );
   await runEventLoop();
-  clock.pass(limits.writeDeadlineMs);
+  clock.advance(limits.writeDeadlineMs);
   for (const outcome of await Promise.all(writes)) expect(outcome).toMatchObject({ code: 'unavailable' });
   expect(ingest.isBehind).toBe(false);
 });
@@ -106,7 +106,7 @@ test.each([
     void write();
     await runEventLoop();
     expect(proposals).toHaveLength(2);
-    clock.pass(limits.returnMsMax);
+    clock.advance(limits.returnMsMax);
     await runEventLoop();
     expect(proposals).toHaveLength(3);
     await commitLast();

@@ -10,7 +10,7 @@ import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 test('stock HTTP and gRPC exporters see no errors when the leader is killed', async () => {
   const cluster = await startTestCluster({ extendDeadlines: true });
   const leader = await cluster.leader();
-  const [survivor] = cluster.others(leader.id).map(({ id }) => cluster.node(id));
+  const [survivor] = cluster.clientsExcept(leader.id).map(({ id }) => cluster.node(id));
   if (survivor === undefined) throw new Error('three nodes have two followers');
   const senders = senderKinds.map((kind) => new SdkSender({ kind, http: survivor.http, grpc: survivor.grpc }));
   const exportBatches = async (): Promise<void> => {

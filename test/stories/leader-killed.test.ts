@@ -13,7 +13,7 @@ test('both survivors resume acknowledging after the leader is killed, and the hi
   await traffic.waitForAcks(100);
   const leader = await cluster.leader();
   await cluster.node(leader.id).kill('SIGKILL');
-  const survivors = cluster.others(leader.id);
+  const survivors = cluster.clientsExcept(leader.id);
   await Promise.all(survivors.map(async ({ id }) => traffic.waitForAcks(20, [id])));
   expect((await cluster.leader(survivors)).term).toBeGreaterThan(leader.term);
   await cluster.node(leader.id).start();

@@ -18,7 +18,7 @@ test('the cluster keeps all spans when a member is added and the leader is remov
   await traffic.waitForAcks(20, ['n4']);
 
   const leader = await cluster.leader();
-  await changeMembers(cluster.others(leader.id)[0] ?? added, 'DELETE', `${membersPath}/${leader.id}`);
+  await changeMembers(cluster.clientsExcept(leader.id)[0] ?? added, 'DELETE', `${membersPath}/${leader.id}`);
   await eventually(`${leader.id} to leave the cluster`, async () => !(await cluster.node(leader.id).isReady()));
   expect(await cluster.retire(leader.id)).toBe('exit code 0');
   expect((await cluster.leader()).term).toBeGreaterThan(leader.term);

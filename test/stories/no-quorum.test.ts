@@ -16,11 +16,11 @@ test('without a quorum, writes and linearizable reads return 503 in time and sta
   const random = new SeededRandom(7);
   const acked = createSmallExport(random, { spans: 2 });
   const { id: leader } = await cluster.leader();
-  const survivor = random.pick(cluster.others(leader));
+  const survivor = random.pick(cluster.clientsExcept(leader));
   // These nodes have the real deadlines, so a request may time out on a busy machine.
   await eventually('an ack', async () => (await survivor.export(acked.body)).outcome === 'ok');
   expect(await eventually('a lookup', () => survivor.spanIds(acked.traceId).catch(() => undefined))).toHaveLength(2);
-  const killed = cluster.others(survivor.id);
+  const killed = cluster.clientsExcept(survivor.id);
   await Promise.all(killed.map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
 
   const http = new HttpClient(survivor.url);

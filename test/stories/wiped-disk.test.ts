@@ -9,7 +9,7 @@ test('a node with a wiped disk rejoins with all spans, after which another node 
   const traffic = new Traffic(cluster, 3);
   traffic.start();
   await traffic.waitForAcks(100);
-  const [wiped, other] = cluster.others((await cluster.leader()).id).map(({ id }) => cluster.node(id));
+  const [wiped, other] = cluster.clientsExcept((await cluster.leader()).id).map(({ id }) => cluster.node(id));
   if (wiped === undefined || other === undefined) throw new Error('three nodes have two followers');
   await wiped.kill('SIGKILL');
   rmSync(wiped.data, { recursive: true });

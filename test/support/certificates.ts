@@ -41,7 +41,7 @@ export class TestAuthority {
     });
   }
 
-  client(name: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
+  issueClientCertificate(name: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
     return this.issueNodeCertificate(name, { names: [name], purposes: ['client'], ...request });
   }
 }

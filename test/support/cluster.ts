@@ -127,7 +127,7 @@ export class TestCluster {
   }
 
   /** Returns the clients of all nodes except `ids`. */
-  others(...ids: readonly string[]): readonly QuorateClient[] {
+  clientsExcept(...ids: readonly string[]): readonly QuorateClient[] {
     return this.clients.filter((client) => !ids.includes(client.id));
   }
 

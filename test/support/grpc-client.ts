@@ -93,7 +93,7 @@ export class GrpcClient {
   }
 
   /** Returns all messages of a server-streaming call. Resolves even if the status is an error. */
-  all(path: string, body: Uint8Array): Promise<{ readonly code: number; readonly messages: readonly Buffer[] }> {
+  readStream(path: string, body: Uint8Array): Promise<{ readonly code: number; readonly messages: readonly Buffer[] }> {
     return new Promise((resolve) => {
       const messages: Buffer[] = [];
       const call = this.#client.makeServerStreamRequest(path, identity, identity, Buffer.from(body));

@@ -3,7 +3,7 @@ import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { Agent as TlsAgent, request as requestTls } from 'node:https';
 import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
 
-export interface HttpAnswer {
+export interface BufferedResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
@@ -38,8 +38,8 @@ export class HttpClient {
   }
 
   /** Resolves with the response, whatever its status. Rejects if there is no response. */
-  async send({ method = 'GET', path, headers = {}, body, timeoutMs }: HttpRequest): Promise<HttpAnswer> {
-    const { promise, resolve, reject } = Promise.withResolvers<HttpAnswer>();
+  async send({ method = 'GET', path, headers = {}, body, timeoutMs }: HttpRequest): Promise<BufferedResponse> {
+    const { promise, resolve, reject } = Promise.withResolvers<BufferedResponse>();
     const lengthHeader = body === undefined ? {} : { 'content-length': String(body.length) };
     const outgoing = (this.#isTls ? requestTls : request)(
       {

@@ -3,7 +3,7 @@ import type { Clock } from '../../src/platform/clock.ts';
 
 export class ManualClock implements Clock {
   #nowMs = 0;
-  readonly #timers = new Set<{ readonly atMs: number; readonly fire: () => void }>();
+  readonly #timers = new Set<{ readonly dueMs: number; readonly fire: () => void }>();
 
   nowMs(): number {
     return this.#nowMs;
@@ -14,15 +14,15 @@ export class ManualClock implements Clock {
   }
 
   after(delayMs: number, fire: () => void): () => void {
-    const timer = { atMs: this.#nowMs + delayMs, fire };
+    const timer = { dueMs: this.#nowMs + delayMs, fire };
     this.#timers.add(timer);
     return () => this.#timers.delete(timer);
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     this.#nowMs += ms;
-    for (const timer of [...this.#timers].toSorted((a, b) => a.atMs - b.atMs)) {
-      if (timer.atMs > this.#nowMs || !this.#timers.delete(timer)) continue;
+    for (const timer of [...this.#timers].toSorted((a, b) => a.dueMs - b.dueMs)) {
+      if (timer.dueMs > this.#nowMs || !this.#timers.delete(timer)) continue;
       timer.fire();
     }
   }

@@ -150,17 +150,17 @@ export class Traffic {
       const request = createSmallExport(this.#random, { spans: this.#random.between(1, 3), traceId: trace.id });
       trace.exports += 1;
       // A retry may go to any node, as in real applications. The spans must not be duplicated.
-      let addNode = client;
+      let target = client;
       for (let attempt = 0; attempt < 3 && !this.#stopped; attempt += 1) {
         const adds = request.spanIds.map((id) => this.recorder.add(name, trace.id, id));
-        const { outcome } = await addNode.export(request.body, clientTimeoutMs);
+        const { outcome } = await target.export(request.body, clientTimeoutMs);
         for (const add of adds) add.finish(outcome);
         if (outcome === 'ok') {
-          this.#acksByNode.set(addNode.id, (this.#acksByNode.get(addNode.id) ?? 0) + 1);
+          this.#acksByNode.set(target.id, (this.#acksByNode.get(target.id) ?? 0) + 1);
           break;
         }
         await delay(this.#random.below(40));
-        if (outcome === 'unknown') addNode = this.#random.pick(this.#cluster.clients);
+        if (outcome === 'unknown') target = this.#random.pick(this.#cluster.clients);
       }
       await delay(this.#random.below(maxDelayMs));
     }

@@ -74,7 +74,7 @@ beforeAll(async () => {
     firstBytes.map((byte, offset) => (offset === 60 ? byte ^ 1 : byte)),
   );
   await cluster.startAll();
-  [node = node] = cluster.others((await cluster.leader()).id);
+  [node = node] = cluster.clientsExcept((await cluster.leader()).id);
 });
 afterAll(async () => cluster.stop());
 

@@ -46,7 +46,7 @@ test(
       }
       const { id } = await cluster.leader();
       await cluster.node(id).kill('SIGKILL');
-      await cluster.leader(cluster.others(id));
+      await cluster.leader(cluster.clientsExcept(id));
       await cluster.node(id).start();
     }
     expect(acked.length).toBeGreaterThan(100);
@@ -71,7 +71,7 @@ test(
     }
 
     // Archiving the same ranges from a follower's log must produce identical files.
-    const follower = cluster.others((await cluster.leader()).id)[0] as QuorateClient;
+    const follower = cluster.clientsExcept((await cluster.leader()).id)[0] as QuorateClient;
     const secondLocation = join(directory, 'again');
     const worker = createWritingProcess({ location: secondLocation, directory: join(directory, 'drafts') });
     try {

@@ -39,7 +39,9 @@ test.each([
     const mapPeerAddress = async (from: string, to: string, address: string): Promise<string> =>
       from === to ? unusedAddress : links.open(from, to, address);
     const cluster = await startTestCluster({ nodes, mapPeerAddress });
-    const directedLinks = cluster.ids.flatMap((from) => cluster.others(from).map(({ id: to }) => ({ from, to })));
+    const directedLinks = cluster.ids.flatMap((from) =>
+      cluster.clientsExcept(from).map(({ id: to }) => ({ from, to })),
+    );
     expect(directedLinks).toHaveLength(nodes * (nodes - 1));
     const traffic = new Traffic(cluster, nodes);
     traffic.start();
@@ -52,7 +54,7 @@ test.each([
         // The isolated node must report that it is not ready, so that load balancers avoid it, unless the leader has
         // changed.
         if (isolated !== null) {
-          const [third] = cluster.others(from, to);
+          const [third] = cluster.clientsExcept(from, to);
           await eventually(`${isolated} to lose contact with the leader ${leader}`, async () => {
             if (!(await cluster.client(isolated).isReady())) return true;
             const view = await third?.cluster();
@@ -65,7 +67,7 @@ test.each([
           `acks while ${from} -> ${to} is cut (${kind}; ${leader} leads)`,
           async () => {
             const endpointAcks = Math.max(countNewAcks(from), countNewAcks(to));
-            return endpointAcks >= 5 && cluster.others(from, to).every(({ id }) => countNewAcks(id) >= 5);
+            return endpointAcks >= 5 && cluster.clientsExcept(from, to).every(({ id }) => countNewAcks(id) >= 5);
           },
           { timeoutMs: 20_000 },
         );

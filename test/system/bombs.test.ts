@@ -111,7 +111,7 @@ test.each(bombs)('%s', { timeout: 120_000 }, async (name, headers, createBody) =
   };
   const bombsSent = Promise.all(Array.from({ length: concurrency }, send));
   // Meanwhile, other clients write through the second node and read through the third.
-  const [writer, reader] = cluster.others(leader.id);
+  const [writer, reader] = cluster.clientsExcept(leader.id);
   const random = new SeededRandom(7);
   for (let n = 0; n < 5; n += 1) {
     const { body: validBody, traceId, spanIds } = createSmallExport(random, { spans: 2 });

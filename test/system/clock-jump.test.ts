@@ -85,7 +85,7 @@ test('a jump of eight days with --retention 7d loses nothing, and raises an acti
   await cluster.node(id).kill('SIGKILL');
   await traffic.waitForAcks(
     50,
-    cluster.others(id).map((other) => other.id),
+    cluster.clientsExcept(id).map((other) => other.id),
   );
   await cluster.node(id).start();
   await eventually(`${id} leads again`, async () => {
@@ -123,7 +123,7 @@ test("after a leadership transfer, spans expire by the new leader's clock and ne
   traffic.start();
   await eventually('a trim', async () => (await fetchTrimIndex(cluster.client('n1'))) > 0, { timeoutMs: 120_000 });
   const { id } = await jumpLeaderClock(cluster, clocks);
-  const successor = cluster.others(id)[0] as QuorateClient;
+  const successor = cluster.clientsExcept(id)[0] as QuorateClient;
   await traffic.waitForAcks(50);
   const before = await fetchTrimIndex(successor);
   await eventually(`${successor.id} leads`, async () => {

@@ -100,7 +100,7 @@ test('two traces deleted under load while leaders are killed are purged everywhe
   })();
   for (const traceId of [early, fresh]) {
     const { id } = await cluster.leader();
-    const [other = first] = cluster.others(id);
+    const [other = first] = cluster.clientsExcept(id);
     const deleted = deleteTrace(other, traceId);
     await traffic.waitForAcks(random.between(1, 20));
     await cluster.node(id).kill('SIGKILL');

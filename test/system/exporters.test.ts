@@ -14,7 +14,7 @@ test(
   async () => {
     const cluster = await startTestCluster();
     const leader = await cluster.leader();
-    const [survivor, other] = cluster.others(leader.id).map(({ id }) => cluster.node(id));
+    const [survivor, other] = cluster.clientsExcept(leader.id).map(({ id }) => cluster.node(id));
     if (survivor === undefined || other === undefined) throw new Error('three nodes have two followers');
     // Export through both followers, to cover every path from a node to the leader.
     const senders = senderKinds.map((kind) => new SdkSender({ kind, http: survivor.http, grpc: survivor.grpc }));

@@ -58,7 +58,7 @@ test("the other nodes keep serving and nothing is lost while the leader's disk i
   for (let round = 0; round < rounds; round += 1) {
     await traffic.waitForAcks(100);
     const { id: frozen } = await cluster.leader();
-    const others = cluster.others(frozen).map(({ id }) => id);
+    const others = cluster.clientsExcept(frozen).map(({ id }) => id);
     disk(frozen).freeze();
     try {
       const mtimes = readHardStateMtimes(cluster.node(frozen).data);

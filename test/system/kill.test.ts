@@ -18,9 +18,9 @@ test(
     for (let round = 0; round < rounds; round += 1) {
       const leader = await cluster.leader();
       await traffic.waitForAcks(random.between(5, 150));
-      const victim = round % 3 === 2 ? random.pick(cluster.others(leader.id)).id : leader.id;
+      const victim = round % 3 === 2 ? random.pick(cluster.clientsExcept(leader.id)).id : leader.id;
       await cluster.node(victim).kill('SIGKILL');
-      const survivors = cluster.others(victim);
+      const survivors = cluster.clientsExcept(victim);
       await traffic.waitForAcks(
         random.between(5, 60),
         survivors.map(({ id }) => id),

@@ -9,7 +9,7 @@ import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { run } from '../cli/run-quorate.ts';
-import { podOf, type StatefulSet } from '../cluster/pod.ts';
+import { derivePod, type StatefulSet } from '../cluster/pod.ts';
 import type { Settings, TestCluster } from '../support/cluster.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -23,7 +23,7 @@ const schedulingMs = 1_500;
 
 /** Returns a pod's settings, without its node ID and member list. */
 function getPodSettings(id: string): Settings {
-  const { environment } = podOf(statefulSet, Number(id.slice(1)) - 1);
+  const { environment } = derivePod(statefulSet, Number(id.slice(1)) - 1);
   const { QUORATE_ID, QUORATE_CLUSTER, ...settings } = environment;
   if (QUORATE_ID === undefined || QUORATE_CLUSTER === undefined) throw new Error('a pod needs an id and a cluster');
   return settings;
@@ -38,7 +38,7 @@ class Controller {
 
   /** Runs the `preStop` hook and `check`, then stops the pod and waits for it to exit. */
   async stop(node: LocalNode, check: () => Promise<void>): Promise<void> {
-    const [program, ...args] = podOf(statefulSet, 0).preStop;
+    const [program, ...args] = derivePod(statefulSet, 0).preStop;
     expect(program).toBe('quorate');
     const { code, stderr } = await run(args, { QUORATE_URL: node.http });
     expect([code, stderr]).toEqual([0, '']);

@@ -24,14 +24,15 @@ test(
     traffic.addNode(n4);
     await traffic.waitForAcks(50, ['n4']);
 
-    const wiped = cluster.others((await cluster.leader()).id, 'n4')[0]?.id ?? '';
+    const wiped = cluster.clientsExcept((await cluster.leader()).id, 'n4')[0]?.id ?? '';
     await cluster.node(wiped).kill('SIGKILL');
     rmSync(cluster.node(wiped).data, { recursive: true });
     await cluster.node(wiped).start();
     await traffic.waitForAcks(50, [wiped]);
 
     const n5 = await cluster.startJoiningNode('n5');
-    const leaving = cluster.others((await cluster.leader(cluster.others('n5'))).id, 'n4', 'n5')[0]?.id ?? '';
+    const leaving =
+      cluster.clientsExcept((await cluster.leader(cluster.clientsExcept('n5'))).id, 'n4', 'n5')[0]?.id ?? '';
     await changeMembers(n4, 'POST', membersPath, { id: 'n5', replaces: leaving });
     await cluster.node('n5').waitUntilReady();
     await eventually(`${leaving} to leave the cluster`, async () => !(await cluster.node(leaving).isReady()));
@@ -40,7 +41,7 @@ test(
     await traffic.waitForAcks(50, ['n5']);
 
     const oldLeader = await cluster.leader();
-    await changeMembers(cluster.others(oldLeader.id)[0] ?? n5, 'DELETE', `${membersPath}/${oldLeader.id}`);
+    await changeMembers(cluster.clientsExcept(oldLeader.id)[0] ?? n5, 'DELETE', `${membersPath}/${oldLeader.id}`);
     await eventually(`${oldLeader.id} to leave the cluster`, async () => !(await cluster.node(oldLeader.id).isReady()));
     expect(await cluster.retire(oldLeader.id)).toBe('exit code 0');
     const newLeader = await cluster.leader();
@@ -48,11 +49,11 @@ test(
     expect(cluster.ids.length).toBe(3);
 
     // Three members remain, so the cluster tolerates the failure of one.
-    const victim = cluster.others(newLeader.id)[0]?.id ?? '';
+    const victim = cluster.clientsExcept(newLeader.id)[0]?.id ?? '';
     await cluster.node(victim).kill('SIGKILL');
     await traffic.waitForAcks(
       50,
-      cluster.others(victim).map(({ id }) => id),
+      cluster.clientsExcept(victim).map(({ id }) => id),
     );
     // A node that has joined before reads the membership from its log.
     await cluster.node(victim).start();

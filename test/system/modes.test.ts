@@ -65,7 +65,9 @@ test(
     const switches = { made: 0 };
     for (let round = 0; round < partitions; round += 1) {
       const node = random.pick(cluster.ids);
-      for (const { id } of random.below(4) === 0 ? [random.pick(cluster.others(node))] : cluster.others(node)) {
+      for (const { id } of random.below(4) === 0
+        ? [random.pick(cluster.clientsExcept(node))]
+        : cluster.clientsExcept(node)) {
         links.cut(node, id, 'bytes');
         links.cut(id, node, 'bytes');
       }

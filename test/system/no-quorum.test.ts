@@ -15,9 +15,11 @@ test('the history is linearizable when the quorum is lost and restored under loa
     await traffic.waitForAcks(100);
     const { id: leader } = await cluster.leader();
     const killed =
-      round === 0 ? cluster.others(leader) : [cluster.client(leader), ...cluster.others(leader).slice(0, 1)];
+      round === 0
+        ? cluster.clientsExcept(leader)
+        : [cluster.client(leader), ...cluster.clientsExcept(leader).slice(0, 1)];
     await Promise.all(killed.map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
-    const survivors = cluster.others(...killed.map(({ id }) => id));
+    const survivors = cluster.clientsExcept(...killed.map(({ id }) => id));
     await eventually('the last node to report that it is not ready', async () =>
       (await Promise.all(survivors.map(async (client) => client.isReady()))).every((ready) => !ready),
     );

@@ -17,7 +17,7 @@ test('the history is linearizable when the leader is paused for longer than an e
     const leader = await cluster.leader();
     await traffic.waitForAcks(30);
     await cluster.node(leader.id).kill('SIGSTOP');
-    const others = cluster.others(leader.id);
+    const others = cluster.clientsExcept(leader.id);
     const successor = await eventually('a successor of the paused leader', async () => {
       const current = await cluster.leader(others);
       return current.id !== leader.id && current;
@@ -42,7 +42,7 @@ test('a read sent to a paused, deposed leader either includes the spans acknowle
   const { id: paused } = await cluster.leader();
   expect(await cluster.client(paused).export(before.body)).toMatchObject({ outcome: 'ok' });
   await cluster.node(paused).kill('SIGSTOP');
-  const others = cluster.others(paused);
+  const others = cluster.clientsExcept(paused);
   await eventually('a successor', async () => (await cluster.leader(others)).id !== paused);
   const duringPause = createSmallExport(random, { spans: 1, traceId: before.traceId });
   expect(await random.pick(others).export(duringPause.body)).toMatchObject({ outcome: 'ok' });

@@ -28,7 +28,7 @@ test('detects a stale read from a lagging node that is recorded as linearizable'
   const cluster = await startTestCluster();
   const random = new SeededRandom(9);
   const { id: leader } = await cluster.leader();
-  const [lagging, upToDate] = cluster.others(leader);
+  const [lagging, upToDate] = cluster.clientsExcept(leader);
   if (lagging === undefined || upToDate === undefined) throw new Error('three nodes are needed');
   const first = createSmallExport(random, { spans: 1 });
   const second = createSmallExport(random, { spans: 1, traceId: first.traceId });
@@ -41,7 +41,7 @@ test('detects a stale read from a lagging node that is recorded as linearizable'
     expect(outcome).toBe('ok');
     if (body === first.body) await cluster.node(lagging.id).kill('SIGKILL');
   }
-  await Promise.all(cluster.others(lagging.id).map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
+  await Promise.all(cluster.clientsExcept(lagging.id).map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
   // The node restarts without peers, so it cannot learn about the second span.
   cluster.node(lagging.id).spawn();
   const read = recorder.read(`reader of ${lagging.id}`, first.traceId, 'linearizable');

@@ -171,12 +171,12 @@ test('reads that race with trims and kills are either complete or marked as part
   expect(countPartlyExpiredReads(traffic.recorder.history())).toBeGreaterThan(0);
   for (const role of ['leader', 'follower']) {
     const { id: leader } = await cluster.leader();
-    const victim = role === 'leader' ? leader : (cluster.others(leader)[0]?.id ?? '');
+    const victim = role === 'leader' ? leader : (cluster.clientsExcept(leader)[0]?.id ?? '');
     await waitForTrims(1, [cluster.client(victim)]);
     await cluster.node(victim).kill('SIGKILL');
     await traffic.waitForAcks(
       20,
-      cluster.others(victim).map(({ id }) => id),
+      cluster.clientsExcept(victim).map(({ id }) => id),
     );
     await cluster.node(victim).start();
     await waitForTrims(1, cluster.clients);
@@ -229,7 +229,7 @@ test(
 
     const indexBeforeKill = (await cluster.client('n3').cluster())?.appliedIndex ?? 0;
     await cluster.node('n3').kill('SIGKILL');
-    await writeUntilTrimmed(writer, cluster.others('n3'), indexBeforeKill);
+    await writeUntilTrimmed(writer, cluster.clientsExcept('n3'), indexBeforeKill);
     await startAndKill(cluster, 'n3');
     await cluster.node('n3').start();
     expect(await fetchTrimIndex(cluster.client('n3'))).toBeGreaterThan(indexBeforeKill);

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster } from '../support/fixtures.ts';
-import { type HttpAnswer, HttpClient } from '../support/http.ts';
+import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -84,7 +84,7 @@ test('during a rolling restart, no write fails twice and every acknowledged span
 
 async function listLeaderFirst(cluster: TestCluster): Promise<readonly string[]> {
   const leader = await cluster.leader();
-  return [leader.id, ...cluster.others(leader.id).map(({ id }) => id)];
+  return [leader.id, ...cluster.clientsExcept(leader.id).map(({ id }) => id)];
 }
 
 test('POST /api/v1/cluster/leader on any node transfers leadership under load, without a redirect', async () => {
@@ -95,10 +95,10 @@ test('POST /api/v1/cluster/leader on any node transfers leadership under load, w
     // On an overloaded machine, a concurrent election can make the transfer fail, so retry.
     const [before, response] = await eventually('another leader', async () => {
       const leader = await cluster.leader();
-      const { status, body } = await transferLeadership(client.url, cluster.others(leader.id)[0]?.id ?? '');
+      const { status, body } = await transferLeadership(client.url, cluster.clientsExcept(leader.id)[0]?.id ?? '');
       return status === 200 && ([leader, JSON.parse(body.toString()) as { leader: string; term: number }] as const);
     });
-    expect(response.leader).toBe(cluster.others(before.id)[0]?.id);
+    expect(response.leader).toBe(cluster.clientsExcept(before.id)[0]?.id);
     expect(response.term).toBeGreaterThan(before.term);
     await clients.waitForAcks(20);
   }
@@ -106,7 +106,7 @@ test('POST /api/v1/cluster/leader on any node transfers leadership under load, w
   expect(clients.failures).toEqual([]);
 });
 
-async function transferLeadership(url: string, to: string): Promise<HttpAnswer> {
+async function transferLeadership(url: string, to: string): Promise<BufferedResponse> {
   const http = new HttpClient(url);
   const body = Buffer.from(JSON.stringify({ to }));
   const headers = { 'content-type': 'application/json' };

@@ -27,7 +27,7 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     const restartAs = async (id: string, program: string): Promise<void> => {
       const node = cluster.node(id);
       expect(await node.stop()).toBe('exit code 0');
-      const others = cluster.others(id).map(({ id: other }) => other);
+      const others = cluster.clientsExcept(id).map(({ id: other }) => other);
       await traffic.waitForAcks(20, others);
       node.program = program;
       await node.start();
@@ -36,7 +36,7 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     /** Lists the leader last, so that upgraded nodes vote for and follow the other version for as long as possible. */
     const listLeaderLast = async (): Promise<readonly string[]> => {
       const leader = await cluster.leader();
-      return [...cluster.others(leader.id).map(({ id }) => id), leader.id];
+      return [...cluster.clientsExcept(leader.id).map(({ id }) => id), leader.id];
     };
 
     const [first = '', second = '', last = ''] = await listLeaderLast();

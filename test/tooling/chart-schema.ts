@@ -1,52 +1,60 @@
-/** Which values the Helm chart of cluster/chart takes. Helm refuses all others, also a misspelt setting. */
+/**
+ * Generates the values schema of the Helm chart in cluster/chart. Helm rejects any other value, such as a misspelled
+ * setting.
+ */
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { nodeSettings } from '../../src/config/node-flags.ts';
 
-/** The chart itself sets these, so that they fit its objects. */
-const ofChart = new Set(['id', 'data', 'cluster', 'join', 'http', 'grpc', 'peer', 'advertise', 'tls', 'peer-tls']);
-/** With --auth, the command that runs before a pod stops needs a token. */
-const settings = [...Object.keys(nodeSettings).filter((name) => !ofChart.has(name)), 'token-file'];
+/** Flags that the chart sets itself, so that they match its manifests. */
+const managedFlags = new Set(['id', 'data', 'cluster', 'join', 'http', 'grpc', 'peer', 'advertise', 'tls', 'peer-tls']);
+/** With --auth, the preStop hook needs a token. */
+const settings = [...Object.keys(nodeSettings).filter((name) => !managedFlags.has(name)), 'token-file'];
 
-const object = (properties: Readonly<Record<string, object>>): object => ({
+const objectSchema = (properties: Readonly<Record<string, object>>): object => ({
   type: 'object',
   additionalProperties: false,
   properties,
 });
-const text = { type: 'string' };
-const flag = { type: 'boolean' };
-const list = { type: 'array', items: { type: 'object' } };
-const textMap = { type: 'object', additionalProperties: text };
-const flags = (names: readonly string[]): object =>
-  object(Object.fromEntries(names.map((name) => [name, { type: ['string', 'number', 'boolean'] }])));
+const stringSchema = { type: 'string' };
+const booleanSchema = { type: 'boolean' };
+const listSchema = { type: 'array', items: { type: 'object' } };
+const stringMapSchema = { type: 'object', additionalProperties: stringSchema };
+const flagsSchema = (names: readonly string[]): object =>
+  objectSchema(Object.fromEntries(names.map((name) => [name, { type: ['string', 'number', 'boolean'] }])));
 
-export function chartSchema(): string {
+export function renderChartSchema(): string {
   const schema = {
     $schema: 'http://json-schema.org/draft-07/schema#',
-    ...object({
+    ...objectSchema({
       replicas: { enum: [3, 5] },
-      image: text,
-      settings: flags(settings),
-      gatewaySettings: flags(Object.keys(gatewaySettings).filter((name) => !ofChart.has(name))),
-      secret: text,
-      env: list,
-      envFrom: list,
-      volumes: list,
-      volumeMounts: list,
-      serviceAccount: object({ create: flag, name: text, annotations: textMap, automountToken: flag }),
-      imagePullSecrets: list,
-      tolerations: list,
-      nodeSelector: textMap,
+      image: stringSchema,
+      settings: flagsSchema(settings),
+      gatewaySettings: flagsSchema(Object.keys(gatewaySettings).filter((name) => !managedFlags.has(name))),
+      secret: stringSchema,
+      env: listSchema,
+      envFrom: listSchema,
+      volumes: listSchema,
+      volumeMounts: listSchema,
+      serviceAccount: objectSchema({
+        create: booleanSchema,
+        name: stringSchema,
+        annotations: stringMapSchema,
+        automountToken: booleanSchema,
+      }),
+      imagePullSecrets: listSchema,
+      tolerations: listSchema,
+      nodeSelector: stringMapSchema,
       affinity: { type: 'object' },
-      podAnnotations: textMap,
+      podAnnotations: stringMapSchema,
       podSecurityContext: { type: 'object' },
-      storage: object({ size: text, class: text }),
+      storage: objectSchema({ size: stringSchema, class: stringSchema }),
       resources: { type: 'object' },
       gateways: { type: 'integer', minimum: 0 },
-      tls: flag,
-      monitoring: flag,
-      // Helm has these two if another chart needs this one.
+      tls: booleanSchema,
+      monitoring: booleanSchema,
+      // Helm adds these two when the chart is used as a subchart.
       global: { type: 'object' },
-      enabled: flag,
+      enabled: booleanSchema,
     }),
   };
   return `${JSON.stringify(schema, null, 2)}\n`;

@@ -1,6 +1,6 @@
 /**
- * What the repository cites is there: rules, invariants and known bugs by name, and the functions that docs/architecture.md
- * names. And each invariant is checked somewhere.
+ * Every cited rule, invariant and known bug exists, and so does every function that docs/architecture.md names. Every
+ * invariant is checked somewhere.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -8,18 +8,18 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { knownBugs } from '../raft/known-bugs.ts';
 import { invariants } from '../sim/invariants.ts';
-import { type CitedKind, citedNames } from './cited-names.ts';
+import { type CitedKind, findCitedNames } from './cited-names.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
-const names: Readonly<Record<CitedKind, readonly string[]>> = {
+const definedNames: Readonly<Record<CitedKind, readonly string[]>> = {
   rule: [...read('docs/protocol.md').matchAll(/^\*\*([A-JS]\d+)\b/gm)].map(([, name = '']) => name),
   invariant: Object.keys(invariants),
   bug: Object.keys(knownBugs),
 };
 
-const texts = execFileSync('git', ['ls-files', '*.ts', '*.md', '*.txt', 'cluster', 'bin'], {
+const sources = execFileSync('git', ['ls-files', '*.ts', '*.md', '*.txt', 'cluster', 'bin'], {
   cwd: root,
   encoding: 'utf8',
 })
@@ -28,38 +28,38 @@ const texts = execFileSync('git', ['ls-files', '*.ts', '*.md', '*.txt', 'cluster
   .map((file) => ({ file, text: read(file) }));
 
 describe.each(['rule', 'invariant', 'bug'] as const)('%s', (kind) => {
-  it('is cited only by a name that there is', () => {
-    const cited = texts.flatMap(({ file, text }) => citedNames(kind, text).map((name) => ({ file, name })));
+  it('is never cited by an undefined name', () => {
+    const cited = sources.flatMap(({ file, text }) => findCitedNames(kind, text).map((name) => ({ file, name })));
     expect(cited.length).toBeGreaterThan(0);
-    expect(cited.filter(({ name }) => !names[kind].includes(name))).toEqual([]);
+    expect(cited.filter(({ name }) => !definedNames[kind].includes(name))).toEqual([]);
   });
 });
 
-it('no name means two things', () => {
-  const all = Object.values(names).flat();
-  expect(all.filter((name, at) => all.indexOf(name) !== at)).toEqual([]);
+it('names are unique across rules, invariants and bugs', () => {
+  const all = Object.values(definedNames).flat();
+  expect(all.filter((name, index) => all.indexOf(name) !== index)).toEqual([]);
 });
 
-it('each invariant is named by a check of the simulator, or by a test', () => {
+it('every invariant is cited by a simulator check or a test', () => {
   const tables = ['test/sim/invariants.ts', 'test/sim/plants.ts'];
-  const named = texts
+  const citedInvariants = sources
     .filter(({ file }) => file.startsWith('test/') && !tables.includes(file))
     .flatMap(({ file, text }) => [
-      ...citedNames('invariant', text),
-      // `N1: n2 acknowledged alone, ...`, or the name alone as an argument.
+      ...findCitedNames('invariant', text),
+      // Matches a message such as `N1: n2 acknowledged alone, ...`, or a bare name passed as an argument.
       ...(file.startsWith('test/sim/') && !file.endsWith('.test.ts')
         ? [...text.matchAll(/['`]([A-Z]\d+)(?:: |')/g)].map(([, name = '']) => name)
         : []),
     ]);
-  expect(names.invariant.filter((name) => !named.includes(name))).toEqual([]);
+  expect(definedNames.invariant.filter((name) => !citedInvariants.includes(name))).toEqual([]);
 });
 
-it('no citation leads out of the repository', () => {
-  const homeless = /\b(?:protocol [A-I]\d|design \d|measurements [a-z]\b|field-notes \d|field notes \d)/;
-  expect(texts.filter(({ text }) => homeless.test(text)).map(({ file }) => file)).toEqual([]);
+it('no citation refers to a document outside the repository', () => {
+  const externalCitation = /\b(?:protocol [A-I]\d|design \d|measurements [a-z]\b|field-notes \d|field notes \d)/;
+  expect(sources.filter(({ text }) => externalCitation.test(text)).map(({ file }) => file)).toEqual([]);
 });
 
-it('docs/architecture.md names files and functions that are there', () => {
+it('docs/architecture.md names only files and functions that exist', () => {
   const steps = [...read('docs/architecture.md').matchAll(/`(src\/[\w/.-]+)`: ((?:`#?\w+`(?:, )?)+)/g)];
   expect(steps.length).toBeGreaterThan(20);
   const missing = steps.flatMap(([, file = '', functions = '']) =>

@@ -19,7 +19,7 @@ export const deepOnlyFiles: readonly string[] = [
 ];
 
 /** Returns all tests in test/system, the deep-only files, and every test that imports test/support/depth.ts. */
-export function deepFiles(): readonly string[] {
+export function listDeepFiles(): readonly string[] {
   return globSync('test/**/*.test.ts', { cwd: root })
     .filter(
       (file) =>

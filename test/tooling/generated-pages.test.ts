@@ -4,42 +4,44 @@ import { expect, it } from 'vitest';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { flagGroups, startSettings } from '../../src/config/node-flags.ts';
 import { limits, settableLimits, documentedLimits } from '../../src/common/limits.ts';
-import { explainedLimits, generatedPages } from './generated-pages.ts';
+import { readLimitComments, renderGeneratedPages } from './generated-pages.ts';
 
 const root = join(import.meta.dirname, '../..');
 
-for (const { path, text } of generatedPages()) {
-  it(`${path} says what the code says (else: make docs)`, () => {
+for (const { path, text } of renderGeneratedPages()) {
+  it(`${path} is up to date (if not, run make docs)`, () => {
     expect(readFileSync(join(root, path), 'utf8')).toBe(text);
   });
 }
 
-it('every limit is explained', () => {
-  const explained = explainedLimits();
-  expect([...explained.keys()]).toEqual(Object.keys(limits));
-  expect([...explained].filter(([, comment]) => comment === '')).toEqual([]);
+it('every limit has a comment', () => {
+  const comments = readLimitComments();
+  expect([...comments.keys()]).toEqual(Object.keys(limits));
+  expect([...comments].filter(([, comment]) => comment === '')).toEqual([]);
 });
 
-it('each limit that a node can name in a refusal has a flag or stands in docs/limits.md', () => {
-  const known: readonly string[] = [...settableLimits, ...documentedLimits];
+it('every limit that an error can name has a flag or is listed in docs/limits.md', () => {
+  const publicLimits: readonly string[] = [...settableLimits, ...documentedLimits];
   const sources = globSync('src/**/*.ts', { cwd: root }).map((path) => readFileSync(join(root, path), 'utf8'));
-  const named = sources.flatMap((source) => [...source.matchAll(/\blimit: '(\w+)'/g)].map(([, name = '']) => name));
-  expect(named.length).toBeGreaterThan(5);
-  expect(named.filter((name) => !known.includes(name))).toEqual([]);
+  const referenced = sources.flatMap((source) =>
+    [...source.matchAll(/\blimit: '(\w+)'/g)].map(([, name = '']) => name),
+  );
+  expect(referenced.length).toBeGreaterThan(5);
+  expect(referenced.filter((name) => !publicLimits.includes(name))).toEqual([]);
 });
 
-it('a limit is fixed or has a flag', () => {
+it('no limit is both fixed and configurable', () => {
   const settable: readonly string[] = settableLimits;
   expect(documentedLimits.filter((name) => settable.includes(name))).toEqual([]);
   expect(new Set(documentedLimits).size).toBe(documentedLimits.length);
 });
 
-it('each flag of quorate start is in one group', () => {
+it('every flag of quorate start is in exactly one group', () => {
   expect(Object.values(flagGroups).flat().toSorted()).toEqual(Object.keys(startSettings).toSorted());
 });
 
-it('docs/configuration.md names each flag of the gateway', () => {
-  const page = generatedPages().find(({ path }) => path === 'docs/configuration.md')?.text;
+it('docs/configuration.md lists every gateway flag', () => {
+  const page = renderGeneratedPages().find(({ path }) => path === 'docs/configuration.md')?.text;
   const section = page?.split(/^## /m).find((text) => text.startsWith('quorate gateway')) ?? '';
   expect(Object.keys(gatewaySettings).filter((name) => !section.includes(`\`--${name}`))).toEqual([]);
 });

@@ -1,4 +1,7 @@
-/** The pages of docs/ that are made from tables in the code: `make docs` writes them, a test fails when they are stale. */
+/**
+ * Renders the files that are generated from tables in the code. `make docs` writes them, and a test fails if they are
+ * stale.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildOpenApiDocument } from '../../src/api/v1/openapi.ts';
@@ -8,25 +11,25 @@ import { credentialSettings } from '../../src/config/node-credentials.ts';
 import { flagGroups, nodeSettings, startSettings } from '../../src/config/node-flags.ts';
 import type { Setting, Settings } from '../../src/config/settings.ts';
 import { limits, documentedLimits } from '../../src/common/limits.ts';
-import { chartSchema } from './chart-schema.ts';
+import { renderChartSchema } from './chart-schema.ts';
 
 const root = join(import.meta.dirname, '../..');
-const notice = (source: string): string =>
+const formatNotice = (source: string): string =>
   `<!-- Made from ${source} by \`make docs\`. Edit the source, not this page. -->`;
 
-/** Path from the root, and text, of every generated page. */
-export function generatedPages(): { readonly path: string; readonly text: string }[] {
+/** Returns the content of every generated file, with its path relative to the repository root. */
+export function renderGeneratedPages(): { readonly path: string; readonly text: string }[] {
   return [
-    { path: 'cluster/chart/values.schema.json', text: chartSchema() },
-    { path: 'cluster/k8s/monitoring/alerts.yaml', text: prometheusRule() },
-    { path: 'docs/configuration.md', text: configurationPage() },
-    { path: 'docs/limits.md', text: limitsPage() },
+    { path: 'cluster/chart/values.schema.json', text: renderChartSchema() },
+    { path: 'cluster/k8s/monitoring/alerts.yaml', text: renderPrometheusRule() },
+    { path: 'docs/configuration.md', text: renderConfigurationPage() },
+    { path: 'docs/limits.md', text: renderLimitsPage() },
     { path: 'docs/openapi.json', text: `${JSON.stringify(buildOpenApiDocument(), null, 2)}\n` },
   ];
 }
 
-/** The alerts as the Prometheus operator takes them. */
-function prometheusRule(): string {
+/** Wraps the alerts in a PrometheusRule for the Prometheus operator. */
+function renderPrometheusRule(): string {
   const alerts = readFileSync(join(root, 'cluster/prometheus/alerts.yaml'), 'utf8');
   const groups = alerts.slice(alerts.indexOf('\ngroups:') + 1).trimEnd();
   return `# Made from cluster/prometheus/alerts.yaml by \`make docs\`. Edit the source, not this file.
@@ -40,10 +43,12 @@ ${groups.replaceAll(/^(?=.)/gm, '  ')}
 `;
 }
 
-function configurationPage(): string {
-  const [ofNode, ofCommands] = [sharedWith(nodeSettings), sharedWith(credentialSettings)];
-  const ofGateway = Object.keys(gatewaySettings).filter((name) => ![...ofNode, ...ofCommands].includes(name));
-  return `${notice('src/config/')}
+function renderConfigurationPage(): string {
+  const [nodeFlags, commandFlags] = [listSharedFlags(nodeSettings), listSharedFlags(credentialSettings)];
+  const gatewayOnlyFlags = Object.keys(gatewaySettings).filter(
+    (name) => ![...nodeFlags, ...commandFlags].includes(name),
+  );
+  return `${formatNotice('src/config/')}
 
 # Configuration
 
@@ -63,29 +68,29 @@ Only this command takes a config file. Flags and variables win over the file:
 \`{"id": "n1", "data": "/var/lib/quorate", "redact-cards": true}\`.
 
 ${Object.entries(flagGroups)
-  .map(([title, names]) => `### ${title}\n\n${settingsTable(pick(startSettings, names))}`)
+  .map(([title, names]) => `### ${title}\n\n${renderSettingsTable(pick(startSettings, names))}`)
   .join('\n\n')}
 
 ## quorate gateway
 
 [The gateway](gateway.md) has these flags of its own:
 
-${settingsTable(pick(gatewaySettings, ofGateway))}
+${renderSettingsTable(pick(gatewaySettings, gatewayOnlyFlags))}
 
-These flags of \`quorate start\` mean the same here: ${flagList(ofNode)}.
+These flags of \`quorate start\` mean the same here: ${formatFlagList(nodeFlags)}.
 
-These flags of [other commands](#other-commands) mean the same here: ${flagList(ofCommands)}.
+These flags of [other commands](#other-commands) mean the same here: ${formatFlagList(commandFlags)}.
 
 ## Other commands
 
 All commands that talk to a cluster have these flags:
 
-${settingsTable(connectionSettings)}
+${renderSettingsTable(connectionSettings)}
 `;
 }
 
-/** The flags of the gateway that mean exactly the same in `table`. */
-const sharedWith = (table: Settings): string[] =>
+/** Returns the gateway flags that have the same definition in `table`. */
+const listSharedFlags = (table: Settings): string[] =>
   Object.entries(gatewaySettings).flatMap(([name, setting]) => (table[name] === setting ? [name] : []));
 
 const pick = (table: Settings, names: readonly string[]): Settings =>
@@ -96,47 +101,49 @@ const pick = (table: Settings, names: readonly string[]): Settings =>
     }),
   );
 
-const flagList = (names: readonly string[]): string => names.map((name) => code(`--${name}`)).join(', ');
+const formatFlagList = (names: readonly string[]): string => names.map((name) => formatCode(`--${name}`)).join(', ');
 
-function settingsTable(table: Settings): string {
+function renderSettingsTable(table: Settings): string {
   const rows = Object.entries(table).map(([name, setting]) => [
-    code(`--${name} ${setting.placeholder}`.trimEnd()),
-    defaultOf(setting),
+    formatCode(`--${name} ${setting.placeholder}`.trimEnd()),
+    formatDefault(setting),
     setting.description.replaceAll(/\b([a-z-]+)\.md\b/g, '[$1]($1.md)'),
   ]);
-  return markdownTable(['flag', 'default', 'what it does'], rows);
+  return renderTable(['flag', 'default', 'what it does'], rows);
 }
 
-function defaultOf({ placeholder, default: text }: Setting<unknown>): string {
+function formatDefault({ placeholder, default: text }: Setting<unknown>): string {
   if (text === undefined) return 'required';
   if (text === '<none>' || placeholder === '') return '';
-  return /^<(.*)>$/.exec(text)?.[1] ?? code(text);
+  return /^<(.*)>$/.exec(text)?.[1] ?? formatCode(text);
 }
 
-/** What src/common/limits.ts says of each of its entries: a comment holds for every entry up to the next comment or empty line. */
-export function explainedLimits(): ReadonlyMap<string, string> {
+/**
+ * Returns the comment on each entry in src/common/limits.ts. A comment applies until the next comment or blank line.
+ */
+export function readLimitComments(): ReadonlyMap<string, string> {
   const source = readFileSync(join(root, 'src/common/limits.ts'), 'utf8');
-  const explained = new Map<string, string>();
+  const comments = new Map<string, string>();
   let comment = '';
   const [, table = ''] = /^export const limits = {$(.*?)^}/ms.exec(source) ?? [];
   for (const line of table.split('\n')) {
     if (line.trim() === '') comment = '';
     comment = /^ {2}\/\*\* (.*) \*\/$/.exec(line)?.[1] ?? comment;
     const name = /^ {2}(\w+): /.exec(line)?.[1];
-    if (name !== undefined) explained.set(name, comment);
+    if (name !== undefined) comments.set(name, comment);
   }
-  return explained;
+  return comments;
 }
 
-function limitsPage(): string {
-  const explained = explainedLimits();
+function renderLimitsPage(): string {
+  const comments = readLimitComments();
   const rows = documentedLimits.map((name) => [
-    code(name),
+    formatCode(name),
     formatLimit(name, limits[name]),
-    // The rest of the comment, and the numbers of rules, are for those who read the code.
-    explained.get(name)?.replace(/(?<=\.) .*/, '') ?? '',
+    // Publish only the first sentence. The rest of the comment, including rule citations, is for maintainers.
+    comments.get(name)?.replace(/(?<=\.) .*/, '') ?? '',
   ]);
-  return `${notice('src/common/limits.ts')}
+  return `${formatNotice('src/common/limits.ts')}
 
 # Limits
 
@@ -145,11 +152,11 @@ These limits are fixed. Limits of requests and spans have flags ([configuration]
 \`/metrics\` counts refused requests and connections by limit (\`quorate_limits_met_total\`), and rejected spans by reason
 (\`quorate_otlp_spans_rejected_total\`).
 
-${markdownTable(['limit', 'value', 'what it limits'], rows)}
+${renderTable(['limit', 'value', 'what it limits'], rows)}
 `;
 }
 
-/** \`10485760\` bytes -> \`10 MiB\`; \`5000\` ms -> \`5 s\`. */
+/** Formats a limit in the unit that its name implies, such as `10 MiB` or `5 s`. */
 function formatLimit(name: string, value: number): string {
   if (name.includes('Bytes')) {
     for (const [unit, size] of [
@@ -165,9 +172,9 @@ function formatLimit(name: string, value: number): string {
   return String(value);
 }
 
-const code = (text: string): string => `\`${text.replaceAll('|', '\\|')}\``;
+const formatCode = (text: string): string => `\`${text.replaceAll('|', '\\|')}\``;
 
-function markdownTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
+function renderTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const lines = [header, header.map(() => '---'), ...rows];
   return lines.map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }

@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { JsonReporter } from 'vitest/node';
 
-/** Names the output file. */
+/** The environment variable that contains the path of the report. */
 export const reportFileVariable = 'TEST_REPORT_FILE';
 
 export default class QuietJsonReporter extends JsonReporter {

@@ -43,17 +43,18 @@ const raftTypes = ['src/raft/types.ts', 'src/raft/format-level.ts', 'src/raft/in
 /** Code that does real I/O. The simulator replaces it. */
 const realIo = ['src/platform/real', 'src/archive/process'];
 
-const modulesBefore = (name: (typeof modules)[number]): string[] =>
+const listModulesBefore = (name: (typeof modules)[number]): string[] =>
   modules.slice(0, modules.indexOf(name)).map((earlier) => `src/${earlier}`);
 
-/** A module that the simulator runs. */
-const simulated = (name: (typeof modules)[number], allow: string[] = [], deny: string[] = []): Rule => ({
-  allow: [...modulesBefore(name), ...allow],
+/** Creates the rule for a module that runs in the simulator. */
+const createSimulatedRule = (name: (typeof modules)[number], allow: string[] = [], deny: string[] = []): Rule => ({
+  allow: [...listModulesBefore(name), ...allow],
   deny: [...realIo, ...deny],
   packages: purePackages,
 });
 
-const storePart = (...deny: string[]): Rule => simulated('store', ['src/store', ...raftTypes], ['src/raft', ...deny]);
+const createStoreRule = (...deny: string[]): Rule =>
+  createSimulatedRule('store', ['src/store', ...raftTypes], ['src/raft', ...deny]);
 
 /** The rule with the longest matching path applies. Files without a rule may import anything. */
 const rules: Readonly<Record<string, Rule>> = {
@@ -65,7 +66,7 @@ const rules: Readonly<Record<string, Rule>> = {
     deny: realIo,
     packages: ['node:crypto', 'node:zlib', ...purePackages],
   },
-  // It loads a part of the program, not data.
+  // Reads compiled WebAssembly, which is part of the program and not data.
   'src/platform/web-assembly.ts': { allow: [], packages: ['node:fs'] },
   'src/platform/real': {
     allow: ['src/platform', 'src/common'],
@@ -84,19 +85,19 @@ const rules: Readonly<Record<string, Rule>> = {
     ],
     packages: [],
   },
-  'src/store': storePart(),
-  'src/store/blocks': storePart('src/store/log', 'src/store/index'),
-  'src/store/log': storePart('src/store/index'),
-  'src/replication': simulated('replication', [], ['src/otlp']),
+  'src/store': createStoreRule(),
+  'src/store/blocks': createStoreRule('src/store/log', 'src/store/index'),
+  'src/store/log': createStoreRule('src/store/index'),
+  'src/replication': createSimulatedRule('replication', [], ['src/otlp']),
   ...Object.fromEntries(
     replicationLayers.map((layer, index) => [
       layer,
-      simulated('replication', replicationLayers.slice(0, index), ['src/otlp']),
+      createSimulatedRule('replication', replicationLayers.slice(0, index), ['src/otlp']),
     ]),
   ),
   // Entries are sent in their on-disk encoding.
   'src/replication/transport': {
-    ...simulated(
+    ...createSimulatedRule(
       'replication',
       ['src/store/shape.ts', 'src/store/log/entry.ts', 'src/store/log/trim-record.ts'],
       ['src/otlp', 'src/store'],
@@ -104,34 +105,34 @@ const rules: Readonly<Record<string, Rule>> = {
     packages: ['msgpackr', ...purePackages],
   },
   'src/query': {
-    ...simulated('query', raftTypes, ['src/raft', 'src/replication']),
+    ...createSimulatedRule('query', raftTypes, ['src/raft', 'src/replication']),
     packages: ['re2js', ...purePackages],
   },
-  'src/archive': simulated('archive'),
+  'src/archive': createSimulatedRule('archive'),
   'src/archive/process': {
-    allow: [...modulesBefore('archive'), 'src/archive'],
+    allow: [...listModulesBefore('archive'), 'src/archive'],
     deny: ['src/replication'],
     packages: ['*'],
   },
-  'src/service': simulated('service'),
+  'src/service': createSimulatedRule('service'),
   'src/config': {
     allow: ['src/common', 'src/platform', 'src/raft/types.ts', 'src/otlp/redaction/redaction-rules.ts'],
     deny: realIo,
     packages: ['node:path'],
   },
   'src/api': {
-    allow: [...modulesBefore('api'), 'src/platform/real/outbound-fetch.ts'],
+    allow: [...listModulesBefore('api'), 'src/platform/real/outbound-fetch.ts'],
     deny: realIo,
     packages: ['*'],
   },
-  'src/api/auth/node-certificates.ts': { allow: [...modulesBefore('api'), 'src/api'], packages: [] },
-  'src/api/startup': { allow: [...modulesBefore('api'), 'src/api'], packages: [] },
-  'src/gateway': { allow: modulesBefore('gateway'), deny: [...realIo, 'src/replication'], packages: ['*'] },
-  'src/node.ts': { allow: modulesBefore('gateway'), packages: ['*'] },
-  'src/gateway.ts': { allow: modulesBefore('cli'), packages: ['*'] },
+  'src/api/auth/node-certificates.ts': { allow: [...listModulesBefore('api'), 'src/api'], packages: [] },
+  'src/api/startup': { allow: [...listModulesBefore('api'), 'src/api'], packages: [] },
+  'src/gateway': { allow: listModulesBefore('gateway'), deny: [...realIo, 'src/replication'], packages: ['*'] },
+  'src/node.ts': { allow: listModulesBefore('gateway'), packages: ['*'] },
+  'src/gateway.ts': { allow: listModulesBefore('cli'), packages: ['*'] },
   // `quorate dev` runs a cluster of local processes.
   'src/cli': { allow: ['src', 'cluster'], packages: ['*'] },
-  'src/cli/offline': simulated('config'),
+  'src/cli/offline': createSimulatedRule('config'),
   // The UI runs in browsers, so it shares only code that needs no built-in module.
   ui: {
     allow: [
@@ -156,7 +157,10 @@ const isUnder = (path: string, directory: string): boolean => path === directory
 
 /** Returns the longest of `directories` that contains `path`, or the empty string. */
 const findLongestMatch = (path: string, directories: readonly string[]): string =>
-  directories.reduce((best, each) => (isUnder(path, each) && each.length > best.length ? each : best), '');
+  directories.reduce(
+    (best, directory) => (isUnder(path, directory) && directory.length > best.length ? directory : best),
+    '',
+  );
 
 /** Returns an error message if `file`, relative to the repository root, must not import `specifier`. */
 export function checkImport(file: string, specifier: string): string | undefined {

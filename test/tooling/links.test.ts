@@ -1,4 +1,4 @@
-/** Every page's links lead somewhere: files of this repository that exist, headings that are there. */
+/** Every relative link in the docs points to an existing file and heading. */
 import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -10,12 +10,12 @@ const pages = ['.', 'docs', 'bench'].flatMap((folder) =>
     .map((name) => join(folder, name)),
 );
 
-/** Targets of the Markdown links of a page, without those that leave the repository. */
-const linksOf = (text: string): string[] =>
+/** Returns the targets of a page's Markdown links, except external ones. */
+const extractLinks = (text: string): string[] =>
   [...text.matchAll(/\]\(([^)\s]+)\)/g)].map((match) => match[1] ?? '').filter((link) => !/^[a-z]+:/.test(link));
 
-/** As GitHub makes anchors of headings. */
-const anchorsOf = (text: string): string[] =>
+/** Derives anchors from headings as GitHub does. */
+const extractAnchors = (text: string): string[] =>
   [...text.matchAll(/^#+ (.*)$/gm)].map((match) =>
     (match[1] ?? '')
       .toLowerCase()
@@ -23,32 +23,32 @@ const anchorsOf = (text: string): string[] =>
       .replaceAll(' ', '-'),
   );
 
-it.each(pages)('%s', (page) => {
+it.each(pages)('%s has no broken links', (page) => {
   const text = readFileSync(join(root, page), 'utf8');
-  const broken = linksOf(text).filter((link) => {
+  const broken = extractLinks(text).filter((link) => {
     const [path = '', anchor] = link.split('#');
     const target = path === '' ? join(root, page) : join(root, dirname(page), path);
     if (!existsSync(target)) return true;
-    return anchor !== undefined && !anchorsOf(readFileSync(target, 'utf8')).includes(anchor);
+    return anchor !== undefined && !extractAnchors(readFileSync(target, 'utf8')).includes(anchor);
   });
   expect(broken).toEqual([]);
 });
 
-it('every page that an error or a help text names is there', () => {
+it('every page that an error message or help text names exists', () => {
   const sources = ['src', 'cluster'].flatMap((folder) =>
     globSync('**/*.ts', { cwd: join(root, folder) }).map((path) => join(root, folder, path)),
   );
-  const named = sources.flatMap((path) =>
+  const referenced = sources.flatMap((path) =>
     Array.from(
       readFileSync(path, 'utf8').matchAll(/manualPage\('([\w-]+)'\)|docs\/([\w-]+)\.md/g),
       (match) => match[1] ?? match[2],
     ),
   );
-  expect(named.length).toBeGreaterThan(20);
-  expect(named.filter((name) => !existsSync(join(root, `docs/${name}.md`)))).toEqual([]);
+  expect(referenced.length).toBeGreaterThan(20);
+  expect(referenced.filter((name) => !existsSync(join(root, `docs/${name}.md`)))).toEqual([]);
 });
 
-it('the page about the architecture names every folder of src/', () => {
+it('docs/architecture.md lists every directory of src/', () => {
   const text = readFileSync(join(root, 'docs/architecture.md'), 'utf8');
   const folders = readdirSync(join(root, 'src'), { withFileTypes: true }).filter((entry) => entry.isDirectory());
   expect(folders.filter(({ name }) => !text.includes(`\nsrc/${name}/ `))).toEqual([]);

@@ -86,24 +86,24 @@ const noDynamicCycle = {
 
 const pureCore = {
   create(context: Context) {
-    const refuse = (node: Node): void =>
+    const report = (node: Node): void =>
       context.report({
         node,
         message: 'The Raft core is synchronous: return results through ready() instead of awaiting.',
       });
-    const refuseAsync = (node: Node): void => {
-      if (node.async === true) refuse(node);
+    const reportIfAsync = (node: Node): void => {
+      if (node.async === true) report(node);
     };
     return {
-      AwaitExpression: refuse,
+      AwaitExpression: report,
       ForOfStatement: (node: Node & { readonly await?: boolean }): void => {
-        if (node.await === true) refuse(node);
+        if (node.await === true) report(node);
       },
-      FunctionDeclaration: refuseAsync,
-      FunctionExpression: refuseAsync,
-      ArrowFunctionExpression: refuseAsync,
+      FunctionDeclaration: reportIfAsync,
+      FunctionExpression: reportIfAsync,
+      ArrowFunctionExpression: reportIfAsync,
       Identifier: (node: Node): void => {
-        if (node.name === 'Promise') refuse(node);
+        if (node.name === 'Promise') report(node);
       },
     };
   },

@@ -11,53 +11,53 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 interface Case {
   readonly file: string;
   readonly code: string;
-  /** The rule that refuses it; none when the file is good. */
+  /** The rule that rejects the file. Absent if the file is valid. */
   readonly rule?: string;
 }
 
-const importing = (specifier: string): string => `export * from '${specifier}';
+const reexport = (specifier: string): string => `export * from '${specifier}';
 `;
-const direction = 'quorate(import-direction)';
-const globals = 'eslint(no-restricted-globals)';
-const pure = 'quorate(pure-core)';
+const directionRule = 'quorate(import-direction)';
+const globalsRule = 'eslint(no-restricted-globals)';
+const pureCoreRule = 'quorate(pure-core)';
 
 const cases: Readonly<Record<string, Case>> = {
   'the Raft core imports another folder': {
     file: 'src/raft/a.ts',
-    code: importing('../common/limits.ts'),
-    rule: direction,
+    code: reexport('../common/limits.ts'),
+    rule: directionRule,
   },
   'the Raft core imports a Node module': {
     file: 'src/raft/c.ts',
-    code: importing('node:assert'),
-    rule: direction,
+    code: reexport('node:assert'),
+    rule: directionRule,
   },
   'the Raft core imports a type': {
     file: 'src/raft/d.ts',
     code: "import type { Clock } from '../platform/clock.ts';\nexport type Other = Clock;\n",
-    rule: direction,
+    rule: directionRule,
   },
-  'the Raft core waits': {
+  'the Raft core has an async function': {
     file: 'src/raft/f.ts',
     code: 'export async function f(x: () => void) {\n  x();\n}\n',
-    rule: pure,
+    rule: pureCoreRule,
   },
-  'the Raft core makes a promise': {
+  'the Raft core creates a promise': {
     file: 'src/raft/g.ts',
     code: 'export const f = () => Promise.resolve(1);\n',
-    rule: pure,
+    rule: pureCoreRule,
   },
-  'the Raft core imports itself': { file: 'src/raft/good.ts', code: importing('./a.ts') },
+  'the Raft core imports one of its own files': { file: 'src/raft/good.ts', code: reexport('./a.ts') },
 
-  'store imports at run time': {
+  'the store imports node:fs dynamically': {
     file: 'src/store/late.ts',
     code: "export const late = import('node:fs');\n",
-    rule: direction,
+    rule: directionRule,
   },
-  'what browsers share uses Buffer': {
+  'code that is shared with the UI uses Buffer': {
     file: 'src/otlp/agents/buffer.ts',
     code: 'export const x = Buffer.alloc(1);\n',
-    rule: globals,
+    rule: globalsRule,
   },
 
   ...Object.fromEntries(
@@ -74,7 +74,7 @@ const cases: Readonly<Record<string, Case>> = {
     }).flatMap(([name, code], index) =>
       ['raft', 'store/log', 'replication/replica', 'query', 'service', 'cli/offline', 'otlp'].map((folder) => [
         `${folder} calls ${name}`,
-        { file: `src/${folder}/global-${index}.ts`, code: `export const x = ${code};\n`, rule: globals },
+        { file: `src/${folder}/global-${index}.ts`, code: `export const x = ${code};\n`, rule: globalsRule },
       ]),
     ),
   ),
@@ -93,17 +93,17 @@ const cases: Readonly<Record<string, Case>> = {
     code: 'export function f(work: () => Promise<void>): void {\n  work();\n}\n',
     rule: 'typescript(no-floating-promises)',
   },
-  'a promise is taken for a condition': {
+  'a promise is used as a condition': {
     file: 'src/api/misused.ts',
     code: 'export const f = (x: () => Promise<boolean>): number => (x() ? 1 : 2);\n',
     rule: 'typescript(no-misused-promises)',
   },
-  'a value is awaited': {
+  'a non-promise is awaited': {
     file: 'src/api/thenable.ts',
     code: 'export async function f(x: number): Promise<number> {\n  return await x;\n}\n',
     rule: 'typescript(await-thenable)',
   },
-  'a switch forgets a case': {
+  'a switch omits a case': {
     file: 'src/api/switch.ts',
     code: "export function f(x: 'a' | 'b'): number {\n  switch (x) {\n    case 'a':\n      return 1;\n  }\n  return 2;\n}\n",
     rule: 'typescript(switch-exhaustiveness-check)',
@@ -123,23 +123,23 @@ const cases: Readonly<Record<string, Case>> = {
     [
       ['hen', 'egg'],
       ['egg', 'hen'],
-    ].map(([one, other]) => [
-      `${one} and ${other} need the types of each other`,
+    ].map(([importer, imported]) => [
+      `${importer} and ${imported} import types from each other`,
       {
-        file: `src/api/${one}.ts`,
-        code: `import type { ${other} } from './${other}.ts';\nexport type ${one} = readonly ${other}[];\n`,
+        file: `src/api/${importer}.ts`,
+        code: `import type { ${imported} } from './${imported}.ts';\nexport type ${importer} = readonly ${imported}[];\n`,
         rule: 'import(no-cycle)',
       },
     ]),
   ),
   'a UI component imports a file that imports it': {
     file: 'ui/static-a.tsx',
-    code: importing('./static-b.ts'),
+    code: reexport('./static-b.ts'),
     rule: 'import(no-cycle)',
   },
   'a UI file imports a component that imports it': {
     file: 'ui/static-b.ts',
-    code: importing('./static-a.tsx'),
+    code: reexport('./static-a.tsx'),
     rule: 'import(no-cycle)',
   },
   'a UI component lazily loads a file that imports it indirectly': {
@@ -149,7 +149,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
   'a static import in a dynamic cycle, which is reported at the import()': {
     file: 'ui/lazy-b.tsx',
-    code: importing('./lazy-c.ts'),
+    code: reexport('./lazy-c.ts'),
   },
   'a type import in a dynamic cycle, which is reported at the import()': {
     file: 'ui/lazy-c.ts',
@@ -188,8 +188,8 @@ const cases: Readonly<Record<string, Case>> = {
   'a default export': { file: 'src/api/default.ts', code: 'export default 1;\n', rule: 'import(no-default-export)' },
 };
 
-/** Codes of the diagnostics, by file. */
-const found = new Map<string, string[]>();
+/** Diagnostic codes by file. */
+const codesByFile = new Map<string, string[]>();
 let tree = '';
 
 beforeAll(async () => {
@@ -216,14 +216,16 @@ beforeAll(async () => {
     );
   });
   const { diagnostics } = JSON.parse(output) as { diagnostics: { filename: string; code: string }[] };
-  for (const { filename, code } of diagnostics) found.set(filename, [...(found.get(filename) ?? []), code]);
+  for (const { filename, code } of diagnostics) codesByFile.set(filename, [...(codesByFile.get(filename) ?? []), code]);
 });
 
 afterAll(() => rmSync(tree, { recursive: true, force: true }));
 
 describe('the linter', () => {
   for (const [name, { file, rule }] of Object.entries(cases)) {
-    const title = rule === undefined ? `allows: ${name}` : `refuses: ${name}`;
-    it(title, () => expect(found.get(file) ?? []).toEqual(rule === undefined ? [] : expect.arrayContaining([rule])));
+    const title = rule === undefined ? `allows: ${name}` : `rejects: ${name}`;
+    it(title, () =>
+      expect(codesByFile.get(file) ?? []).toEqual(rule === undefined ? [] : expect.arrayContaining([rule])),
+    );
   }
 });

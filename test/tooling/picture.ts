@@ -1,7 +1,9 @@
 /**
- * Takes a picture of a page of the web UI, and prints what the page complains about:
- * `node test/tooling/picture.ts http://127.0.0.1:4318/ui/ /tmp/traces.png --theme light --size 1440x820 --keys '? Escape'`
- * A key can also be `type:TEXT`, `click:X,Y`, `drag:X,Y,X,Y` or `wait:MS`. It needs Debian's package `chromium`.
+ * Takes a screenshot of a web UI page, and prints the page's console messages and errors:
+ *
+ *   node test/tooling/picture.ts http://127.0.0.1:4318/ui/ /tmp/traces.png --theme light --size 1440x820 --keys '? Escape'
+ *
+ * A key can also be `type:TEXT`, `click:X,Y`, `drag:X,Y,X,Y` or `wait:MS`. Requires Debian's `chromium` package.
  */
 import { parseArgs } from 'node:util';
 import { chromium, type Page } from 'playwright-core';
@@ -40,7 +42,7 @@ try {
   page.on('pageerror', (error) => console.log(error.stack));
   await page.goto(url);
   await page.waitForTimeout(1_000);
-  for (const key of values.keys.split(' ').filter((one) => one !== '')) {
+  for (const key of values.keys.split(' ').filter((token) => token !== '')) {
     await press(page, key);
     await page.waitForTimeout(50);
   }

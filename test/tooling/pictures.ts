@@ -1,7 +1,8 @@
 /**
- * `make pictures`: every view of the web UI in both themes, from a phone to a large screen, first from three nodes under load that
- * lose their leader, then from one node with odd traces. They go to pictures/, which is not in git, and the one that README shows
- * to docs/. `--only map,odd-map` takes those with one of these texts in their names, and leaves the others as they are.
+ * `make pictures`: takes screenshots of every view of the web UI in both themes, at widths from a phone to a large
+ * monitor. It first uses three loaded nodes that lose their leader, then one node with edge-case traces. The
+ * screenshots go to the untracked pictures/ directory, except that the README's goes to docs/. `--only map,odd-map`
+ * retakes only those whose names contain one of the given strings.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +15,7 @@ import { TestCluster } from '../support/cluster.ts';
 import { sendSpans, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { oddTraces, sendOdd, traceOfMany } from './odd-traces.ts';
+import { edgeCaseTraces, sendEdgeCaseTrace, generateManyServicesTrace } from './edge-case-traces.ts';
 
 const root = join(import.meta.dirname, '../..');
 const folder = join(root, 'pictures');
@@ -24,32 +25,32 @@ const screens = [
   { width: 1_440, height: 820 },
   { width: 2_560, height: 1_300 },
 ] as const;
-const spansOfLarge = 20_000;
-const tracesOfMany = 150;
-/** For what comes and moves after the text that says that the page is there. Some views ask for news without end. */
+const largeTraceSpans = 20_000;
+const manyServicesTraceCount = 150;
+/** Time for requests and animations to finish after the expected text appears. Some views poll, and are never idle. */
 const [timeoutMs, settleMs] = [8_000, 500];
 
 const { only } = parseArgs({ options: { only: { type: 'string', default: ',odd' } } }).values;
-const wanted = only.split(',');
-const isWhole = wanted.includes('');
-const isOdd = (name: string): boolean => name.startsWith('odd');
+const filters = only.split(',');
+const isFullRun = filters.includes('');
+const isEdgeCase = (name: string): boolean => name.startsWith('odd');
 const random = new SeededRandom(12);
 const shop = createSampleShop(random);
 
-/** @param keys pressed one after the other, and `text` is on the page when it is ready for that, and at the end */
-async function take(name: string, address: string, text: RegExp, ...keys: readonly string[]): Promise<void> {
-  if (!wanted.some((part) => isOdd(part) === isOdd(name) && name.includes(part))) return;
+/** Waits until `text` appears, presses `keys` in order, and takes a screenshot at each width and in each theme. */
+async function capture(name: string, address: string, text: RegExp, ...keys: readonly string[]): Promise<void> {
+  if (!filters.some((filter) => isEdgeCase(filter) === isEdgeCase(name) && name.includes(filter))) return;
   for (const screen of screens) {
     const page = await browser.open(address, 'light', screen);
     const ready = page.getByText(text).first();
-    // On a machine that is too busy, a picture shows what has come by then.
+    // On an overloaded machine, capture whatever has been rendered so far.
     await ready.waitFor().catch(() => console.log(`${name}: ${text} has not come at ${screen.width} px`));
     for (const key of keys) await page.keyboard.press(key);
     await page.waitForLoadState('networkidle', { timeout: timeoutMs }).catch(() => undefined);
     await sleep(settleMs);
     for (const colorScheme of ['light', 'dark'] as const) {
       await page.emulateMedia({ colorScheme });
-      // Charts are drawn again.
+      // Wait for the charts to be redrawn.
       await sleep(settleMs);
       await page.screenshot({ path: join(folder, `${name}-${screen.width}-${colorScheme}.png`) });
     }
@@ -58,65 +59,71 @@ async function take(name: string, address: string, text: RegExp, ...keys: readon
   console.log(`${name}: ${address} ${keys.join(' ')}`);
 }
 
-async function store(url: string, call: Call): Promise<string> {
-  const spansOf: SampleSpans = new Map();
-  const id = shop.encode(call, Date.now(), spansOf);
-  await sendSpans(url, spansOf);
+async function sendTrace(url: string, call: Call): Promise<string> {
+  const sampleSpans: SampleSpans = new Map();
+  const id = shop.encode(call, Date.now(), sampleSpans);
+  await sendSpans(url, sampleSpans);
   return id;
 }
 
-async function ordinary(cluster: TestCluster): Promise<void> {
+async function captureNormalViews(cluster: TestCluster): Promise<void> {
   const startedMs = performance.now();
-  const { id: first } = await cluster.leader();
-  const url = cluster.others(first)[0]?.url ?? '';
-  await take('first-run', `${url}/ui/`, /No spans yet/);
+  const { id: leaderId } = await cluster.leader();
+  const url = cluster.clientsExcept(leaderId)[0]?.url ?? '';
+  await capture('first-run', `${url}/ui/`, /No spans yet/);
   const urls = cluster.clients.map((client) => client.url);
   void runSteadyLoad(shop, random, { urls, tracesPerSecond: 40, onFailure: () => undefined });
-  // The page Cluster shows the last minute, or more: here is one that the cluster fills.
+  // The Cluster page shows at least the last minute, so let the cluster run long enough to fill it.
   await sleep(Math.max(10_000, 45_000 - (performance.now() - startedMs)));
-  await cluster.node(first).kill('SIGKILL');
+  await cluster.node(leaderId).kill('SIGKILL');
   await sleep(3_000);
-  if (isWhole) {
+  if (isFullRun) {
     const page = await browser.open(`${url}/ui/cluster`, 'light', { width: 1_280, height: 590 });
     await page.getByText(/ was gone, and /).waitFor();
     await sleep(settleMs);
     await page.screenshot({ path: join(root, 'docs/web-ui.png') });
     await page.close();
   }
-  await take('failover', `${url}/ui/cluster`, / was gone, and /);
+  await capture('failover', `${url}/ui/cluster`, / was gone, and /);
   await cluster.startAll();
-  await take('cluster', `${url}/ui/cluster`, / leads since /);
+  await capture('cluster', `${url}/ui/cluster`, / leads since /);
 
-  await take('traces', `${url}/ui/`, / in the last hour/);
-  await take('why', `${url}/ui/?q=service:checkout`, / often have /, 'w');
-  await take('groups', `${url}/ui/groups?q=service:checkout&by=order.items`, / of order.items /);
-  await take('services', `${url}/ui/services`, / since /);
-  await take('service', `${url}/ui/services/checkout`, / since /);
-  await take('map', `${url}/ui/map`, / since /);
-  await take('exceptions', `${url}/ui/exceptions`, / comes most/);
-  await take('tail', `${url}/ui/tail`, / as they come in/);
-  await take('keys', `${url}/ui/`, / in the last hour/, '?');
+  await capture('traces', `${url}/ui/`, / in the last hour/);
+  await capture('why', `${url}/ui/?q=service:checkout`, / often have /, 'w');
+  await capture('groups', `${url}/ui/groups?q=service:checkout&by=order.items`, / of order.items /);
+  await capture('services', `${url}/ui/services`, / since /);
+  await capture('service', `${url}/ui/services/checkout`, / since /);
+  await capture('map', `${url}/ui/map`, / since /);
+  await capture('exceptions', `${url}/ui/exceptions`, / comes most/);
+  await capture('tail', `${url}/ui/tail`, / as they come in/);
+  await capture('keys', `${url}/ui/`, / in the last hour/, '?');
   const slow = Array.from({ length: 100 }, () => shop.checkout()).find(
     ({ calls }) => (calls?.[1]?.calls?.length ?? 0) > 60,
   );
-  const trace = `${url}/ui/trace/${await store(url, slow ?? shop.checkout())}`;
-  await take('trace', trace, /Complete: all/, 'j', 'j');
-  await take('flame-graph', trace, /Complete: all/, 'v');
-  await take('compare', trace, /Complete: all| than B/, 'b');
-  await take('large-trace', `${url}/ui/trace/${await store(url, shop.large(spansOfLarge))}`, /Complete: all/, 'e');
+  const trace = `${url}/ui/trace/${await sendTrace(url, slow ?? shop.checkout())}`;
+  await capture('trace', trace, /Complete: all/, 'j', 'j');
+  await capture('flame-graph', trace, /Complete: all/, 'v');
+  await capture('compare', trace, /Complete: all| than B/, 'b');
+  await capture(
+    'large-trace',
+    `${url}/ui/trace/${await sendTrace(url, shop.large(largeTraceSpans))}`,
+    /Complete: all/,
+    'e',
+  );
 }
 
-async function odd(cluster: TestCluster): Promise<void> {
+async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
   const url = cluster.clients[0]?.url ?? '';
-  for (let left = tracesOfMany; left > 0; left -= 1) await sendOdd(url, traceOfMany(random));
-  for (let left = 5; left > 0; left -= 1) await store(url, shop.checkout());
+  for (let remaining = manyServicesTraceCount; remaining > 0; remaining -= 1)
+    await sendEdgeCaseTrace(url, generateManyServicesTrace(random));
+  for (let remaining = 5; remaining > 0; remaining -= 1) await sendTrace(url, shop.checkout());
   const ids = new Map<string, string>();
-  for (const [name, spans] of Object.entries(oddTraces)) ids.set(name, await sendOdd(url, spans));
+  for (const [name, spans] of Object.entries(edgeCaseTraces)) ids.set(name, await sendEdgeCaseTrace(url, spans));
 
-  const talks = sdkFormatNames.map(
+  const conversations = sdkFormatNames.map(
     (form) => new ConversationGenerator(form, random, { startMs: Date.now() - 600_000 }),
   );
-  const turns = talks.flatMap((talk) => talk.all());
+  const turns = conversations.flatMap((conversation) => conversation.allTurns());
   for (const { body } of turns)
     await fetch(`${url}/v1/traces`, {
       method: 'POST',
@@ -124,31 +131,35 @@ async function odd(cluster: TestCluster): Promise<void> {
       body: JSON.stringify(body),
     });
 
-  await take('odd-agents', `${url}/ui/agents`, / of AI agents in /);
-  await take('odd-agents-models', `${url}/ui/agents?by=model`, / calls of models /);
-  await take('odd-agents-story', `${url}/ui/story?q=conversation:${talks[0]?.session}`, / answered 4 times /);
-  await take('odd-agents-turn', `${url}/ui/trace/${turns[2]?.traceId}?view=conversation`, /Fine, do that/);
-  await take('odd-traces', `${url}/ui/`, / in the last hour/);
-  await take('odd-services', `${url}/ui/services`, / since /);
-  await take('odd-service', `${url}/ui/services/called-once`, / since /);
-  await take('odd-map', `${url}/ui/map`, / since /);
-  await take('odd-map-part', `${url}/ui/map?at=svc-40-gate`, / since /);
-  await take('odd-exceptions', `${url}/ui/exceptions`, / comes most/);
-  for (const [name, id] of ids) await take(`odd-${name}`, `${url}/ui/trace/${id}`, / arrived/, 'j');
+  await capture('odd-agents', `${url}/ui/agents`, / of AI agents in /);
+  await capture('odd-agents-models', `${url}/ui/agents?by=model`, / calls of models /);
+  await capture(
+    'odd-agents-story',
+    `${url}/ui/story?q=conversation:${conversations[0]?.session}`,
+    / answered 4 times /,
+  );
+  await capture('odd-agents-turn', `${url}/ui/trace/${turns[2]?.traceId}?view=conversation`, /Fine, do that/);
+  await capture('odd-traces', `${url}/ui/`, / in the last hour/);
+  await capture('odd-services', `${url}/ui/services`, / since /);
+  await capture('odd-service', `${url}/ui/services/called-once`, / since /);
+  await capture('odd-map', `${url}/ui/map`, / since /);
+  await capture('odd-map-part', `${url}/ui/map?at=svc-40-gate`, / since /);
+  await capture('odd-exceptions', `${url}/ui/exceptions`, / comes most/);
+  for (const [name, id] of ids) await capture(`odd-${name}`, `${url}/ui/trace/${id}`, / arrived/, 'j');
 }
 
-if (isWhole) rmSync(folder, { recursive: true, force: true });
+if (isFullRun) rmSync(folder, { recursive: true, force: true });
 mkdirSync(folder, { recursive: true });
 const browser = await TestBrowser.start();
 try {
-  for (const [part, nodes] of [
-    [ordinary, 3],
-    [odd, 1],
+  for (const [captureViews, nodes] of [
+    [captureNormalViews, 3],
+    [captureEdgeCaseViews, 1],
   ] as const) {
-    if (!wanted.some((name) => isOdd(name) === (part === odd))) continue;
+    if (!filters.some((name) => isEdgeCase(name) === (captureViews === captureEdgeCaseViews))) continue;
     const cluster = await TestCluster.start({ nodes });
     try {
-      await part(cluster);
+      await captureViews(cluster);
     } finally {
       await cluster.stop();
     }

@@ -1,6 +1,6 @@
 /**
- * Every bug that a test puts back (test/support/plant.ts) still finds its place: the text that it replaces occurs exactly once.
- * The tests that run them would notice, too, minutes later and one by one.
+ * Checks that every planted bug (test/support/plant.ts) still applies: its search string must occur exactly once. The
+ * tests that run the bugs would detect this too, but minutes later and one at a time.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,32 +18,32 @@ const sources = readdirSync(join(root, 'test'), { recursive: true, encoding: 'ut
   .map((file) => join('test', file));
 
 const literal = /'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`(?:[^`\\]|\\.)*`/;
-const plantText = new RegExp(String.raw`\bfile:\s*(${literal.source}|\w+),\s*find:\s*(${literal.source})`, 'g');
+const plantPattern = new RegExp(String.raw`\bfile:\s*(${literal.source}|\w+),\s*find:\s*(${literal.source})`, 'g');
 
-/** The plants that stand in a file, whichever test they belong to; `file` may be a constant of the same file. */
-function plantsIn(source: string): Pick<Plant, 'file' | 'find'>[] {
-  const constant = (name: string): string =>
+/** Extracts the plants that a source file defines. Their `file` may be a constant declared in the same source file. */
+function extractPlants(source: string): Pick<Plant, 'file' | 'find'>[] {
+  const resolveConstant = (name: string): string =>
     new RegExp(String.raw`const ${name} = (${literal.source});`).exec(source)?.[1] ?? `'${name}, which is no constant'`;
-  return [...source.matchAll(plantText)].map(([, file = '', find = '']) => ({
-    file: String(runInNewContext(/^\w+$/.test(file) ? constant(file) : file)),
+  return [...source.matchAll(plantPattern)].map(([, file = '', find = '']) => ({
+    file: String(runInNewContext(/^\w+$/.test(file) ? resolveConstant(file) : file)),
     find: String(runInNewContext(find)),
   }));
 }
 
-const plants = sources.flatMap((source) => plantsIn(read(source)).map((plant) => ({ source, ...plant })));
+const plants = sources.flatMap((source) => extractPlants(read(source)).map((plant) => ({ source, ...plant })));
 
-describe('what planted bugs replace occurs exactly once', () => {
+describe('the search string of a planted bug occurs exactly once', () => {
   it.each(plants)('$source: $find', ({ file, find }) => {
     expect(read(file).split(find)).toHaveLength(2);
   });
 });
 
-it('none is overlooked', () => {
-  const written = sources.map((source) => ({
+it('the source scan finds every plant', () => {
+  const expectedCounts = sources.map((source) => ({
     source,
     plants: read(source).match(/(?<!readonly )\breplace:/g)?.length ?? 0,
   }));
-  expect(sources.map((source) => ({ source, plants: plantsIn(read(source)).length }))).toEqual(written);
-  const inTables = [...plantedBugs, ...plantedDecoderBugs].map(({ file, find }) => `${file}: ${find}`);
-  expect(plants.map(({ file, find }) => `${file}: ${find}`)).toEqual(expect.arrayContaining(inTables));
+  expect(sources.map((source) => ({ source, plants: extractPlants(read(source)).length }))).toEqual(expectedCounts);
+  const exportedPlants = [...plantedBugs, ...plantedDecoderBugs].map(({ file, find }) => `${file}: ${find}`);
+  expect(plants.map(({ file, find }) => `${file}: ${find}`)).toEqual(expect.arrayContaining(exportedPlants));
 });

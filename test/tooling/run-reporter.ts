@@ -18,7 +18,10 @@ export interface RunDetails {
   readonly rerunCommands: readonly string[];
 }
 
-/** Names the output file. It has no `QUORATE_` prefix, because commands under test warn about unknown variables with it. */
+/**
+ * The environment variable with the output path. It has no `QUORATE_` prefix, because the commands under test warn
+ * about unknown variables with that prefix.
+ */
 export const detailsFileVariable = 'TEST_DETAILS_FILE';
 const workerDeathMessage = 'Worker exited unexpectedly';
 const progressIntervalMs = 20_000;

@@ -7,7 +7,7 @@
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { testSeed } from '../support/seeded-random.ts';
-import { deepFiles } from './deep-files.ts';
+import { listDeepFiles } from './deep-files.ts';
 import { countsFileVariable } from './pipeline/job-runner.ts';
 import { printSummary, type TestCounts } from './test-report.ts';
 import { runVitest } from './vitest-run.ts';
@@ -25,7 +25,7 @@ const { passed, failures, skipped, durations, rerunCommands } = runVitest(projec
 
 // A quick tier may skip tests in a deep file: the deep tier runs that file again, and reports anything that it skips.
 const isQuickTier = projects.every((name) => ['unit', 'sim', 'stories'].includes(name));
-const deferredFiles = isQuickTier ? deepFiles() : [];
+const deferredFiles = isQuickTier ? listDeepFiles() : [];
 const counts: TestCounts = { passed, failures, skipped: skipped.filter(({ file }) => !deferredFiles.includes(file)) };
 
 for (const { file, seconds } of durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, Number(values.slowest)))

@@ -1,7 +1,8 @@
 /**
- * Sends traces of a small shop to a node, to have something to look at in the UI: 20 a second until it is stopped, or
- * with `--large 100000` one trace with that many spans, whose id it prints.
- * `node test/tooling/send-sample.ts http://127.0.0.1:4318 --rate 20`
+ * Sends traces of the sample shop to a node, to populate the UI. By default it sends 20 per second until stopped. With
+ * `--large 100000`, it sends one trace with that many spans and prints its ID.
+ *
+ *   node test/tooling/send-sample.ts http://127.0.0.1:4318 --rate 20
  */
 import { parseArgs } from 'node:util';
 import { sendLargeTrace, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
@@ -22,7 +23,7 @@ if (values.large !== undefined) {
   await runSteadyLoad(shop, random, {
     urls: [url],
     tracesPerSecond: Number(values.rate),
-    // A node that restarts misses some.
-    onFailure: (why) => console.error(why),
+    // Exports fail while a node restarts, so report the error and continue.
+    onFailure: (reason) => console.error(reason),
   });
 }

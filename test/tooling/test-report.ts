@@ -88,8 +88,8 @@ export const formatSkip = ({ file, name, reason }: SkippedTest): string => `${fi
 
 /** Formats a duration as right-aligned `m:ss`. */
 export function formatSeconds(seconds: number): string {
-  const whole = Math.round(seconds);
-  return `${Math.floor(whole / 60)}:${String(whole % 60).padStart(2, '0')}`.padStart(6);
+  const rounded = Math.round(seconds);
+  return `${Math.floor(rounded / 60)}:${String(rounded % 60).padStart(2, '0')}`.padStart(6);
 }
 
 /** Lists skips and failures, ends with `N passed, N failed`, and sets the exit code. */

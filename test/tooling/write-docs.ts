@@ -1,9 +1,9 @@
 /** `make docs`: writes the generated pages of docs/. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { generatedPages } from './generated-pages.ts';
+import { renderGeneratedPages } from './generated-pages.ts';
 
-for (const { path, text } of generatedPages()) {
+for (const { path, text } of renderGeneratedPages()) {
   const file = join(import.meta.dirname, '../..', path);
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, text);

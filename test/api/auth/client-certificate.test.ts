@@ -40,15 +40,17 @@ async function verifyClient(client: KeyPair | null): Promise<readonly string[]> 
 
 test('returns the names of a valid certificate', async () => {
   const names = ['otel.mesh', 'collector'];
-  expect(await verifyClient(await authority.client('otel.mesh', { names }))).toEqual(names);
+  expect(await verifyClient(await authority.issueClientCertificate('otel.mesh', { names }))).toEqual(names);
 });
 
 test('returns no names for a missing, untrusted, expired or server-only certificate', async () => {
   expect(getVerifiedNames(undefined)).toEqual([]);
   expect(await verifyClient(null)).toEqual([]);
-  expect(await verifyClient(await untrustedAuthority.client('otel.mesh'))).toEqual([]);
-  expect(await verifyClient(await authority.client('otel.mesh', { validity: expiredValidity }))).toEqual([]);
-  expect(await verifyClient(await authority.client('otel.mesh', { purposes: ['server'] }))).toEqual([]);
+  expect(await verifyClient(await untrustedAuthority.issueClientCertificate('otel.mesh'))).toEqual([]);
+  expect(
+    await verifyClient(await authority.issueClientCertificate('otel.mesh', { validity: expiredValidity })),
+  ).toEqual([]);
+  expect(await verifyClient(await authority.issueClientCertificate('otel.mesh', { purposes: ['server'] }))).toEqual([]);
 });
 
 describe.each(['optional', 'required'] as const)('a node with --client-certificates %s', (clientCertificates) => {
@@ -76,19 +78,19 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
   }
 
   test('accepts a client with a valid certificate', async () => {
-    expect(await sendRequests(await authority.client('otel.mesh'))).toEqual({ http: '200', grpc: '0' });
+    expect(await sendRequests(await authority.issueClientCertificate('otel.mesh'))).toEqual({ http: '200', grpc: '0' });
   });
 
   test.each([
-    ['expired', () => authority.client('otel.mesh', { validity: expiredValidity }), 'it has expired'],
+    ['expired', () => authority.issueClientCertificate('otel.mesh', { validity: expiredValidity }), 'it has expired'],
     [
       'untrusted',
-      () => untrustedAuthority.client('otel.mesh'),
+      () => untrustedAuthority.issueClientCertificate('otel.mesh'),
       'it is not signed by an authority (CA) that this side trusts',
     ],
     [
       'valid only for servers',
-      () => authority.client('otel.mesh', { purposes: ['server'] }),
+      () => authority.issueClientCertificate('otel.mesh', { purposes: ['server'] }),
       'it is made for another purpose (its extended key usage)',
     ],
   ])('rejects a certificate that is %s, and reports the reason', async (_, createCertificate, reason) => {

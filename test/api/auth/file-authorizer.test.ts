@@ -84,7 +84,7 @@ describe('a client certificate', async () => {
   async function createHeadWithCertificate(issuer: TestAuthority, names: readonly string[]): Promise<RequestHead> {
     const server = createServer(serverOptions);
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    const keyPair = await issuer.client('client', { names });
+    const keyPair = await issuer.issueClientCertificate('client', { names });
     const accepted = once(server, 'secureConnection');
     const client = connect({
       port: (server.address() as AddressInfo).port,

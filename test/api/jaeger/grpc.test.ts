@@ -77,7 +77,7 @@ async function call(
   const path = `${service}/${method}`;
   const [requestSchema, responseSchema] = searchSchemas[path] ??
     schemas[method] ?? [jaegerRequests.empty, jaegerRequests.empty];
-  const { code, messages } = await client.all(`/${path}`, writeObject(requestSchema, toWireFormat(message)));
+  const { code, messages } = await client.readStream(`/${path}`, writeObject(requestSchema, toWireFormat(message)));
   return { code, messages: messages.map((bytes) => readObject(responseSchema, new WireReader(bytes))) };
 }
 
@@ -187,7 +187,7 @@ describe('a large trace', () => {
       const headers = { 'content-type': 'application/json' };
       const body = JSON.stringify({ resourceSpans: resources });
       expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
-      const { messages } = await clients[target].all(path, request);
+      const { messages } = await clients[target].readStream(path, request);
       expect(messages.length).toBeGreaterThan(1);
       expect(Math.max(...messages.map(({ length }) => length))).toBeLessThan(1.2 * 1024 * 1024);
       const received = messages.flatMap(
@@ -202,7 +202,7 @@ describe('a large trace', () => {
     async (target) => {
       for (let remaining = 2 * limits.largeLookupsAtOnce; remaining > 0; remaining -= 1)
         await clients[target].watch(path, Buffer.from(request), 1, () => undefined);
-      const { code, messages } = await clients[target].all(path, request);
+      const { code, messages } = await clients[target].readStream(path, request);
       expect([code, messages.length]).toEqual([0, expect.any(Number)]);
       expect(messages.length).toBeGreaterThan(1);
     },

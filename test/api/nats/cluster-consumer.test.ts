@@ -57,7 +57,7 @@ async function joinStream(
   joined.catch(() => undefined);
   while (!isSettled) {
     await new Promise(setImmediate);
-    clock.pass(250);
+    clock.advance(250);
   }
   await joined;
   return [...consumers.keys()];

@@ -115,9 +115,9 @@ test.each<[string, readonly Message[], { readonly position: number; readonly oth
 ])('waits for its turn after an event from %s', async (_, messages, expected) => {
   const { clock, findEnd } = setUp(messages);
   expect(await findEnd()).toBeNull();
-  clock.pass(turnMs - 1);
+  clock.advance(turnMs - 1);
   expect(await findEnd()).toBeNull();
-  clock.pass(1);
+  clock.advance(1);
   expect(await findEnd()).toMatchObject(expected);
 });
 
@@ -144,13 +144,13 @@ test('finds its own events among those of a 0.3.0 cluster after the stream is re
     Array.from({ length: 9 }, (_, index) => ({ id: `${otherEpoch}-${index}` })),
   );
   await findEnd();
-  clock.pass(turnMs * 4);
+  clock.advance(turnMs * 4);
   expect(await findEnd()).toMatchObject({ position: initialIndex });
   scheduler.recordPublish();
   recreateStream([]);
   expect(await findEnd()).toMatchObject({ position: initialIndex, sequence: 0 });
   recreateStream([{ id: `${ownEpoch}-20` }, { id: `${otherEpoch}-10` }]);
   await findEnd();
-  clock.pass(turnMs * 4);
+  clock.advance(turnMs * 4);
   expect(await findEnd()).toMatchObject({ position: 20 });
 });

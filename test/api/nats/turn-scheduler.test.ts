@@ -17,7 +17,7 @@ function setUp() {
       sequence += 1;
       if (scheduler.isOurTurn({ sequence, cluster: 'c1', isLegacy: false, isAncestor: false, ...overrides }))
         return seconds;
-      clock.pass(1_000);
+      clock.advance(1_000);
     }
     return null;
   };
@@ -41,9 +41,9 @@ test('waits for a doubling period of silence from version 0.3.0, which republish
   for (const silenceMs of [turnMs, 2 * turnMs, 4 * turnMs]) {
     const event = { sequence: silenceMs, cluster: 'c1', isLegacy: true, isAncestor: false };
     expect(scheduler.isOurTurn(event)).toBe(false);
-    clock.pass(silenceMs - 1);
+    clock.advance(silenceMs - 1);
     expect(scheduler.isOurTurn(event)).toBe(false);
-    clock.pass(1);
+    clock.advance(1);
     expect(scheduler.isOurTurn(event)).toBe(true);
     scheduler.recordPublish();
   }
@@ -63,13 +63,13 @@ test('requires a gap after each turn of continuous publishing, but not if there 
     for (let ms = 0; ms < 4 * turnMs; ms += intervalMs) {
       scheduler.recordPublish();
       if (scheduler.needsGap) return ms;
-      clock.pass(intervalMs);
+      clock.advance(intervalMs);
     }
     return null;
   };
   for (let turn = 0; turn < 2; turn += 1) {
     expect(millisecondsUntilGap(10)).toBe(turnMs);
-    clock.pass(gapMs);
+    clock.advance(gapMs);
   }
   expect(millisecondsUntilGap(gapMs)).toBeNull();
 });

@@ -127,7 +127,7 @@ test.each([...jaegerMethods.keys()])('%s omits the deleted traces', async (path)
   ];
   const callMethod = async (node: OneNode): Promise<string> => {
     const client = new GrpcClient(node.grpcAddress);
-    const results = await Promise.all(messages.map((message) => client.all(path, message)));
+    const results = await Promise.all(messages.map((message) => client.readStream(path, message)));
     client.close();
     return results.map((result) => `${result.code} ${Buffer.concat(result.messages).toString('latin1')}`).join('\n');
   };

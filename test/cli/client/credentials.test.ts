@@ -15,7 +15,7 @@ beforeAll(async () => {
   const authority = await TestAuthority.create();
   trustAuthorities(authority);
   writeCertificates(join(directory, 'n1'), await authority.issueNodeCertificate('n1'), authority.certificate);
-  writeCertificates(join(directory, 'admin'), await authority.client('admin'), authority.certificate);
+  writeCertificates(join(directory, 'admin'), await authority.issueClientCertificate('admin'), authority.certificate);
   const tls = { directory: join(directory, 'n1'), mode: 'require', clientCertificates: 'required' } as const;
   [secure, plain] = await Promise.all([OneNode.start({ tls }), OneNode.start()]);
 });

@@ -16,7 +16,7 @@ let traces: readonly TurnTrace[];
 
 beforeAll(async () => {
   cells = await FederatedCells.start(2);
-  traces = talk.all();
+  traces = talk.allTurns();
   for (const [index, { body }] of traces.entries()) {
     const headers = { 'content-type': 'application/json' };
     const url = `${cells.nodes[index % 2]?.url}/v1/traces`;

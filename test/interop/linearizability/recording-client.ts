@@ -4,7 +4,7 @@
  * A write without a definite response is recorded as `unknown`. Only requests that cannot have had an effect are left
  * out: failed reads and refused connections. Any response that a fault cannot explain, such as a 400 or 500, throws.
  */
-import { HttpClient, type HttpAnswer, type HttpRequest } from '../../support/http.ts';
+import { HttpClient, type BufferedResponse, type HttpRequest } from '../../support/http.ts';
 import type { Operation, OperationKind, Outcome } from './history.ts';
 
 /** Longer than the deadlines of a node, so that its own 503 responses are recorded. */
@@ -104,12 +104,12 @@ export class RecordingClient {
     target: { readonly node: string; readonly trace: string; readonly kind: OperationKind },
     request: HttpRequest,
     indeterminate: Result | null,
-    parse: (response: HttpAnswer) => Result | null,
+    parse: (response: BufferedResponse) => Result | null,
   ): Promise<Operation | null> {
     const connection = this.#connections.get(target.node);
     if (connection === undefined) throw new Error(`unknown node ${target.node}`);
     const call = (this.#clock += 1);
-    let response: HttpAnswer | null = null;
+    let response: BufferedResponse | null = null;
     try {
       response = await connection.send(request);
     } catch (error) {
@@ -137,7 +137,7 @@ function postJson(path: string, body: object): HttpRequest {
 }
 
 /** Throws unless the status is 200. */
-function parseBody({ status, body }: HttpAnswer): unknown {
+function parseBody({ status, body }: BufferedResponse): unknown {
   if (status !== 200) throw new Error(`unexpected status ${status}: ${body.toString('utf8')}`);
   return JSON.parse(body.toString('utf8'));
 }

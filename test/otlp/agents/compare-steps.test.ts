@@ -10,7 +10,7 @@ import { ConversationGenerator } from '../../support/agents/conversation-generat
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const readTurnSteps = (form: SdkFormatName): TurnStep[][] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs: 1_798_000_000_000 }).all().map((trace) => {
+  new ConversationGenerator(form, new SeededRandom(1), { startMs: 1_798_000_000_000 }).allTurns().map((trace) => {
     const spans = decodeTurnSpans(trace);
     return [...toTurnSteps(spans, runSync(new Conversation().readSteps(spans)).steps)];
   });

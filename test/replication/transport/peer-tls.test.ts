@@ -147,7 +147,11 @@ const wrong: [string, () => Promise<KeyPair>, string][] = [
     () => foreign.issueNodeCertificate('n2', { names: ['n2'] }),
     'it is not signed by an authority (CA) that this side trusts',
   ],
-  ["a client's", () => authority.client('n2'), 'it is made for another purpose (its extended key usage)'],
+  [
+    "a client's",
+    () => authority.issueClientCertificate('n2'),
+    'it is made for another purpose (its extended key usage)',
+  ],
 ];
 test.each(wrong)('%s certificate is refused, and both sides say why', async (_, make, fault) => {
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));

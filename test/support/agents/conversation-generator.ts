@@ -56,11 +56,11 @@ export class ConversationGenerator {
   }
 
   /** Generates all four turns. */
-  all(): TurnTrace[] {
-    return scriptedTurns.map(() => this.next());
+  allTurns(): TurnTrace[] {
+    return scriptedTurns.map(() => this.nextTurn());
   }
 
-  next(): TurnTrace {
+  nextTurn(): TurnTrace {
     const turn = scriptedTurns[this.#turn % scriptedTurns.length] as ScriptedTurn;
     const { document = '', startMs } = this.#options;
     if (turn.summary !== undefined) this.#history.splice(1, Infinity, createMessage('user', turn.summary));

@@ -7,7 +7,10 @@ import { join } from 'node:path';
 import { countFailure, formatSeconds, sumCounts, type TestCounts } from '../test-report.ts';
 import { buildMakeArguments, type Job, type Stage } from './jobs.ts';
 
-/** Names a file to which each run of run-tests.ts appends its `TestCounts` as one line of JSON. */
+/**
+ * The environment variable with the path of a file to which each run of run-tests.ts appends its `TestCounts` as a JSON
+ * line.
+ */
 export const countsFileVariable = 'TEST_COUNTS_FILE';
 
 /** Inherited from the caller's shell or `make`, these would change which tests a job runs, or how. */

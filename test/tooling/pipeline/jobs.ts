@@ -1,6 +1,6 @@
 /** The jobs of `make test-all` and `.ci/run`. A job is one `make` invocation: the unit that is selected, timed and resumed. */
 import { globSync } from 'node:fs';
-import { deepFiles } from '../deep-files.ts';
+import { listDeepFiles } from '../deep-files.ts';
 
 export type Stage = 'test' | 'browser' | 'packages' | 'containers' | 'interop' | 'deep';
 
@@ -16,7 +16,7 @@ export function listJobs(): readonly Job[] {
   return [
     ...(['test', 'browser', 'packages', 'containers'] as const).map((stage) => ({ id: stage, stage })),
     ...interopFiles.map((id) => ({ id, stage: 'interop' as const })),
-    ...deepFiles()
+    ...listDeepFiles()
       .filter((id) => !interopFiles.includes(id))
       .map((id) => ({ id, stage: 'deep' as const })),
   ];

@@ -17,9 +17,11 @@ export interface SelectedJob extends Candidate {
   readonly reason: 'required' | 'changed' | 'rotation';
 }
 
-/** Of the time left after the required jobs, the share that several packages, containers and interop jobs may use together. */
+/**
+ * The share of the optional time that the packages, containers and interop jobs may use together, if there are several.
+ */
 const integrationShare = 0.4;
-/** The share that changed deep tests leave for the rotating shard. */
+/** The share of the optional time that changed deep tests must leave for the rotating shard. */
 const rotationShare = 0.15;
 
 /** Returns the selected jobs in order of priority, which is also the order in which they run. */

@@ -1,22 +1,22 @@
-/** Values as people, Docker, Kubernetes, Windows and YAML write them: each that has one meaning is taken. */
+/** Every unambiguous value is accepted in the forms that users, Docker, Kubernetes, Windows and YAML produce. */
 import { describe, expect, test } from 'vitest';
 import { readCommandSettings, restoreSettings, searchSettings } from '../../src/config/command-flags.ts';
 import { parseTime } from '../../src/config/flag-values.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-flags.ts';
 
-const complete = { id: 'n1', data: '/data/n1', cluster: 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319' };
+const requiredFlags = { id: 'n1', data: '/data/n1', cluster: 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319' };
 const exists = (path: string): boolean => path === '"/data"';
 
 const withVariables = (environment: Record<string, string>): NodeConfig =>
-  readNodeConfig({ flags: complete, environment, readFile: () => '', exists }).config;
+  readNodeConfig({ flags: requiredFlags, environment, readFile: () => '', exists }).config;
 const withFlags = (flags: Record<string, string>): NodeConfig =>
-  readNodeConfig({ flags: { ...complete, ...flags }, environment: {}, readFile: () => '' }).config;
+  readNodeConfig({ flags: { ...requiredFlags, ...flags }, environment: {}, readFile: () => '' }).config;
 const withFile = (text: string, flags: Record<string, string> = { id: 'n1', data: '/data/n1' }): NodeConfig =>
   readNodeConfig({ flags: { ...flags, config: '/q.json' }, environment: {}, readFile: () => text }).config;
-const day = 86_400_000;
+const dayMs = 86_400_000;
 
-describe('in the environment', () => {
+describe('environment variables', () => {
   test.each([
     '7d',
     '"7d"',
@@ -28,57 +28,64 @@ describe('in the environment', () => {
     '\uFEFF7d',
     '7d # a week',
     '"7d"  # a week',
-  ])('%j is 7d', (text) => expect(withVariables({ QUORATE_RETENTION: text }).retention.ageMs).toBe(7 * day));
+  ])('parses %j as 7d', (text) => expect(withVariables({ QUORATE_RETENTION: text }).retention.ageMs).toBe(7 * dayMs));
 
   test.each([
     ...['true', 'True', 'TRUE', '1', 'yes', 'on', '"true"', ''].map((text) => [text, true] as const),
     ...['false', 'False', '0', 'no', 'off'].map((text) => [text, false] as const),
-  ])('the switch %j is %s', (text, isOn) =>
+  ])('parses the boolean %j as %s', (text, isOn) =>
     expect(withVariables({ QUORATE_SERVICE_GRAPH: text }).serviceGraph).toBe(isOn),
   );
 
-  test('an empty variable sets nothing, as in a file with examples', () => {
+  test('treats an empty variable as unset', () => {
     const empty = { QUORATE_RETENTION: '', QUORATE_AUTH: '""', QUORATE_CONFIG: '', QUORATE_TEMPO_PORT: ' ' };
     expect(withVariables(empty)).toEqual(withVariables({}));
   });
 
-  test('the first name may have the byte order mark of its file', () => {
-    expect(withVariables({ '\uFEFFQUORATE_RETENTION': '7d' }).retention.ageMs).toBe(7 * day);
+  test('ignores a byte order mark before the first variable name', () => {
+    expect(withVariables({ '\uFEFFQUORATE_RETENTION': '7d' }).retention.ageMs).toBe(7 * dayMs);
   });
 
-  test.each(['tempo', 'jaeger', 'zipkin'])('Kubernetes names a service quorate-%s in a variable', (tool) => {
-    const variable = `QUORATE_${tool.toUpperCase()}_PORT`;
-    expect(withVariables({ [variable]: 'tcp://10.96.0.7:3200' }).toolPorts).toEqual({});
-    expect(Object.keys(withVariables({ [variable]: '3200' }).toolPorts)).toEqual([tool]);
-  });
+  test.each(['tempo', 'jaeger', 'zipkin'])(
+    'ignores the port variable that Kubernetes injects for the service quorate-%s',
+    (tool) => {
+      const variable = `QUORATE_${tool.toUpperCase()}_PORT`;
+      expect(withVariables({ [variable]: 'tcp://10.96.0.7:3200' }).toolPorts).toEqual({});
+      expect(Object.keys(withVariables({ [variable]: '3200' }).toolPorts)).toEqual([tool]);
+    },
+  );
 
-  test('a directory with quotes in its name is still found, because an earlier version may have made it', () => {
-    const { id, cluster } = complete;
-    const dataOf = (QUORATE_DATA: string): string =>
+  test('keeps the quotes in a directory name if that directory exists, because an earlier version may have created it', () => {
+    const { id, cluster } = requiredFlags;
+    const resolveDataDirectory = (QUORATE_DATA: string): string =>
       readNodeConfig({ flags: { id, cluster }, environment: { QUORATE_DATA }, readFile: () => '', exists }).config.data;
-    expect(dataOf('"/data"')).toBe(`${process.cwd()}/"/data"`);
-    expect(dataOf('"/other"')).toBe('/other');
+    expect(resolveDataDirectory('"/data"')).toBe(`${process.cwd()}/"/data"`);
+    expect(resolveDataDirectory('"/other"')).toBe('/other');
   });
 });
 
 test.each([
-  `"${complete.cluster}"`,
-  complete.cluster.replaceAll(',', ', '),
-  complete.cluster.replaceAll(',', '\n'),
-  `${complete.cluster},`,
+  `"${requiredFlags.cluster}"`,
+  requiredFlags.cluster.replaceAll(',', ', '),
+  requiredFlags.cluster.replaceAll(',', '\n'),
+  `${requiredFlags.cluster},`,
   'n1="10.0.0.1:4319",n2="10.0.0.2:4319",n3="10.0.0.3:4319"',
   '"n1=10.0.0.1:4319","n2=10.0.0.2:4319","n3=10.0.0.3:4319"',
-])('the nodes %j', (cluster) => {
+])('parses the node list %j', (cluster) => {
   expect(withFlags({ cluster })).toEqual(withFlags({}));
 });
 
-describe('in the file of --config', () => {
-  const cluster = complete.cluster.split(',');
+describe('the --config file', () => {
+  const cluster = requiredFlags.cluster.split(',');
   test.each([
     { cluster, 'service-graph': true, 'events-max': 7, tls: false, retention: null },
-    { cluster: Object.fromEntries(cluster.map((one) => one.split('='))), 'service-graph': 'True', 'events-max': '7' },
-  ])('%j', (file) => {
-    const plain = { ...complete, 'service-graph': 'true', 'events-max': '7' };
+    {
+      cluster: Object.fromEntries(cluster.map((member) => member.split('='))),
+      'service-graph': 'True',
+      'events-max': '7',
+    },
+  ])('accepts %j', (file) => {
+    const plain = { ...requiredFlags, 'service-graph': 'true', 'events-max': '7' };
     expect(withFile(`\uFEFF${JSON.stringify(file)}`)).toEqual(withFlags(plain));
   });
 
@@ -93,8 +100,8 @@ describe('in the file of --config', () => {
       '{\r\n"retention": 7d\r\n}',
       '/q.json is invalid (the file is not JSON at line 2: put the value in double quotes).',
     ],
-  ])('%j is refused with its line', (text, message) => {
-    expect(() => withFile(text, complete)).toThrow(message);
+  ])('rejects %j and reports the line', (text, message) => {
+    expect(() => withFile(text, requiredFlags)).toThrow(message);
   });
 });
 
@@ -106,12 +113,12 @@ test.each([
   ['20 gib', 20 * 2 ** 30],
   ['1.5TB', 1.5e12],
   ['2000000 bytes', 2e6],
-])('%s of the log', (text, bytes) => {
+])('parses the size %s', (text, bytes) => {
   expect(withFlags({ 'retention-bytes': text }).retention.bytes).toBe(bytes);
   expect(withFlags({ 'free-space-min': text }).freeSpaceMin.bytes).toBe(bytes);
 });
 
-test('sizes, percentages, words and times of limits', () => {
+test('accepts variant spellings of sizes, percentages, keywords and timeouts', () => {
   const flags = { 'request-bytes-max': '4 MB', 'free-space-min': '2.5 %', 'log-level': 'INFO', mode: 'AP' };
   expect(withFlags({ ...flags, 'request-timeout-ms': '20s' })).toMatchObject({
     limits: { requestBytesMax: 4e6, requestTimeoutMs: 20_000 },
@@ -122,39 +129,42 @@ test('sizes, percentages, words and times of limits', () => {
 });
 
 test.each([
-  ['2w', 14 * day],
-  ['7 days', 7 * day],
-  ['168h0m0s', 7 * day],
-  ['1d12h', 1.5 * day],
-  ['1.5d', 1.5 * day],
+  ['2w', 14 * dayMs],
+  ['7 days', 7 * dayMs],
+  ['168h0m0s', 7 * dayMs],
+  ['1d12h', 1.5 * dayMs],
+  ['1.5d', 1.5 * dayMs],
   ['30 minutes', 1_800_000],
   ['60000ms', 60_000],
-])('an age of %s', (text, ageMs) => expect(withFlags({ retention: text }).retention.ageMs).toBe(ageMs));
+])('parses the age %s', (text, ageMs) => expect(withFlags({ retention: text }).retention.ageMs).toBe(ageMs));
 
-describe('times', () => {
+describe('timestamps', () => {
   const ms = Date.UTC(2026, 11, 21, 13, 52);
-  test.each([`${ms / 1_000}`, `${ms}`, `${ms}000`, `${ms}000000`])('%s is told by its digits', (text) => {
-    expect(parseTime(text)).toBe(`${ms}000000`);
-  });
+  test.each([`${ms / 1_000}`, `${ms}`, `${ms}000`, `${ms}000000`])(
+    'infers the unit of %s from its number of digits',
+    (text) => {
+      expect(parseTime(text)).toBe(`${ms}000000`);
+    },
+  );
   test.each([
     '2026-12-21T13:52Z',
     '2026-12-21 13:52 UTC',
     '2026-12-21 14:52:00,000 +0100',
     '2026-12-21T13:52:00+00:00',
-  ])('%s', (text) => expect(parseTime(text)).toBe(new Date(ms).toISOString()));
-  test.each(['1h', '-1h', 'now-1h', '1 hour ago'])('%s', (text) => {
+  ])('parses the absolute time %s', (text) => expect(parseTime(text)).toBe(new Date(ms).toISOString()));
+  test.each(['1h', '-1h', 'now-1h', '1 hour ago'])('parses the relative time %s', (text) => {
     const beforeMs = Date.now();
     const { from } = readCommandSettings(searchSettings, { flags: { from: text }, environment: {} });
     const nowMs = Date.parse(from ?? '') + 3_600_000;
     expect(nowMs).toBeGreaterThanOrEqual(beforeMs);
     expect(nowMs).toBeLessThanOrEqual(Date.now());
   });
-  test('a backup is restored until a time in nanoseconds', () => {
+  test('restore accepts --until in nanoseconds', () => {
     expect(restoreSettings.until.parse(`${ms}000000`)).toEqual({ timeMs: ms });
   });
 });
 
-test('members of a gateway, with a last comma and line ends', () => {
+test('the member list of a gateway may contain newlines and a trailing comma', () => {
   const members = 'http://10.0.0.1:4318,\n  10.0.0.2:4318/,\n';
   expect(readGatewayConfig({ flags: { members }, environment: {}, readFile: () => '' }).members).toEqual([
     'http://10.0.0.1:4318',
