@@ -48,7 +48,7 @@ describe('a follower', () => {
   test('with low space rejects exports, but still appends, votes and serves reads (invariant P9)', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, leader, followers } = fixture;
-    const [low, other] = followers;
+    const [low, healthy] = followers;
     fill(low, lowBytes);
     await cluster.runFor(1_000);
     expect(low.runningStore.admissionError).toMatchObject({
@@ -57,7 +57,7 @@ describe('a follower', () => {
         'the disk of this node has 50 MiB free (4.9 %), and the node refuses exports below 64 MiB: free disk space, lower --free-space-min, or send the spans to another node',
     });
     expect(await tryWrite(fixture, low, 1)).toBe('no-space');
-    expect(await tryWrite(fixture, other, 2)).toBe('ok');
+    expect(await tryWrite(fixture, healthy, 2)).toBe('ok');
     expect(await cluster.readSpanNames(low, 1)).toEqual([]);
     expect(await cluster.readSpanNames(low, 2)).toEqual(['span of 2']);
     expect(getLastIndex(low)).toBe(getLastIndex(leader));
@@ -73,11 +73,11 @@ describe('a follower', () => {
   test('with only its reserve left stops appending blocks, and resumes once there is space', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, leader, followers } = fixture;
-    const [full, other] = followers;
+    const [full, healthy] = followers;
     fill(full, reserveBytes);
     await cluster.runFor(1_000);
     const before = getLastIndex(full);
-    for (const trace of [1, 2, 3]) expect(await tryWrite(fixture, other, trace)).toBe('ok');
+    for (const trace of [1, 2, 3]) expect(await tryWrite(fixture, healthy, trace)).toBe('ok');
     expect(getLastIndex(full)).toBe(before);
     expect(full.failure).toBeNull();
     expect(cluster.leader).toBe(leader);
@@ -92,12 +92,12 @@ describe('a follower', () => {
   test('with only its reserve left still accepts a membership change', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, leader, followers } = fixture;
-    const [full, other] = followers;
+    const [full, healthy] = followers;
     fill(full, reserveBytes);
     await cluster.runFor(1_000);
     const flushes = full.disk.keyValue('index').history.length;
     await cluster.scheduler.complete(
-      leader.runningStore.cluster.changeMembers({ kind: 'remove', node: other.id, replaces: null, expected: null }),
+      leader.runningStore.cluster.changeMembers({ kind: 'remove', node: healthy.id, replaces: null, expected: null }),
     );
     await cluster.runUntil(
       () => full.runningStore.cluster.replicaStatus?.configuration.configuration.voters.length === 2,
@@ -163,9 +163,9 @@ describe('a completely full disk', () => {
   test('stops the node with a clear error; it restarts by deleting its ballast, and recovers once there is space (invariant P10)', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, followers } = fixture;
-    const [full, other] = followers;
+    const [full, healthy] = followers;
     fill(full, 0);
-    expect(await tryWrite(fixture, other, 1)).toBe('ok');
+    expect(await tryWrite(fixture, healthy, 1)).toBe('ok');
     await cluster.runUntil(() => full.failure !== null);
     expect(full.failure?.message).toBe(
       'the log could not be written, because the disk is full: restart the node. It deletes its ballast file to have room, and takes exports again once disk space is free',
@@ -177,7 +177,7 @@ describe('a completely full disk', () => {
     expect(full.disk.space.ballastBytes).toBe(0);
     await cluster.runFor(2_000);
     const before = getLastIndex(full);
-    for (const trace of [2, 3]) expect(await tryWrite(fixture, other, trace)).toBe('ok');
+    for (const trace of [2, 3]) expect(await tryWrite(fixture, healthy, trace)).toBe('ok');
     expect([full.failure, getLastIndex(full)]).toEqual([null, before]);
 
     // Another process fills the freed space, so the node cannot even open its data directory.

@@ -1,7 +1,7 @@
 /** Requests wait through a brief loss of the leader. After a longer one, they fail immediately. */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { type ClusterNode, startReadyCluster, createSmallExport } from './store-cluster.ts';
+import { type ClusterNode, startReadyCluster, createSingleSpanExport } from './store-cluster.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 
 /**
@@ -10,7 +10,7 @@ import { makeTraceId } from '../store/export-fixtures.ts';
 function startWriteAndRead({ runningStore }: ClusterNode): string[] {
   const outcomes: string[] = [];
   const recordError = (operation: string) => (error: unknown) => outcomes.push(`${operation}: ${String(error)}`);
-  runningStore.write(createSmallExport(7)).then(() => outcomes.push('write: ok'), recordError('write'));
+  runningStore.write(createSingleSpanExport(7)).then(() => outcomes.push('write: ok'), recordError('write'));
   runningStore.read(makeTraceId(7), 'linearizable').then(() => outcomes.push('read: ok'), recordError('read'));
   return outcomes;
 }
@@ -25,9 +25,9 @@ test('completes requests that arrive during an election', async () => {
 
 test('without a quorum, fails pending requests before their deadline and new ones immediately', async () => {
   const { cluster, leader, followers } = await startReadyCluster(500);
-  const [survivor, other] = followers;
+  const [survivor, otherFollower] = followers;
   leader.crash();
-  other.crash();
+  otherFollower.crash();
   const noMajority = [
     expect.stringContaining('no majority of the voters can be reached'),
     expect.stringContaining('no majority of the voters can be reached'),
@@ -43,7 +43,7 @@ test('without a quorum, fails pending requests before their deadline and new one
   await cluster.runFor(10);
   expect(late).toEqual(noMajority);
 
-  await cluster.start(other);
+  await cluster.start(otherFollower);
   await cluster.runUntil(() => survivor.runningStore.ready);
   expect(survivor.runningStore.admissionError).toBeNull();
   const afterRecovery = startWriteAndRead(survivor);

@@ -148,8 +148,8 @@ describe('several corrupt entries', () => {
     // commit.
     expect(cluster.nodes.map(({ store }) => store?.cluster.logRepairs.damaged)).toEqual([0, 0, 0]);
     for (const [position, node] of cluster.nodes.entries()) {
-      const other = cluster.nodes[(position + 1) % 3];
-      expect(node.readEntryFromDisk(oldIndex + position)).toBe(other?.readEntryFromDisk(oldIndex + position));
+      const peer = cluster.nodes[(position + 1) % 3];
+      expect(node.readEntryFromDisk(oldIndex + position)).toBe(peer?.readEntryFromDisk(oldIndex + position));
     }
   });
 

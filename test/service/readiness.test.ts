@@ -1,6 +1,6 @@
 /** A node is ready only once it has applied the entries that were committed while it was disconnected (bug d8). */
 import { describe, expect, test } from 'vitest';
-import { type ClusterNode, startReadyCluster, createSmallExport, type ClusterFixture } from './store-cluster.ts';
+import { type ClusterNode, startReadyCluster, createSingleSpanExport, type ClusterFixture } from './store-cluster.ts';
 
 const traces = [1, 2, 3];
 
@@ -40,8 +40,8 @@ describe('a follower is not ready until it has applied the entries that it misse
   test('after a partition, without a restart', async () => {
     const fixture = await startReadyCluster(500);
     const { cluster, leader, followers } = fixture;
-    const [behind, other] = followers;
-    for (const peer of [leader, other]) {
+    const [behind, otherFollower] = followers;
+    for (const peer of [leader, otherFollower]) {
       cluster.network.cut(peer.id, behind.id);
       cluster.network.cut(behind.id, peer.id);
     }
@@ -64,7 +64,7 @@ test('a follower catches up after a long outage while writes continue (bug l15)'
   let isDone = false;
   /** Writes in a closed loop. */
   const writeContinuously = async (): Promise<void> => {
-    for (let trace = 1_000; !isDone; trace += 1) await leader.runningStore.write(createSmallExport(trace));
+    for (let trace = 1_000; !isDone; trace += 1) await leader.runningStore.write(createSingleSpanExport(trace));
   };
   const writes = [writeContinuously(), writeContinuously(), writeContinuously()];
   await cluster.start(behind);
@@ -82,18 +82,18 @@ test('a follower catches up after a long outage while writes continue (bug l15)'
 
 test('a leader that is rebuilding its index accepts writes, and serves reads afterward (bug d9)', async () => {
   const { cluster, followers } = await startReadyCluster(500);
-  const [behind, other] = followers;
-  await cluster.write(other, traces);
+  const [behind, otherFollower] = followers;
+  await cluster.write(otherFollower, traces);
   await cluster.scheduler.complete(behind.stop());
   for (let bit = 0; bit < 40; bit += 1) behind.disk.flipBit('index', { gte: Uint8Array.of(0), lt: Uint8Array.of(255) });
   // Fail index writes as well, so that the rebuild cannot finish yet.
   behind.disk.fail('index', 'full');
   await cluster.start(behind);
   await cluster.runUntil(() => behind.runningStore.cluster.status.waiting === 'this node is rebuilding its index');
-  await cluster.scheduler.complete(other.runningStore.cluster.transferLeadership(behind.id));
+  await cluster.scheduler.complete(otherFollower.runningStore.cluster.transferLeadership(behind.id));
   expect(behind.runningStore).toMatchObject({ ready: false, cluster: { replicaStatus: { role: 'leader' } } });
-  await cluster.write(other, [4]);
-  expect((await cluster.read(other, 4)).trace).not.toBeNull();
+  await cluster.write(otherFollower, [4]);
+  expect((await cluster.read(otherFollower, 4)).trace).not.toBeNull();
   behind.disk.heal();
   await cluster.runUntil(() => behind.runningStore.ready);
   for (const trace of [...traces, 4]) expect((await cluster.read(behind, trace)).trace).not.toBeNull();

@@ -7,7 +7,7 @@ import type { Mode } from '../../src/raft/types.ts';
 import { byService } from '../../src/query/aggregate/call-rates.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { AggregationResult } from '../../src/service/consistency.ts';
-import { type ClusterNode, createSmallExport, StoreCluster } from './store-cluster.ts';
+import { type ClusterNode, createSingleSpanExport, StoreCluster } from './store-cluster.ts';
 
 async function startCluster(mode: Mode): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
@@ -18,7 +18,7 @@ async function startCluster(mode: Mode): Promise<StoreCluster> {
 }
 
 async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<void> {
-  for (const trace of traces) await cluster.scheduler.complete(node.runningStore.write(createSmallExport(trace)));
+  for (const trace of traces) await cluster.scheduler.complete(node.runningStore.write(createSingleSpanExport(trace)));
 }
 
 /** A single step that covers all time. */
@@ -106,7 +106,7 @@ test('counts an export that another cell may also have stored only in atMost', a
   const cluster = await startCluster('cp');
   const [n1] = cluster.nodes;
   await write(cluster, n1, [1]);
-  await cluster.scheduler.complete(n1.runningStore.write(createSmallExport(2), { origin: { isSecondTry: true } }));
+  await cluster.scheduler.complete(n1.runningStore.write(createSingleSpanExport(2), { origin: { isSecondTry: true } }));
   expect(await getAccuracies(cluster, n1)).toEqual(twice({ atLeast: 1, atMost: 2 }));
 });
 

@@ -24,7 +24,7 @@ export const scrubRestMs = 20_000;
 const members = ['n1', 'n2', 'n3'].map(asNodeId);
 
 /** Returns an export with a single span, named `span of <trace>`. */
-export const createSmallExport = (trace: number): Uint8Array =>
+export const createSingleSpanExport = (trace: number): Uint8Array =>
   encodeTestExport([{ trace, resource: 'r', scope: 's', text: `span of ${trace}`, startNs: 1, endNs: 2 }]);
 
 export class ClusterNode {
@@ -240,7 +240,7 @@ export class StoreCluster {
   async write(node: ClusterNode, traces: readonly number[]): Promise<Map<number, number>> {
     const indexByTrace = new Map<number, number>();
     for (const trace of traces) {
-      await this.scheduler.complete(node.runningStore.write(createSmallExport(trace)));
+      await this.scheduler.complete(node.runningStore.write(createSingleSpanExport(trace)));
       indexByTrace.set(trace, node.runningStore.cluster.replicaStatus?.applied ?? 0);
     }
     return indexByTrace;

@@ -5,8 +5,8 @@
  * value must also differ from its own history, and from the other values in the same range. Outgoing calls are also
  * tested for a rise in calls per request.
  *
- * The thresholds were tuned on simulated traffic of a fictional bank, and test/service/changes/change-detection.test.ts guards
- * them.
+ * The thresholds were tuned on simulated traffic of a fictional bank, and are guarded by
+ * test/service/changes/change-detection.test.ts.
  */
 import { computeSignedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
 import type { Visibility } from '../../query/visibility.ts';

@@ -67,9 +67,9 @@ test.each(['', 'root', 'service:checkout', 'service:checkout kind:client', 'erro
       for (const span of operationSpans.slice(0, 5)) {
         const ns = Number(naiveDuration(span));
         const shorter = countShorterThan(baseline.fineDurations, ns);
-        expect(shorter).toBeLessThanOrEqual(operationSpans.filter((other) => naiveDuration(other) < ns).length);
+        expect(shorter).toBeLessThanOrEqual(operationSpans.filter((otherSpan) => naiveDuration(otherSpan) < ns).length);
         expect(shorter).toBeGreaterThanOrEqual(
-          operationSpans.filter((other) => 1.0625 * Number(naiveDuration(other)) < ns).length,
+          operationSpans.filter((otherSpan) => 1.0625 * Number(naiveDuration(otherSpan)) < ns).length,
         );
       }
     }

@@ -19,7 +19,7 @@ import { encodeAttribute } from '../../support/shop-model.ts';
 
 test('distinguishes attribute names that are equal only after decoding', () => {
   const window = new WindowSummary();
-  const one = Uint8Array.of(1);
+  const singleByte = Uint8Array.of(1);
   const strings = new StringColumn(Buffer.alloc(0), Uint32Array.of());
   const columns: SummaryColumns = {
     near: { min: 0, max: 0 },
@@ -28,8 +28,8 @@ test('distinguishes attribute names that are equal only after decoding', () => {
     service: Uint16Array.of(0),
     operation: Uint16Array.of(0),
     bits: Uint8Array.of(0),
-    longest: one,
-    frames: one,
+    longest: singleByte,
+    frames: singleByte,
     names: new StringColumn(Buffer.from([0xfe, 0xff]), Uint32Array.of(1, 2)),
     nameFlags: Uint8Array.of(valueTypes.integer, valueTypes.text),
     hasMoreNames: false,

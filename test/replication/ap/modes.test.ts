@@ -8,7 +8,7 @@ import { entriesEnd, entryKey } from '../../../src/store/log/log-keys.ts';
 import type { TraceReadResult } from '../../../src/service/trace-store.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, createSmallExport, StoreCluster } from '../../service/store-cluster.ts';
+import { type ClusterNode, createSingleSpanExport, StoreCluster } from '../../service/store-cluster.ts';
 
 async function founded(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes });
@@ -23,7 +23,7 @@ async function founded(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> 
 async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<Mode[]> {
   const given: Mode[] = [];
   for (const trace of traces)
-    given.push((await cluster.scheduler.complete(node.runningStore.write(createSmallExport(trace)))).mode);
+    given.push((await cluster.scheduler.complete(node.runningStore.write(createSingleSpanExport(trace)))).mode);
   return given;
 }
 

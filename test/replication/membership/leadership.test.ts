@@ -6,7 +6,7 @@ import { asNodeId, type NodeId } from '../../../src/raft/types.ts';
 import {
   type ClusterNode,
   startReadyCluster,
-  createSmallExport,
+  createSingleSpanExport,
   type ClusterFixture,
 } from '../../service/store-cluster.ts';
 
@@ -64,7 +64,7 @@ describe('asked of any node', () => {
     const { cluster, leader, followers } = stage;
     const before = cluster.scheduler.nowMs;
     const asked = asking(leader, followers[0].id);
-    const writes = cluster.nodes.map(async (node, at) => node.runningStore.write(createSmallExport(at + 1)));
+    const writes = cluster.nodes.map(async (node, at) => node.runningStore.write(createSingleSpanExport(at + 1)));
     await cluster.scheduler.complete(Promise.all([asked, ...writes]));
     expect(cluster.scheduler.nowMs - before).toBeLessThan(limits.forwardRetryMs);
     for (const trace of [1, 2, 3]) expect(await cluster.readSpanNames(followers[1], trace)).toHaveLength(1);

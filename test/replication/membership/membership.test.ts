@@ -4,7 +4,7 @@ import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { asIndex, asNodeId, toNodeId } from '../../../src/raft/types.ts';
 import type { MemberChange } from '../../../src/replication/transport/transport.ts';
-import { type ClusterNode, createSmallExport, StoreCluster } from '../../service/store-cluster.ts';
+import { type ClusterNode, createSingleSpanExport, StoreCluster } from '../../service/store-cluster.ts';
 
 class Stage {
   readonly cluster = new StoreCluster({ logVerifyBytes: 1e6 });
@@ -201,7 +201,7 @@ describe('a member that is removed', () => {
     hanging.pauseFor(60_000);
     await cluster.runFor(100);
     const before = cluster.scheduler.nowMs;
-    const written = leader.runningStore.write(createSmallExport(3));
+    const written = leader.runningStore.write(createSingleSpanExport(3));
     expect(await stage.ask(other, 'remove', hanging.id)).not.toContain(hanging.id);
     await cluster.scheduler.complete(written);
     expect(cluster.scheduler.nowMs - before).toBeLessThan(1_000);

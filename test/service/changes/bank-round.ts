@@ -338,6 +338,7 @@ export class BankRound {
     return this.#options.hasFaults && atMs > roundStartMs + minute * minuteMs;
   }
 
+  /** Returns a random integer in [from, to). */
   #between(from: number, to: number): number {
     return from + Math.floor(this.#random.fraction() * (to - from));
   }
@@ -352,6 +353,7 @@ export class BankRound {
   #sampleNormal(): number {
     return Math.sqrt(-2 * Math.log(1 - this.#random.fraction())) * Math.cos(2 * Math.PI * this.#random.fraction());
   }
+  /** Draws from a log-normal distribution, with rare sixfold outliers. */
   #sampleDurationMs(median: number): number {
     return median * Math.exp(0.45 * this.#sampleNormal()) * (this.#random.fraction() < 0.004 ? 6 : 1);
   }

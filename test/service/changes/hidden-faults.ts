@@ -11,7 +11,7 @@ export interface ReportedChange {
   /** The attribute value that distinguishes the affected calls. */
   readonly value: string | null;
   readonly startMinute: number;
-  /** The confidence interval of the start time. */
+  /** The earliest and latest plausible start. */
   readonly startRange: readonly [number, number];
 }
 

@@ -12,20 +12,28 @@ test("rejects the deletion of a held trace with the hold's ticket, hides nothing
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   await cluster.runFor(2_000);
-  const [{ runningStore: node }, { runningStore: other }] = cluster.nodes;
+  const [{ runningStore: firstStore }, { runningStore: secondStore }] = cluster.nodes;
   await cluster.write(cluster.nodes[0], [1, 2]);
   const traceId = Buffer.from(makeTraceId(1)).toString('hex');
-  const hold = { what: 'hold', traceId, ticket: 'case 12', by: 'ada', seen: node.archive.latestEntryIndex } as const;
-  await cluster.scheduler.complete(node.archive.change(hold));
+  const hold = {
+    what: 'hold',
+    traceId,
+    ticket: 'case 12',
+    by: 'ada',
+    seen: firstStore.archive.latestEntryIndex,
+  } as const;
+  await cluster.scheduler.complete(firstStore.archive.change(hold));
 
   const command = { traceIds: Buffer.concat([makeTraceId(1), makeTraceId(2)]), spans: 2, ticket: null, by: 'bob' };
   const tryDelete = (): Promise<number | string> =>
-    cluster.scheduler.complete(other.deletions.deleteTraces(command).catch((error: unknown) => toError(error).message));
+    cluster.scheduler.complete(
+      secondStore.deletions.deleteTraces(command).catch((error: unknown) => toError(error).message),
+    );
   expect(await tryDelete()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);
-  expect(other.deletions.all).toEqual([]);
+  expect(secondStore.deletions.all).toEqual([]);
   expect((await cluster.read(cluster.nodes[0], 2)).trace).not.toBeNull();
 
-  await cluster.scheduler.complete(other.archive.change({ what: 'release', traceId, ticket: null }));
+  await cluster.scheduler.complete(secondStore.archive.change({ what: 'release', traceId, ticket: null }));
   expect(await tryDelete()).toBe(1);
   expect((await cluster.read(cluster.nodes[0], 1)).trace).toBeNull();
 });

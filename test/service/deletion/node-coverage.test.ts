@@ -16,7 +16,7 @@ import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import type { DeletionPreview, DeletionGap, DeletionResult } from '../../../src/common/api-types.ts';
 import type { Mode } from '../../../src/raft/types.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, createSmallExport, type ClusterFixture, StoreCluster } from '../store-cluster.ts';
+import { type ClusterNode, createSingleSpanExport, type ClusterFixture, StoreCluster } from '../store-cluster.ts';
 
 const admin: Principal = { name: 'ada', services: null, quota: null };
 const { signal } = new AbortController();
@@ -55,7 +55,7 @@ function deleteTrace({ cluster }: ClusterFixture, node: ClusterNode): Promise<De
 }
 
 const write = ({ cluster }: ClusterFixture, node: ClusterNode, trace = 1): Promise<unknown> =>
-  cluster.scheduler.complete(node.runningStore.write(createSmallExport(trace)));
+  cluster.scheduler.complete(node.runningStore.write(createSingleSpanExport(trace)));
 
 function isolate({ cluster }: ClusterFixture, node: ClusterNode): void {
   for (const { id } of cluster.nodes) {
@@ -75,8 +75,8 @@ const formatGaps = ({ gaps = [] }: { readonly gaps?: readonly DeletionGap[] }): 
 
 test.each(['cp', 'ap'] as const)('in mode %s, finds a span that another node has just acknowledged', async (mode) => {
   const fixture = await startCluster(mode);
-  const [coordinator, other] = fixture.followers;
-  await write(fixture, other);
+  const [coordinator, writer] = fixture.followers;
+  await write(fixture, writer);
   expect(await find(fixture, coordinator)).toMatchObject({ traces: 1, complete: true, uncopied: [] });
   expect(formatGaps(await deleteTrace(fixture, coordinator))).toEqual([]);
 });
@@ -86,7 +86,7 @@ test('in mode ap, nodes that keep acknowledging spans do not make the search inc
   const { cluster, leader, followers } = fixture;
   await write(fixture, followers[0]);
   const keepWriting = (trace: number): void => {
-    for (const node of [leader, followers[0]]) void node.runningStore.write(createSmallExport(trace));
+    for (const node of [leader, followers[0]]) void node.runningStore.write(createSingleSpanExport(trace));
     if (trace < 3_000) cluster.scheduler.after(2, () => keepWriting(trace + 1));
   };
   keepWriting(2);
@@ -177,7 +177,7 @@ test('a lagging node does not acknowledge a span of a deleted trace, and rejects
   cluster.network.heal();
   await cluster.runUntil(() => lagging.runningStore.admissionError === null);
   expect(lagging.runningStore.deletions.all).toEqual([]);
-  const writes = [1, 2].map((trace) => lagging.runningStore.write(createSmallExport(trace)));
+  const writes = [1, 2].map((trace) => lagging.runningStore.write(createSingleSpanExport(trace)));
   expect(await cluster.scheduler.complete(Promise.allSettled(writes))).toMatchObject([
     { reason: { code: 'unavailable', message: expect.stringContaining('deleted') } },
     { value: { accepted: 1 } },

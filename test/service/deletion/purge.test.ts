@@ -7,7 +7,7 @@ import { IndexScanner } from '../../../src/store/index/index-scanner.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, startReadyCluster, createSmallExport, StoreCluster } from '../store-cluster.ts';
+import { type ClusterNode, startReadyCluster, createSingleSpanExport, StoreCluster } from '../store-cluster.ts';
 
 const secretTrace = 7;
 const otherTraces = Array.from({ length: 12 }, (_, offset) => 100 + offset);
@@ -41,12 +41,12 @@ test('purges a trace from all nodes despite a node that was down, a leader crash
   const { cluster, leader, followers } = await startReadyCluster(1_000);
   await cluster.write(leader, [...otherTraces.slice(0, 6), secretTrace, ...otherTraces.slice(6)]);
   await cluster.waitUntilCaughtUp();
-  const [downNode, other] = followers;
+  const [downNode, otherFollower] = followers;
   expect(findStoresContaining(downNode, secretTrace)).toContain('log');
   for (const { id } of cluster.nodes) cluster.network.cut(downNode.id, id);
   downNode.crash();
-  expect(await deleteSecret(cluster, other)).toBe(1);
-  expect(other.runningStore.deletions.getNodeStatuses(1)).toContainEqual({
+  expect(await deleteSecret(cluster, otherFollower)).toBe(1);
+  expect(otherFollower.runningStore.deletions.getNodeStatuses(1)).toContainEqual({
     id: downNode.id,
     state: 'away',
     sinceMs: null,
@@ -57,14 +57,14 @@ test('purges a trace from all nodes despite a node that was down, a leader crash
   await cluster.runUntil(() => downNode.runningStore.ready);
   expect((await cluster.read(downNode, secretTrace, 'stale')).trace).toBeNull();
   await cluster.waitUntilCaughtUp();
-  await cluster.runUntil(() => areAllNodesClean(other));
+  await cluster.runUntil(() => areAllNodesClean(otherFollower));
   await expectPurged(cluster, cluster.nodes);
   for (const node of cluster.nodes) {
     await cluster.scheduler.complete(node.stop());
     await cluster.start(node);
   }
   await cluster.waitUntilCaughtUp();
-  await cluster.runUntil(() => areAllNodesClean(other));
+  await cluster.runUntil(() => areAllNodesClean(otherFollower));
   await expectPurged(cluster, cluster.nodes);
 });
 
@@ -76,7 +76,7 @@ test('finds hundreds of traces with one scan of the index per node, in memory an
   ];
   const send = (traces: readonly number[]): Promise<unknown> =>
     cluster.scheduler.complete(
-      leader.runningStore.write(Buffer.concat(traces.map((trace) => createSmallExport(trace)))),
+      leader.runningStore.write(Buffer.concat(traces.map((trace) => createSingleSpanExport(trace)))),
     );
   await send([...otherTraces, ...early]);
   await cluster.waitUntilCaughtUp();

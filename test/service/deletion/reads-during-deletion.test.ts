@@ -7,7 +7,7 @@ import type { Mode } from '../../../src/raft/types.ts';
 import { byService } from '../../../src/query/aggregate/call-rates.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
-import { type ClusterNode, createSmallExport, StoreCluster } from '../store-cluster.ts';
+import { type ClusterNode, createSingleSpanExport, StoreCluster } from '../store-cluster.ts';
 
 async function startCluster(mode: Mode, traces: readonly number[]): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
@@ -21,7 +21,7 @@ async function startCluster(mode: Mode, traces: readonly number[]): Promise<Stor
 }
 
 async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<void> {
-  for (const trace of traces) await cluster.scheduler.complete(node.runningStore.write(createSmallExport(trace)));
+  for (const trace of traces) await cluster.scheduler.complete(node.runningStore.write(createSingleSpanExport(trace)));
 }
 
 const deleteTraces = (
