@@ -10,7 +10,7 @@
  *
  * LevelDB verifies the records in its write-ahead log, but not its tables. A corrupt table can trigger an assertion
  * that aborts the process, which callers cannot catch. Callers must sync what they acknowledge and verify what they
- * read. test/platform/damage/possible.ts lists the faults by file type.
+ * read. test/platform/damage/possible-faults.ts lists the faults by file type.
  */
 export interface KeyValueStore {
   get(key: Uint8Array): Promise<Uint8Array | undefined>;

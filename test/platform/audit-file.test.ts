@@ -1,4 +1,4 @@
-/** The file of `--audit` while its disk is full. */
+/** Error handling of the `--audit` file: a full disk, an unwritable path and a torn last line. */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,12 +10,12 @@ import { realClock as clock } from '../../src/platform/real/clock.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 
-test('audit file: a full disk is told, and later the file says how many lines are missing', async () => {
+test('reports a full disk, and later records how many lines were lost', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-audit-'));
   const path = join(directory, 'audit.log');
   const errors: object[] = [];
   const logger = { ...silentLogger, error: (fields: object) => void errors.push(fields) };
-  // Linux has this file for such tests.
+  // Every write to /dev/full fails with ENOSPC.
   symlinkSync('/dev/full', path);
   const file = await AuditFile.open(path, { node: 'n1', clock, logger });
   file.info({ line: 0 });
@@ -30,27 +30,27 @@ test('audit file: a full disk is told, and later the file says how many lines ar
   file.info({ line: 'last' });
   await file.close();
   const written = readFileSync(path, 'utf8').trim().split('\n');
-  const found = written.map((line) => JSON.parse(line) as Readonly<Record<string, unknown>>);
-  const numbers = found.flatMap(({ line }) => (line === undefined ? [] : [line]));
+  const records = written.map((line) => JSON.parse(line) as Readonly<Record<string, unknown>>);
+  const numbers = records.flatMap(({ line }) => (line === undefined ? [] : [line]));
   expect(numbers).toEqual([...Array.from({ length: lines - lost }, (_, line) => line), 'last']);
-  expect(found.find(({ audit }) => audit === 'missing')).toMatchObject({ lines: lost });
+  expect(records.find(({ audit }) => audit === 'missing')).toMatchObject({ lines: lost });
   expect(errors).toEqual([{ file: path, error: 'ENOSPC' }]);
   rmSync(directory, { recursive: true });
 });
 
-test('audit file: a file that cannot be written is named at the start', async () => {
+test('fails at startup with the path if the file cannot be written', async () => {
   const path = join(tmpdir(), 'no', 'such', 'directory', 'audit.log');
   await expect(AuditFile.open(path, { node: 'n1', clock, logger: silentLogger })).rejects.toThrow(
     `--audit: ${path} cannot be written (ENOENT)`,
   );
 });
 
-test.each(['{"line":0}\n', '{"li'])('audit file: the first record after %j has a line of its own', async (before) => {
+test.each(['{"line":0}\n', '{"li'])('starts the first record after %j on a new line', async (existingContent) => {
   const path = join(createTestDirectory('audit'), 'audit.log');
-  writeFileSync(path, before);
+  writeFileSync(path, existingContent);
   const file = await AuditFile.open(path, { node: 'n1', clock, logger: silentLogger });
   file.info({ line: 1 });
   await file.close();
   const [old, added = '', ...rest] = readFileSync(path, 'utf8').split('\n');
-  expect([old, JSON.parse(added), rest]).toEqual([before.trim(), expect.objectContaining({ line: 1 }), ['']]);
+  expect([old, JSON.parse(added), rest]).toEqual([existingContent.trim(), expect.objectContaining({ line: 1 }), ['']]);
 });

@@ -1,4 +1,4 @@
-/** How long it is worth to wait for senders that were answered together. */
+/** How long a batch waits for the next requests of senders that were acknowledged together. */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { BatchDelayEstimator } from '../../src/platform/batch-delay-estimator.ts';
@@ -8,64 +8,64 @@ const { returnMsMin, returnMsMax } = limits;
 function setUp() {
   const time = { nowMs: 1_000 };
   const monotonicMs = (): number => time.nowMs;
-  const senders = new BatchDelayEstimator({ nowMs: monotonicMs, monotonicMs, after: () => () => undefined });
-  /** Two senders are answered, and return after so long. */
+  const estimator = new BatchDelayEstimator({ nowMs: monotonicMs, monotonicMs, after: () => () => undefined });
+  /** Acknowledges two senders, whose next requests arrive after `ms`. */
   const returnAfter = (ms: number): void => {
-    senders.recordAcknowledged(2);
+    estimator.recordAcknowledged(2);
     time.nowMs += ms;
-    senders.recordArrival();
-    senders.recordArrival();
+    estimator.recordArrival();
+    estimator.recordArrival();
   };
-  /** How long the first of two senders waits for the other. */
-  const waitMs = (): number => {
-    senders.recordAcknowledged(2);
-    senders.recordArrival();
-    const { waitMs: ms } = senders;
-    senders.recordArrival();
+  /** Returns how long the first of two senders waits for the second. */
+  const measureWaitMs = (): number => {
+    estimator.recordAcknowledged(2);
+    estimator.recordArrival();
+    const { waitMs: ms } = estimator;
+    estimator.recordArrival();
     return ms;
   };
-  return { time, senders, returnAfter, waitMs };
+  return { time, estimator, returnAfter, measureWaitMs };
 }
 
-test('a single sender never waits, and the last one to return ends the wait', () => {
-  const { senders } = setUp();
-  expect(senders.waitMs).toBe(0);
-  senders.recordAcknowledged(1);
-  senders.recordArrival();
-  expect(senders.waitMs).toBe(0);
-  senders.recordAcknowledged(2);
-  senders.recordArrival();
-  expect(senders.waitMs).toBe(returnMsMin);
-  senders.recordArrival();
-  expect(senders.waitMs).toBe(0);
+test('a single sender never waits, and the arrival of the last sender ends the wait', () => {
+  const { estimator } = setUp();
+  expect(estimator.waitMs).toBe(0);
+  estimator.recordAcknowledged(1);
+  estimator.recordArrival();
+  expect(estimator.waitMs).toBe(0);
+  estimator.recordAcknowledged(2);
+  estimator.recordArrival();
+  expect(estimator.waitMs).toBe(returnMsMin);
+  estimator.recordArrival();
+  expect(estimator.waitMs).toBe(0);
 });
 
-test('senders have twice as long as they lately took, within bounds', () => {
-  const { senders, time, returnAfter, waitMs } = setUp();
+test('waits twice as long as the senders recently took, within bounds', () => {
+  const { estimator, time, returnAfter, measureWaitMs } = setUp();
   returnAfter(1);
-  expect(waitMs()).toBe(returnMsMin);
+  expect(measureWaitMs()).toBe(returnMsMin);
   returnAfter(5);
-  senders.recordAcknowledged(2);
+  estimator.recordAcknowledged(2);
   time.nowMs += 2;
-  senders.recordArrival();
-  expect(senders.waitMs).toBe(8);
+  estimator.recordArrival();
+  expect(estimator.waitMs).toBe(8);
   returnAfter(returnMsMax);
-  expect(waitMs()).toBe(returnMsMax);
+  expect(measureWaitMs()).toBe(returnMsMax);
 });
 
 test.each([
-  ['came back too late', ({ returnAfter }: ReturnType<typeof setUp>) => returnAfter(returnMsMax + 1)],
+  ['return too late', ({ returnAfter }: ReturnType<typeof setUp>) => returnAfter(returnMsMax + 1)],
   [
-    'did not come back',
-    ({ senders, time }: ReturnType<typeof setUp>) => {
-      senders.recordAcknowledged(2);
-      senders.recordArrival();
+    'do not return',
+    ({ estimator, time }: ReturnType<typeof setUp>) => {
+      estimator.recordAcknowledged(2);
+      estimator.recordArrival();
       time.nowMs += returnMsMax + 1;
     },
   ],
-])('nobody waits after senders %s, until all were in time four times in a row', (_name, late) => {
-  const now = setUp();
-  late(now);
-  for (let time = 0; time < 4; time += 1) expect(now.waitMs()).toBe(0);
-  expect(now.waitMs()).toBe(returnMsMin);
+])('stops waiting after senders %s, until they are on time four times in a row', (_name, delaySenders) => {
+  const fixture = setUp();
+  delaySenders(fixture);
+  for (let round = 0; round < 4; round += 1) expect(fixture.measureWaitMs()).toBe(0);
+  expect(fixture.measureWaitMs()).toBe(returnMsMin);
 });

@@ -1,4 +1,4 @@
-/** The files of `--tls` and `--peer-tls`: what is refused, and what the log says about the day on which they expire. */
+/** Validation, reloading and expiry warnings for the certificates of `--tls` and `--peer-tls`. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, test } from 'vitest';
@@ -8,12 +8,12 @@ import { expiredValidity, TestAuthority, writeCertificates } from '../support/ce
 import { createTestDirectory } from '../support/fixtures.ts';
 
 const directory = createTestDirectory('files', afterAll);
-const [authority, other] = [await TestAuthority.create(), await TestAuthority.create()];
+const [authority, otherAuthority] = [await TestAuthority.create(), await TestAuthority.create()];
 
 const lines: string[] = [];
-const note = (_fields: object, message: string): void => void lines.push(message);
-const logger: Logger = { debug: note, info: note, warn: note, error: note };
-/** Timers wait until the test runs them. */
+const recordLine = (_fields: object, message: string): void => void lines.push(message);
+const logger: Logger = { debug: recordLine, info: recordLine, warn: recordLine, error: recordLine };
+/** Timers fire only when the test calls them. */
 const timers: (() => void)[] = [];
 let nowMs = Date.now();
 const clock = {
@@ -44,12 +44,12 @@ test.each([
     /ca\.crt is not a certificate as PEM/,
   ],
   [
-    'another authority has signed the certificate',
-    async () => writeFileSync(join(directory, 'ca.crt'), other.certificate),
+    'the certificate is signed by another authority',
+    async () => writeFileSync(join(directory, 'ca.crt'), otherAuthority.certificate),
     /ca\.crt does not hold the authority that signed tls\.crt/,
   ],
   [
-    'the certificate is that of another node',
+    'the certificate belongs to another node',
     async () =>
       writeCertificates(
         directory,
@@ -59,7 +59,7 @@ test.each([
     /tls\.crt does not name n1, but n2, so the other nodes would refuse this one/,
   ],
   [
-    'the certificate is for servers alone',
+    'the certificate is valid only for servers',
     async () =>
       writeCertificates(
         directory,
@@ -68,12 +68,12 @@ test.each([
       ),
     /tls\.crt is not for servers and clients/,
   ],
-])('a node does not start if %s', async (_, spoil, message) => {
-  await spoil();
+])('a node does not start if %s', async (_, breakFiles, message) => {
+  await breakFiles();
   await expect(open()).rejects.toThrow(message);
 });
 
-test('new files that have expired do not replace good ones', async () => {
+test('keeps the current certificate if its replacement has expired', async () => {
   const files = await open();
   const { expiresMs } = files;
   writeCertificates(
@@ -86,7 +86,7 @@ test('new files that have expired do not replace good ones', async () => {
   expect(files.expiresMs).toBe(expiresMs);
 });
 
-test('files that are replaced one after the other are no mistake', async () => {
+test('reports no error if the key and the certificate are replaced one at a time', async () => {
   const files = await open();
   const { certificate, key } = await authority.issueNodeCertificate('n1');
   writeFileSync(join(directory, 'tls.key'), key);
@@ -97,7 +97,7 @@ test('files that are replaced one after the other are no mistake', async () => {
   expect(files.failures).toBe(0);
 });
 
-test('the log warns once, 14 days before the certificate expires', async () => {
+test('warns once, 14 days before the certificate expires', async () => {
   const dayMs = 86_400_000;
   const validity = { from: new Date(nowMs - dayMs), to: new Date(nowMs + 15 * dayMs) };
   writeCertificates(directory, await authority.issueNodeCertificate('n1', { validity }), authority.certificate);

@@ -1,20 +1,23 @@
-/** What every Clock and Executor must do. */
+/** Conformance suites for Clock and Executor implementations. */
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/platform/clock.ts';
 import type { Executor } from '../../src/platform/executor.ts';
 import { expectRejection, type Drive } from './harness.ts';
 
-export function clockConformance(name: string, open: () => { readonly clock: Clock; readonly drive: Drive }): void {
+export function describeClockConformance(
+  name: string,
+  open: () => { readonly clock: Clock; readonly drive: Drive },
+): void {
   describe(`Clock: ${name}`, () => {
-    const story = (title: string, tell: (clock: Clock) => Promise<void>): void =>
+    const scenario = (title: string, body: (clock: Clock) => Promise<void>): void =>
       it(title, () => {
         const { clock, drive } = open();
-        return drive(() => tell(clock));
+        return drive(() => body(clock));
       });
     const sleep = (clock: Clock, delayMs: number): Promise<void> =>
       new Promise((resolve) => clock.after(delayMs, resolve));
 
-    story('a timer never fires in the turn that set it, nor before its time', async (clock) => {
+    scenario('a timer never fires synchronously or early', async (clock) => {
       for (const delayMs of [0, 1, 1.5, 3, 7]) {
         const startMs = clock.monotonicMs();
         let armed = false;
@@ -30,14 +33,14 @@ export function clockConformance(name: string, open: () => { readonly clock: Clo
       }
     });
 
-    story('timers fire by their time, whatever the order they were set in', async (clock) => {
+    scenario('timers fire in order of their deadlines, regardless of creation order', async (clock) => {
       const fired: number[] = [];
       for (const delayMs of [40, 5, 25]) clock.after(delayMs, () => fired.push(delayMs));
       await sleep(clock, 60);
       expect(fired).toEqual([5, 25, 40]);
     });
 
-    story('a cancelled timer does not fire; cancelling late or twice does nothing', async (clock) => {
+    scenario('a canceled timer does not fire, and canceling late or twice has no effect', async (clock) => {
       let fired = 0;
       const cancel = clock.after(2, () => fired++);
       cancel();
@@ -48,7 +51,7 @@ export function clockConformance(name: string, open: () => { readonly clock: Clo
       expect(fired).toBe(1);
     });
 
-    story('both clocks move with the timers', async (clock) => {
+    scenario('the wall clock and the monotonic clock advance with timers', async (clock) => {
       const wallMs = clock.nowMs();
       const monotonicMs = clock.monotonicMs();
       expect(Number.isFinite(wallMs)).toBe(true);
@@ -59,44 +62,44 @@ export function clockConformance(name: string, open: () => { readonly clock: Clo
   });
 }
 
-export function executorConformance(
+export function describeExecutorConformance(
   name: string,
   open: () => { readonly executor: Executor; readonly clock: Clock; readonly drive: Drive },
 ): void {
   describe(`Executor: ${name}`, () => {
-    const story = (title: string, tell: (executor: Executor, clock: Clock) => Promise<void>): void =>
+    const scenario = (title: string, body: (executor: Executor, clock: Clock) => Promise<void>): void =>
       it(title, () => {
         const { executor, clock, drive } = open();
-        return drive(() => tell(executor, clock));
+        return drive(() => body(executor, clock));
       });
 
     function* count(to: number): Generator<void, string, void> {
       for (let n = 0; n < to; n++) yield;
       return `counted to ${to}`;
     }
-    /** Fails half way. */
+    /** Throws on its first step. */
     // oxlint-disable-next-line require-yield
     function* fail(): Generator<void, never, void> {
       throw new Error('the job failed');
     }
-    /** Never ends by itself. */
+    /** Runs until `stop.now` is set. */
     function* spin(stop: { now: boolean }): Generator<void, string, void> {
       while (!stop.now) yield;
       return 'stopped';
     }
 
-    story('a job runs to its end and gives its result', async (executor) => {
+    scenario('a job runs to completion and returns its result', async (executor) => {
       expect(await executor.run(count(0))).toBe('counted to 0');
       expect(await executor.run(count(5000))).toBe('counted to 5000');
     });
 
-    story('a job that throws rejects, and harms no other', async (executor) => {
+    scenario('a job that throws rejects without affecting other jobs', async (executor) => {
       const other = executor.run(count(1000));
       await expectRejection(executor.run(fail()), { message: /the job failed/ });
       expect(await other).toBe('counted to 1000');
     });
 
-    story('timers fire and other jobs finish while a long job works', async (executor, clock) => {
+    scenario('timers fire and other jobs finish while a long job runs', async (executor, clock) => {
       const stop = { now: false };
       const long = executor.run(spin(stop), { sliceMs: 1 });
       expect(await executor.run(count(100))).toBe('counted to 100');
@@ -106,7 +109,7 @@ export function executorConformance(
       expect(await long).toBe('stopped');
     });
 
-    story('nextTurn comes after what is already due', async (executor) => {
+    scenario('nextTurn resolves after pending microtasks', async (executor) => {
       const order: string[] = [];
       await Promise.all([
         executor.nextTurn().then(() => order.push('turn')),

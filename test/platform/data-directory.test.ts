@@ -1,11 +1,11 @@
-/** Making the data directory: levels at a time, also while other nodes make the same ones, and never without an end. */
+/** Creating the data directory and its parents is safe under concurrency, and never loops forever. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 
-test('nodes that start at once share the levels above their directories', async () => {
+test('nodes that start concurrently can create the same parent directories', async () => {
   const root = mkdtempSync(join(tmpdir(), 'quorate-levels-'));
   for (let round = 0; round < 20; round += 1) {
     const directories = ['n1', 'n2', 'n3', 'n4'].map((id) => join(root, String(round), 'a', 'b', id));
@@ -15,6 +15,6 @@ test('nodes that start at once share the levels above their directories', async 
   rmSync(root, { recursive: true });
 });
 
-test('where no directory can be made it says so', async () => {
+test('reports the path if the directory cannot be created', async () => {
   await expect(openRealPlatform({ dataDir: '/proc/quorate/n1' })).rejects.toThrow('/proc/quorate/n1');
 });

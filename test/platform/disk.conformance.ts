@@ -1,82 +1,86 @@
-/** What every Disk, KeyValue and SlotFile must do. Faults are another matter: see test/sim/platform. */
+/** Conformance suites for KeyValueStore, SlotFile and DiskSpace. Fault injection is tested in test/sim/platform. */
 import { describe, expect, it } from 'vitest';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../../src/platform/key-value.ts';
 import type { Disk } from '../../src/platform/platform.ts';
-import { bytes, expectRejection, text, type Drive } from './harness.ts';
+import { toBytes, expectRejection, toLatin1, type Drive } from './harness.ts';
 
 export interface DiskSubject {
   readonly drive: Drive;
-  /** The same data each time it is called: a restart of the node. */
+  /** Returns a disk with the same data on every call, as after a node restart. */
   readonly disk: () => Disk;
 }
 
 const MiB = 2 ** 20;
-const everything: KeyValueRange = { gte: bytes([]), lt: bytes([255, 255]) };
-const put = (key: string, value: string): KeyValueOperation => ({ type: 'put', key: bytes(key), value: bytes(value) });
-const del = (key: string): KeyValueOperation => ({ type: 'del', key: bytes(key) });
+const fullRange: KeyValueRange = { gte: toBytes([]), lt: toBytes([255, 255]) };
+const put = (key: string, value: string): KeyValueOperation => ({
+  type: 'put',
+  key: toBytes(key),
+  value: toBytes(value),
+});
+const del = (key: string): KeyValueOperation => ({ type: 'del', key: toBytes(key) });
 
-async function contents(store: KeyValueStore, range = everything): Promise<string[]> {
-  return (await store.range(range)).map(([key, value]) => `${text(key)}=${text(value)}`);
+async function readContents(store: KeyValueStore, range = fullRange): Promise<string[]> {
+  return (await store.range(range)).map(([key, value]) => `${toLatin1(key)}=${toLatin1(value)}`);
 }
 
-export function keyValueConformance(name: string, open: () => Promise<DiskSubject>): void {
+export function describeKeyValueConformance(name: string, open: () => Promise<DiskSubject>): void {
   describe(`KeyValue: ${name}`, () => {
-    const story = (title: string, tell: (store: KeyValueStore, subject: DiskSubject) => Promise<void>): void =>
+    const scenario = (title: string, body: (store: KeyValueStore, subject: DiskSubject) => Promise<void>): void =>
       it(title, async () => {
         const subject = await open();
         await subject.drive(async () => {
           const store = await subject.disk().openKeyValue('store');
-          await tell(store, subject);
+          await body(store, subject);
         });
       });
 
-    story('what was put is got; what was not is undefined', async (store) => {
+    scenario('get returns a stored value, and undefined for a missing key', async (store) => {
       await store.batch([put('a', '1'), put('empty', '')], { sync: true });
-      expect(await store.get(bytes('a'))).toEqual(bytes('1'));
-      expect(await store.get(bytes('empty'))).toEqual(bytes(''));
-      expect(await store.get(bytes('b'))).toBeUndefined();
+      expect(await store.get(toBytes('a'))).toEqual(toBytes('1'));
+      expect(await store.get(toBytes('empty'))).toEqual(toBytes(''));
+      expect(await store.get(toBytes('b'))).toBeUndefined();
       await store.close();
     });
 
-    story('an unsynced batch is visible when it resolved', async (store) => {
+    scenario('an unsynced batch is visible once it resolves', async (store) => {
       await store.batch([put('a', '1')], { sync: false });
-      expect(await store.get(bytes('a'))).toEqual(bytes('1'));
+      expect(await store.get(toBytes('a'))).toEqual(toBytes('1'));
       await store.close();
     });
 
-    story('getMany keeps the order of its keys and marks the missing ones', async (store) => {
+    scenario('getMany keeps the order of its keys and marks the missing ones', async (store) => {
       await store.batch([put('a', '1'), put('c', '3')], { sync: true });
-      const values = await store.getMany([bytes('c'), bytes('b'), bytes('a'), bytes('c')]);
-      expect(values).toEqual([bytes('3'), undefined, bytes('1'), bytes('3')]);
+      const values = await store.getMany([toBytes('c'), toBytes('b'), toBytes('a'), toBytes('c')]);
+      expect(values).toEqual([toBytes('3'), undefined, toBytes('1'), toBytes('3')]);
       expect(await store.getMany([])).toEqual([]);
       await store.close();
     });
 
-    story('a batch applies in order: the last word on a key counts', async (store) => {
+    scenario('a batch is applied in order, so the last write to a key wins', async (store) => {
       await store.batch([put('a', '1'), put('b', '1'), del('a'), put('b', '2'), del('never')], { sync: true });
-      expect(await contents(store)).toEqual(['b=2']);
+      expect(await readContents(store)).toEqual(['b=2']);
       await store.batch([], { sync: true });
-      expect(await contents(store)).toEqual(['b=2']);
+      expect(await readContents(store)).toEqual(['b=2']);
       await store.close();
     });
 
-    story('range is [gte, lt), by bytes, either way, and stops at its limit', async (store) => {
+    scenario('a range covers [gte, lt) in byte order, in either direction, up to its limit', async (store) => {
       const keys = [[0], [1], [1, 0], [1, 255], [2], [127], [128], [255]];
       await store.batch(
-        keys.map((key) => ({ type: 'put', key: bytes(key), value: bytes(key) })),
+        keys.map((key) => ({ type: 'put', key: toBytes(key), value: toBytes(key) })),
         { sync: true },
       );
-      const found = async (range: KeyValueRange): Promise<number[][]> =>
+      const listKeys = async (range: KeyValueRange): Promise<number[][]> =>
         (await store.keys(range)).map((key) => [...key]);
-      expect(await found({ gte: bytes([]), lt: bytes([255, 0]) })).toEqual(keys);
-      expect(await found({ gte: bytes([1]), lt: bytes([2]) })).toEqual([[1], [1, 0], [1, 255]]);
-      expect(await found({ gte: bytes([1]), lt: bytes([2]), reverse: true })).toEqual([[1, 255], [1, 0], [1]]);
-      expect(await found({ gte: bytes([3]), lt: bytes([255]), limit: 1 })).toEqual([[127]]);
-      expect(await found({ gte: bytes([3]), lt: bytes([255]), limit: 1, reverse: true })).toEqual([[128]]);
-      expect(await found({ gte: bytes([2]), lt: bytes([2]) })).toEqual([]);
-      expect(await found({ gte: bytes([1]), lt: bytes([2]), limit: 0 })).toEqual([]);
+      expect(await listKeys({ gte: toBytes([]), lt: toBytes([255, 0]) })).toEqual(keys);
+      expect(await listKeys({ gte: toBytes([1]), lt: toBytes([2]) })).toEqual([[1], [1, 0], [1, 255]]);
+      expect(await listKeys({ gte: toBytes([1]), lt: toBytes([2]), reverse: true })).toEqual([[1, 255], [1, 0], [1]]);
+      expect(await listKeys({ gte: toBytes([3]), lt: toBytes([255]), limit: 1 })).toEqual([[127]]);
+      expect(await listKeys({ gte: toBytes([3]), lt: toBytes([255]), limit: 1, reverse: true })).toEqual([[128]]);
+      expect(await listKeys({ gte: toBytes([2]), lt: toBytes([2]) })).toEqual([]);
+      expect(await listKeys({ gte: toBytes([1]), lt: toBytes([2]), limit: 0 })).toEqual([]);
       expect(
-        (await store.range({ gte: bytes([1]), lt: bytes([2]), reverse: true, limit: 2 })).map(([, value]) => [
+        (await store.range({ gte: toBytes([1]), lt: toBytes([2]), reverse: true, limit: 2 })).map(([, value]) => [
           ...value,
         ]),
       ).toEqual([
@@ -86,60 +90,60 @@ export function keyValueConformance(name: string, open: () => Promise<DiskSubjec
       await store.close();
     });
 
-    story('a range of many values comes whole and in order', async (store) => {
+    scenario('a large range is returned complete and in order', async (store) => {
       const operations = Array.from({ length: 3000 }, (_, n) => put(String(n).padStart(5, '0'), 'x'.repeat(n % 500)));
       await store.batch(operations, { sync: false });
-      const pairs = await store.range(everything);
-      expect(pairs.map(([key]) => Number(text(key)))).toEqual(operations.map((_, n) => n));
+      const pairs = await store.range(fullRange);
+      expect(pairs.map(([key]) => Number(toLatin1(key)))).toEqual(operations.map((_, n) => n));
       expect(pairs.every(([, value], n) => value.length === n % 500)).toBe(true);
       await store.close();
     });
 
-    story('bytes handed over or received may be changed afterwards without changing the store', async (store) => {
-      const value = bytes('kept');
-      await store.batch([{ type: 'put', key: bytes('a'), value }], { sync: true });
+    scenario('mutating a written or returned buffer does not change the store', async (store) => {
+      const value = toBytes('kept');
+      await store.batch([{ type: 'put', key: toBytes('a'), value }], { sync: true });
       value.fill(0);
-      (await store.get(bytes('a')))?.fill(1);
-      expect(await store.get(bytes('a'))).toEqual(bytes('kept'));
+      (await store.get(toBytes('a')))?.fill(1);
+      expect(await store.get(toBytes('a'))).toEqual(toBytes('kept'));
       await store.close();
     });
 
-    story(
-      'compacting a range changes nothing in it, beside it, or in what is written meanwhile',
+    scenario(
+      'compaction preserves keys inside and outside its range, and concurrent writes',
       async (store, subject) => {
-        const filled = Array.from({ length: 200 }, (_, n) => put(String(n).padStart(3, '0'), `v${n}`));
-        await store.batch(filled, { sync: true });
+        const puts = Array.from({ length: 200 }, (_, n) => put(String(n).padStart(3, '0'), `v${n}`));
+        await store.batch(puts, { sync: true });
         await store.batch(
-          filled.slice(50, 150).map(({ key }) => ({ type: 'del', key })),
+          puts.slice(50, 150).map(({ key }) => ({ type: 'del', key })),
           { sync: false },
         );
-        const left = [...filled.slice(0, 50), ...filled.slice(150)].map(
-          ({ key }) => `${text(key)}=v${Number(text(key))}`,
+        const remaining = [...puts.slice(0, 50), ...puts.slice(150)].map(
+          ({ key }) => `${toLatin1(key)}=v${Number(toLatin1(key))}`,
         );
-        const compacted = store.compact({ gte: bytes('050'), lt: bytes('150') });
+        const compacted = store.compact({ gte: toBytes('050'), lt: toBytes('150') });
         await store.batch([put('050', 'new'), put('999', 'new')], { sync: true });
         await compacted;
-        await store.compact({ gte: bytes('a'), lt: bytes('b') });
-        await store.compact({ gte: bytes([]), lt: bytes([255, 255]) });
-        const expected = [...left, '050=new', '999=new'].sort();
-        expect(await contents(store)).toEqual(expected);
+        await store.compact({ gte: toBytes('a'), lt: toBytes('b') });
+        await store.compact({ gte: toBytes([]), lt: toBytes([255, 255]) });
+        const expected = [...remaining, '050=new', '999=new'].sort();
+        expect(await readContents(store)).toEqual(expected);
         await store.close();
-        const again = await subject.disk().openKeyValue('store');
-        expect(await contents(again)).toEqual(expected);
-        await again.close();
+        const reopened = await subject.disk().openKeyValue('store');
+        expect(await readContents(reopened)).toEqual(expected);
+        await reopened.close();
       },
     );
 
-    story('what was there at close is there after a restart', async (store, subject) => {
+    scenario('synced and unsynced writes survive a clean restart', async (store, subject) => {
       await store.batch([put('a', '1')], { sync: true });
       await store.batch([put('b', '2')], { sync: false });
       await store.close();
-      const again = await subject.disk().openKeyValue('store');
-      expect(await contents(again)).toEqual(['a=1', 'b=2']);
-      await again.close();
+      const reopened = await subject.disk().openKeyValue('store');
+      expect(await readContents(reopened)).toEqual(['a=1', 'b=2']);
+      await reopened.close();
     });
 
-    story('one handle at a time; the second is told so', async (store, subject) => {
+    scenario('opening a store twice fails with a lock error', async (store, subject) => {
       await expectRejection(subject.disk().openKeyValue('store'), {
         code: 'locked',
         message: /in use by another process: stop that process, or choose another --data$/,
@@ -148,40 +152,40 @@ export function keyValueConformance(name: string, open: () => Promise<DiskSubjec
       await (await subject.disk().openKeyValue('store')).close();
     });
 
-    story('stores do not see each other, and a destroyed one comes back empty', async (store, subject) => {
+    scenario('stores are isolated, and a destroyed store reopens empty', async (store, subject) => {
       const other = await subject.disk().openKeyValue('other');
       await store.batch([put('a', '1')], { sync: true });
       await other.batch([put('b', '2')], { sync: true });
       await store.close();
       await subject.disk().destroyKeyValue('store');
       await subject.disk().destroyKeyValue('never-there');
-      expect(await contents(other)).toEqual(['b=2']);
-      const again = await subject.disk().openKeyValue('store');
-      expect(await contents(again)).toEqual([]);
-      await again.close();
+      expect(await readContents(other)).toEqual(['b=2']);
+      const reopened = await subject.disk().openKeyValue('store');
+      expect(await readContents(reopened)).toEqual([]);
+      await reopened.close();
       await other.close();
     });
 
-    story('a closed handle answers nothing', async (store) => {
+    scenario('a closed handle rejects operations', async (store) => {
       await store.close();
-      await expectRejection(store.get(bytes('a')), {});
+      await expectRejection(store.get(toBytes('a')), {});
       await expectRejection(store.batch([put('a', '1')], { sync: true }), {});
-      await expectRejection(store.compact({ gte: bytes('a'), lt: bytes('b') }), {});
+      await expectRejection(store.compact({ gte: toBytes('a'), lt: toBytes('b') }), {});
     });
   });
 }
 
 const shape = { slotBytes: 1024, slotCount: 4 };
-const filled = (value: number, slots = 1): Uint8Array => new Uint8Array(shape.slotBytes * slots).fill(value);
+const fillSlots = (value: number, slots = 1): Uint8Array => new Uint8Array(shape.slotBytes * slots).fill(value);
 
-export function slotFileConformance(name: string, open: () => Promise<DiskSubject>): void {
+export function describeSlotFileConformance(name: string, open: () => Promise<DiskSubject>): void {
   describe(`SlotFile: ${name}`, () => {
-    const story = (title: string, tell: (subject: DiskSubject) => Promise<void>): void =>
+    const scenario = (title: string, body: (subject: DiskSubject) => Promise<void>): void =>
       it(title, async () => {
         const subject = await open();
-        await subject.drive(() => tell(subject));
+        await subject.drive(() => body(subject));
       });
-    const values = async (subject: DiskSubject): Promise<number[]> => {
+    const readSlotValues = async (subject: DiskSubject): Promise<number[]> => {
       const file = await subject.disk().openSlotFile('slots', shape);
       const slots = await file.read();
       await file.close();
@@ -190,44 +194,44 @@ export function slotFileConformance(name: string, open: () => Promise<DiskSubjec
       return slots.map((slot) => slot[0] ?? -1);
     };
 
-    story('a new file reads as zeros', async (subject) => {
-      expect(await values(subject)).toEqual([0, 0, 0, 0]);
+    scenario('a new file reads as zeros', async (subject) => {
+      expect(await readSlotValues(subject)).toEqual([0, 0, 0, 0]);
     });
 
-    story('written slots survive a restart, the others keep their bytes', async (subject) => {
+    scenario('written slots survive a restart, and other slots are unchanged', async (subject) => {
       const file = await subject.disk().openSlotFile('slots', shape);
       expect(file).toMatchObject(shape);
-      await file.write(0, filled(1, 4));
-      await file.write(1, filled(7, 2));
+      await file.write(0, fillSlots(1, 4));
+      await file.write(1, fillSlots(7, 2));
       expect((await file.read()).map((slot) => slot[0])).toEqual([1, 7, 7, 1]);
       await file.close();
-      expect(await values(subject)).toEqual([1, 7, 7, 1]);
+      expect(await readSlotValues(subject)).toEqual([1, 7, 7, 1]);
     });
 
-    story('a write that is not whole slots inside the file is a mistake of the caller', async (subject) => {
+    scenario('rejects a write of partial slots or beyond the end of the file', async (subject) => {
       const file = await subject.disk().openSlotFile('slots', shape);
       await expectRejection(file.write(0, new Uint8Array(10)), { message: /whole slots/ });
-      await expectRejection(file.write(3, filled(1, 2)), { message: /whole slots/ });
-      await file.write(3, filled(2));
+      await expectRejection(file.write(3, fillSlots(1, 2)), { message: /whole slots/ });
+      await file.write(3, fillSlots(2));
       await file.close();
-      expect(await values(subject)).toEqual([0, 0, 0, 2]);
+      expect(await readSlotValues(subject)).toEqual([0, 0, 0, 2]);
     });
 
-    story('one write at a time', async (subject) => {
+    scenario('rejects concurrent writes', async (subject) => {
       const file = await subject.disk().openSlotFile('slots', shape);
-      const first = file.write(0, filled(1));
-      await expectRejection(file.write(1, filled(2)), { message: /one write at a time/ });
+      const first = file.write(0, fillSlots(1));
+      await expectRejection(file.write(1, fillSlots(2)), { message: /one write at a time/ });
       await first;
-      await file.write(1, filled(3));
+      await file.write(1, fillSlots(3));
       await file.close();
-      expect(await values(subject)).toEqual([1, 3, 0, 0]);
+      expect(await readSlotValues(subject)).toEqual([1, 3, 0, 0]);
     });
   });
 }
 
-export function diskSpaceConformance(name: string, open: () => Promise<DiskSubject>): void {
+export function describeDiskSpaceConformance(name: string, open: () => Promise<DiskSubject>): void {
   describe(`DiskSpace: ${name}`, () => {
-    it('the ballast grows by what it is given, survives a restart, and is gone at once', async () => {
+    it('the ballast grows by the requested size, survives a restart, and is released all at once', async () => {
       const subject = await open();
       await subject.drive(async () => {
         const { space } = subject.disk();

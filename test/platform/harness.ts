@@ -1,34 +1,33 @@
 /**
- * How a conformance test drives an implementation: the real one just runs, the simulated one needs its scheduler turned.
- * `drive` runs a test's story to its end.
+ * Runs a test body to completion. A real implementation only awaits it; a simulated one must also run its scheduler.
  */
 import { expect } from 'vitest';
 
 export interface Drive {
-  <Result>(story: () => Promise<Result>): Promise<Result>;
+  <Result>(body: () => Promise<Result>): Promise<Result>;
 }
 
-export const driveReal: Drive = (story) => story();
+export const driveReal: Drive = (body) => body();
 
-/** Bytes from numbers or the characters of a string. */
-export function bytes(content: string | readonly number[]): Uint8Array {
+/** Converts a string or a list of numbers to bytes. */
+export function toBytes(content: string | readonly number[]): Uint8Array {
   return typeof content === 'string' ? new Uint8Array(Buffer.from(content)) : Uint8Array.from(content);
 }
 
-/** The characters of bytes, so that a failed expectation can be read. */
-export function text(value: Uint8Array): string {
+/** Decodes bytes as Latin-1, so that failed expectations are readable. */
+export function toLatin1(value: Uint8Array): string {
   return Buffer.from(value).toString('latin1');
 }
 
 export async function expectRejection(
   promise: Promise<unknown>,
-  shape: { code?: string; message?: RegExp },
+  expected: { code?: string; message?: RegExp },
 ): Promise<void> {
   const error = await promise.then(
     () => null,
     (reason: unknown) => reason,
   );
   expect(error).toBeInstanceOf(Error);
-  if (shape.code !== undefined) expect(error).toMatchObject({ code: shape.code });
-  if (shape.message !== undefined) expect((error as Error).message).toMatch(shape.message);
+  if (expected.code !== undefined) expect(error).toMatchObject({ code: expected.code });
+  if (expected.message !== undefined) expect((error as Error).message).toMatch(expected.message);
 }

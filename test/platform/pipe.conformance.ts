@@ -1,19 +1,19 @@
-/** What every PipeNetwork must do. */
+/** The conformance suite for PipeNetwork implementations. */
 import { describe, expect, it } from 'vitest';
 import type { Address, Pipe, PipeNetwork } from '../../src/platform/pipe.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
-import { bytes, expectRejection, text, type Drive } from './harness.ts';
+import { toBytes, expectRejection, toLatin1, type Drive } from './harness.ts';
 
 export interface PipeSubject {
   readonly drive: Drive;
   /** Two nodes' views of one network. */
   readonly server: PipeNetwork;
   readonly client: PipeNetwork;
-  /** Where the server may listen; port 0 asks for any. */
+  /** The host on which the server may listen. Port 0 selects a free port. */
   readonly host: string;
 }
 
-/** A pipe whose bytes can be waited for. */
+/** Collects the bytes of a pipe, and lets a test wait for them. */
 class Reader {
   readonly pipe: Pipe;
   received = '';
@@ -24,7 +24,7 @@ class Reader {
     this.pipe = pipe;
     pipe.onData = (chunk) => {
       expect(this.closes).toBe(0);
-      this.received += text(chunk);
+      this.received += toLatin1(chunk);
       this.#wake();
     };
     pipe.onClose = () => {
@@ -33,82 +33,85 @@ class Reader {
     };
   }
 
-  async until(done: (reader: Reader) => boolean): Promise<void> {
-    while (!done(this)) await new Promise<void>((resolve) => (this.#wake = resolve));
+  async waitUntil(predicate: (reader: Reader) => boolean): Promise<void> {
+    while (!predicate(this)) await new Promise<void>((resolve) => (this.#wake = resolve));
   }
 }
 
-export function pipeConformance(name: string, open: () => PipeSubject): void {
+export function describePipeConformance(name: string, open: () => PipeSubject): void {
   describe(`PipeNetwork: ${name}`, () => {
-    const story = (title: string, tell: (subject: PipeSubject) => Promise<void>): void =>
+    const scenario = (title: string, body: (subject: PipeSubject) => Promise<void>): void =>
       it(title, () => {
         const subject = open();
-        return subject.drive(() => tell(subject));
+        return subject.drive(() => body(subject));
       });
 
-    /** A listener and one pipe to it, both ends. */
-    const join = async ({ server, client, host }: PipeSubject) => {
+    /** Starts a listener and connects to it. Returns the listener and both ends of the pipe. */
+    const connectPair = async ({ server, client, host }: PipeSubject) => {
       let accept: (reader: Reader) => void = () => {};
       const accepted = new Promise<Reader>((resolve) => (accept = resolve));
       const listener = await server.listen({ host, port: 0 }, (pipe) => accept(new Reader(pipe)));
-      const near = new Reader(await client.connect(listener.address, { timeoutMs: hangTimeoutMs }));
-      return { listener, near, far: await accepted };
+      const clientEnd = new Reader(await client.connect(listener.address, { timeoutMs: hangTimeoutMs }));
+      return { listener, clientEnd, serverEnd: await accepted };
     };
 
-    story('bytes arrive whole and in order, both ways', async (subject) => {
-      const { listener, near, far } = await join(subject);
+    scenario('bytes arrive complete and in order, in both directions', async (subject) => {
+      const { listener, clientEnd, serverEnd } = await connectPair(subject);
       expect(listener.address.port).toBeGreaterThan(0);
-      near.pipe.write([bytes('hello '), bytes(''), bytes('there')]);
-      near.pipe.write([bytes('!')]);
-      far.pipe.write([bytes('and back')]);
-      await far.until((reader) => reader.received.length >= 12);
-      await near.until((reader) => reader.received.length >= 8);
-      expect([far.received, near.received]).toEqual(['hello there!', 'and back']);
-      near.pipe.close();
-      await far.until((reader) => reader.closes > 0);
+      clientEnd.pipe.write([toBytes('hello '), toBytes(''), toBytes('there')]);
+      clientEnd.pipe.write([toBytes('!')]);
+      serverEnd.pipe.write([toBytes('and back')]);
+      await serverEnd.waitUntil((reader) => reader.received.length >= 12);
+      await clientEnd.waitUntil((reader) => reader.received.length >= 8);
+      expect([serverEnd.received, clientEnd.received]).toEqual(['hello there!', 'and back']);
+      clientEnd.pipe.close();
+      await serverEnd.waitUntil((reader) => reader.closes > 0);
       await listener.close();
     });
 
-    story('megabytes arrive unharmed, and the queue counts them until they have left', async (subject) => {
-      const { listener, near, far } = await join(subject);
-      const piece = new Uint8Array(1 << 20).map((_, n) => 32 + ((n * 7) % 90));
-      for (let n = 0; n < 8; n++) near.pipe.write([piece]);
-      expect(near.pipe.queuedBytes).toBeGreaterThan(0);
-      await far.until((reader) => reader.received.length >= 8 * piece.length);
-      expect(far.received === text(piece).repeat(8)).toBe(true);
-      near.pipe.write([bytes('.')]);
-      await far.until((reader) => reader.received.length > 8 * piece.length);
-      expect(near.pipe.queuedBytes).toBeLessThan(2);
-      near.pipe.close();
+    scenario('large writes arrive intact, and count as queued until they are sent', async (subject) => {
+      const { listener, clientEnd, serverEnd } = await connectPair(subject);
+      const payload = new Uint8Array(1 << 20).map((_, n) => 32 + ((n * 7) % 90));
+      for (let n = 0; n < 8; n++) clientEnd.pipe.write([payload]);
+      expect(clientEnd.pipe.queuedBytes).toBeGreaterThan(0);
+      await serverEnd.waitUntil((reader) => reader.received.length >= 8 * payload.length);
+      expect(serverEnd.received === toLatin1(payload).repeat(8)).toBe(true);
+      clientEnd.pipe.write([toBytes('.')]);
+      await serverEnd.waitUntil((reader) => reader.received.length > 8 * payload.length);
+      expect(clientEnd.pipe.queuedBytes).toBeLessThan(2);
+      clientEnd.pipe.close();
       await listener.close();
     });
 
-    story('closing ends both sides, once, and nothing follows', async (subject) => {
-      const { listener, near, far } = await join(subject);
-      far.pipe.close();
-      far.pipe.close();
-      await near.until((reader) => reader.closes > 0);
-      await far.until((reader) => reader.closes > 0);
-      near.pipe.write([bytes('into the void')]);
-      far.pipe.write([bytes('into the void')]);
-      near.pipe.close();
+    scenario('closing notifies each side once, and no data follows', async (subject) => {
+      const { listener, clientEnd, serverEnd } = await connectPair(subject);
+      serverEnd.pipe.close();
+      serverEnd.pipe.close();
+      await clientEnd.waitUntil((reader) => reader.closes > 0);
+      await serverEnd.waitUntil((reader) => reader.closes > 0);
+      clientEnd.pipe.write([toBytes('into the void')]);
+      serverEnd.pipe.write([toBytes('into the void')]);
+      clientEnd.pipe.close();
       await listener.close();
-      expect([near.closes, far.closes, near.received, far.received]).toEqual([1, 1, '', '']);
+      expect([clientEnd.closes, serverEnd.closes, clientEnd.received, serverEnd.received]).toEqual([1, 1, '', '']);
     });
 
-    story('nobody listening is a rejection, and a closed listener is nobody', async (subject) => {
-      const { listener, near } = await join(subject);
-      await listener.close();
-      await expectRejection(subject.client.connect(listener.address, { timeoutMs: 200 }), {});
-      near.pipe.write([bytes('pipes outlive their listener')]);
-      expect(near.closes).toBe(0);
-      near.pipe.close();
-      const again = await subject.server.listen(listener.address, () => {});
-      expect(again.address).toEqual(listener.address);
-      await again.close();
-    });
+    scenario(
+      'a closed listener rejects new connections, keeps existing ones, and frees its address',
+      async (subject) => {
+        const { listener, clientEnd } = await connectPair(subject);
+        await listener.close();
+        await expectRejection(subject.client.connect(listener.address, { timeoutMs: 200 }), {});
+        clientEnd.pipe.write([toBytes('pipes outlive their listener')]);
+        expect(clientEnd.closes).toBe(0);
+        clientEnd.pipe.close();
+        const reopened = await subject.server.listen(listener.address, () => {});
+        expect(reopened.address).toEqual(listener.address);
+        await reopened.close();
+      },
+    );
 
-    story('an address can be had once', async (subject) => {
+    scenario('listening on an address that is in use fails', async (subject) => {
       const listener = await subject.server.listen({ host: subject.host, port: 0 }, () => {});
       const taken: Address = listener.address;
       await expectRejection(

@@ -1,4 +1,4 @@
-/** The simulated seams pass the same suites as the real ones. */
+/** The simulated platform passes the same conformance suites as the real one. */
 import { ClockSkew } from '../sim/platform/clock.ts';
 import { SimClock } from '../sim/platform/clock.ts';
 import { simCodec } from '../sim/platform/codec.ts';
@@ -7,22 +7,22 @@ import { SimPipeNetwork } from '../sim/platform/pipe.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';
-import { clockConformance, executorConformance } from './clock.conformance.ts';
-import { codecConformance, randomConformance } from './codec.conformance.ts';
+import { describeClockConformance, describeExecutorConformance } from './clock.conformance.ts';
+import { describeCodecConformance, describeRandomConformance } from './codec.conformance.ts';
 import {
-  diskSpaceConformance,
-  keyValueConformance,
-  slotFileConformance,
+  describeDiskSpaceConformance,
+  describeKeyValueConformance,
+  describeSlotFileConformance,
   type DiskSubject,
 } from './disk.conformance.ts';
 import type { Drive } from './harness.ts';
-import { pipeConformance } from './pipe.conformance.ts';
+import { describePipeConformance } from './pipe.conformance.ts';
 
 function open(): { drive: Drive; platform: SimPlatform; scheduler: SimScheduler } {
   const scheduler = new SimScheduler();
   const random = new SimRandom('conformance');
   const machine = { scheduler, disk: new SimDiskState(random.fork('platter')), skew: new ClockSkew() };
-  const drive: Drive = (story) => scheduler.complete(story());
+  const drive: Drive = (body) => scheduler.complete(body());
   return { drive, platform: bootSimPlatform(machine, random.fork('boot')), scheduler };
 }
 
@@ -31,20 +31,20 @@ const openSubject = async (): Promise<DiskSubject> => {
   return { drive, disk: () => platform.disk };
 };
 
-keyValueConformance('simulated', openSubject);
-slotFileConformance('simulated', openSubject);
-diskSpaceConformance('simulated', openSubject);
-clockConformance('simulated', () => {
+describeKeyValueConformance('simulated', openSubject);
+describeSlotFileConformance('simulated', openSubject);
+describeDiskSpaceConformance('simulated', openSubject);
+describeClockConformance('simulated', () => {
   const { drive, platform } = open();
   return { drive, clock: new SimClock(platform.process) };
 });
-executorConformance('simulated', () => {
+describeExecutorConformance('simulated', () => {
   const { drive, platform } = open();
   return { drive, executor: platform.executor, clock: platform.clock };
 });
-codecConformance('simulated', simCodec);
-randomConformance('simulated', new SimRandom(1));
-pipeConformance('simulated', () => {
+describeCodecConformance('simulated', simCodec);
+describeRandomConformance('simulated', new SimRandom(1));
+describePipeConformance('simulated', () => {
   const { drive, platform, scheduler } = open();
   const network = new SimPipeNetwork(scheduler, new SimRandom('pipes'));
   return {

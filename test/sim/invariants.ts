@@ -114,7 +114,7 @@ export const invariants = {
   X3: 'A lookup searches all windows of the index, or fails. A missing or corrupt record never results in "no such trace".',
   X4: 'A corrupt or missing entry inside the log is repaired if it is committed. Only the entry whose hash the next entry names can replace it. The node loses neither its vote nor its leadership during the repair. A read that needs the entry waits for it, and reports that if its deadline passes. If a term may start at the entry, the node takes part in Raft only after the repair.',
   X5: 'When the tail of the log is verified, a corrupt entry is kept as a hole only under three conditions. The log is intact from its end down to the durable tail, which is above the hole. The hole is at or below the commit index of the hard state. The nearest intact entries above and below it have the same term. Every entry outside the holes is then authentic.',
-  X6: "The simulated disk can reproduce every effect of damage to LevelDB's files (test/platform/damage/possible.ts).",
+  X6: "The simulated disk can reproduce every effect of damage to LevelDB's files (test/platform/damage/possible-faults.ts).",
   X7: 'The scrub reads every committed entry above the base from the disk, and looks up each block through every trace in it. The node repairs the damage that the scrub finds, so eventually every disk holds all of these entries.',
   X8: '`quorate verify` changes nothing in the data directory, and reports no damage in the files of a healthy node.',
   X9: 'Each kind of damage to the files of a node has the outcome that test/system/corruption/rows.ts lists, and no other.',

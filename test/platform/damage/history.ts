@@ -1,10 +1,12 @@
-/** What was written into a store, batch by batch, in the bytes-as-text of the simulated disk so that it can be compared. */
+/**
+ * The batches written to a store. Bytes are encoded as strings, as on the simulated disk, so that they can be compared.
+ */
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
 
 export interface Write {
   readonly key: ByteKey;
-  /** undefined deletes. Every value is written once in a history, so that a value names its write. */
+  /** Undefined for a deletion. Values are unique within a history, so a value identifies its write. */
   readonly value: ByteKey | undefined;
 }
 
@@ -13,11 +15,14 @@ export type History = readonly (readonly Write[])[];
 
 export type Contents = ReadonlyMap<ByteKey, ByteKey>;
 
-/** What the store holds after the batches that `kept` names. */
-export function contentsOf(history: History, kept: (batch: number) => boolean = () => true): Map<ByteKey, ByteKey> {
+/** Returns the store's contents after replaying the batches for which `isRetained` is true. */
+export function replayHistory(
+  history: History,
+  isRetained: (batch: number) => boolean = () => true,
+): Map<ByteKey, ByteKey> {
   const contents = new Map<ByteKey, ByteKey>();
-  for (const [number, writes] of history.entries()) {
-    if (!kept(number)) continue;
+  for (const [batchIndex, writes] of history.entries()) {
+    if (!isRetained(batchIndex)) continue;
     for (const { key, value } of writes) {
       if (value === undefined) contents.delete(key);
       else contents.set(key, value);
@@ -26,8 +31,8 @@ export function contentsOf(history: History, kept: (batch: number) => boolean = 
   return contents;
 }
 
-/** Passes everything on to `keyValue`, and each batch to `history` as well. */
-export function recorded(keyValue: KeyValueStore, history: (readonly Write[])[]): KeyValueStore {
+/** Wraps `keyValue`, and appends each batch to `history`. */
+export function recordBatches(keyValue: KeyValueStore, history: (readonly Write[])[]): KeyValueStore {
   return {
     get: (key) => keyValue.get(key),
     getMany: (keys) => keyValue.getMany(keys),
@@ -36,12 +41,12 @@ export function recorded(keyValue: KeyValueStore, history: (readonly Write[])[])
     compact: (range) => keyValue.compact(range),
     close: () => keyValue.close(),
     batch: (operations, options) => {
-      history.push(operations.map(writeOf));
+      history.push(operations.map(toWrite));
       return keyValue.batch(operations, options);
     },
   };
 }
 
-function writeOf(operation: KeyValueOperation): Write {
+function toWrite(operation: KeyValueOperation): Write {
   return { key: toByteKey(operation.key), value: operation.type === 'put' ? toByteKey(operation.value) : undefined };
 }

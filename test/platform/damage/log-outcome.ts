@@ -1,4 +1,4 @@
-/** What the block log makes of a damaged store, and whether that is right. */
+/** Opens the block log on a damaged store, and checks the entries that it returns. */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import type { Entry, EntryHash } from '../../../src/raft/types.ts';
@@ -13,16 +13,16 @@ import type { History } from './history.ts';
 export type LogOutcome =
   | {
       readonly kind: 'opened';
-      readonly founded: boolean;
+      readonly isBootstrapped: boolean;
       readonly reason: string | null;
-      /** The hash of the last entry, as opening verified it. */
-      readonly end: EntryHash;
+      /** The hash of the last entry, as verified on opening. */
+      readonly lastHash: EntryHash;
       readonly entries: readonly ReadEntry[];
     }
-  | { readonly kind: 'refused'; readonly sentence: string }
+  | { readonly kind: 'refused'; readonly message: string }
   | { readonly kind: 'died' };
 
-/** What was read, or why it could not be. */
+/** An entry's hashes, or the error that reading it caused. */
 export type ReadEntry =
   | { readonly hash: EntryHash; readonly payloadDigest: string }
   | { readonly damaged: string }
@@ -37,15 +37,15 @@ export async function openLog(open: () => Promise<KeyValueStore>, verifyBytes: n
   } catch (error) {
     await keyValue?.close();
     if (!(error instanceof DiskError)) throw error;
-    return { kind: 'refused', sentence: error.message };
+    return { kind: 'refused', message: error.message };
   }
   const entries: ReadEntry[] = [];
   for (let index = 1; index <= log.last.index; index += 1) entries.push(await readEntry(log, index));
   const outcome: LogOutcome = {
     kind: 'opened',
-    founded: log.base !== null,
+    isBootstrapped: log.base !== null,
     reason: log.opened.reason,
-    end: log.last.hash,
+    lastHash: log.last.hash,
     entries,
   };
   await log.close();
@@ -63,8 +63,8 @@ async function readEntry(log: BlockLog, index: number): Promise<ReadEntry> {
   }
 }
 
-/** Every entry that was ever in the log, by its hash. */
-export function entriesOf(history: History): Map<EntryHash, Entry> {
+/** Returns every entry that was ever written to the log, by hash. */
+export function collectWrittenEntries(history: History): Map<EntryHash, Entry> {
   const values = history
     .flat()
     .flatMap(({ key, value }) => (value === undefined || parseEntryKey(fromByteKey(key)) === null ? [] : [value]));
@@ -73,23 +73,23 @@ export function entriesOf(history: History): Map<EntryHash, Entry> {
 
 export interface WrongEntry {
   readonly index: number;
-  /** It stood there once, until a conflict replaced it; else nobody wrote it there. */
-  readonly replaced: boolean;
+  /** True if the entry was at this index until a conflict replaced it, and false if it was never written there. */
+  readonly wasReplaced: boolean;
 }
 
-/** The last entry that is not the one that the chain leads to from the end, or null. */
-export function wrongEntry(
+/** Follows the hash chain back from the end, and returns the first entry that does not match, or null. */
+export function findWrongEntry(
   written: ReadonlyMap<EntryHash, Entry>,
-  { end, entries }: { readonly end: EntryHash; readonly entries: readonly ReadEntry[] },
+  { lastHash, entries }: { readonly lastHash: EntryHash; readonly entries: readonly ReadEntry[] },
 ): WrongEntry | null {
-  let expected = end;
+  let expected = lastHash;
   for (let index = entries.length; index > 0; index -= 1) {
     const entry = written.get(expected);
     const read = entries[index - 1];
-    if (read === undefined || entry?.index !== index) return { index, replaced: false };
+    if (read === undefined || entry?.index !== index) return { index, wasReplaced: false };
     if ('hash' in read && (read.hash !== entry.hash || read.payloadDigest !== entry.payloadHash)) {
-      const once = written.get(read.hash);
-      return { index, replaced: once?.index === index && once.payloadHash === read.payloadDigest };
+      const original = written.get(read.hash);
+      return { index, wasReplaced: original?.index === index && original.payloadHash === read.payloadDigest };
     }
     expected = entry.previousHash;
   }

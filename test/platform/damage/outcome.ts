@@ -1,14 +1,15 @@
 /**
- * Which faults of the simulated disk explain what a damaged store answers (rule I2). Pure: from the history that was
- * written and the answers that came back to the faults that turn one into the other; `null` where none do.
+ * Explains the results of a damaged store in terms of the simulated disk's faults (rule I2). Given the write history
+ * and the results read back, these pure functions return the faults that turn one into the other, or null if there are
+ * none.
  */
 import type { DiskErrorCode } from '../../../src/platform/disk-error.ts';
 import { storeViews, type StoreView } from '../../sim/platform/key-value-state.ts';
 import type { ByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { contentsOf, type Contents, type History } from './history.ts';
+import { replayHistory, type Contents, type History } from './history.ts';
 
-/** Everything a store was asked: each key that was ever written by `get`, and all of it by scans both ways. */
-export interface Answers {
+/** The result of `get` for every key that was ever written, and of a full scan in each direction. */
+export interface ReadResults {
   readonly get: ReadonlyMap<ByteKey, ByteKey | undefined | Failure>;
   readonly forward: readonly Pair[] | Failure;
   readonly reverse: readonly Pair[] | Failure;
@@ -19,12 +20,12 @@ export interface Failure {
 }
 
 export type Outcome =
-  | { readonly kind: 'opened'; readonly answers: Answers }
-  | { readonly kind: 'refused'; readonly code: DiskErrorCode; readonly sentence: string }
-  /** The process was killed from within. */
+  | { readonly kind: 'opened'; readonly results: ReadResults }
+  | { readonly kind: 'refused'; readonly code: DiskErrorCode; readonly message: string }
+  /** LevelDB aborted the process. */
   | { readonly kind: 'died' };
 
-/** One fault, in the words of `SimDiskState`. */
+/** One fault of `SimDiskState`. possible-faults.ts describes each kind. */
 export type Fault =
   | { readonly fault: 'refuse'; readonly code: DiskErrorCode }
   | { readonly fault: 'crash' }
@@ -33,94 +34,98 @@ export type Fault =
   | { readonly fault: 'vanish'; readonly batch: number }
   | { readonly fault: 'forget'; readonly key: ByteKey; readonly count: number }
   | { readonly fault: 'flipBit' | 'garble' | 'misplace'; readonly key: ByteKey; readonly value: ByteKey }
-  /** In this view `key` shows an older value, other bytes, or none. */
+  /** In this view, `key` has an older value, a garbled value, or none. */
   | { readonly fault: 'hide'; readonly view: StoreView; readonly key: ByteKey; readonly value: ByteKey | undefined }
-  /** Of one key, or of all in a scan. */
+  /** Reads of `key` fail, or the whole scan if `key` is null. */
   | { readonly fault: 'failReads'; readonly view: StoreView; readonly key: ByteKey | null };
 export type FaultName = Fault['fault'];
 
-export function explain(history: History, outcome: Outcome): Fault[] | null {
-  if (outcome.kind === 'opened') return explainAnswers(history, outcome.answers);
+export function explainOutcome(history: History, outcome: Outcome): Fault[] | null {
+  if (outcome.kind === 'opened') return explainResults(history, outcome.results);
   if (outcome.kind === 'died') return [{ fault: 'crash' }];
   return outcome.code === 'damaged' || outcome.code === 'io' ? [{ fault: 'refuse', code: outcome.code }] : null;
 }
 
-export function isFailure(answer: unknown): answer is Failure {
-  return typeof answer === 'object' && answer !== null && 'failed' in answer;
+export function isFailure(result: unknown): result is Failure {
+  return typeof result === 'object' && result !== null && 'failed' in result;
 }
 
-function explainAnswers(history: History, answers: Answers): Fault[] {
-  const seen = {
-    get: new Map([...answers.get].filter((answer): answer is [ByteKey, ByteKey] => typeof answer[1] === 'string')),
-    forward: isFailure(answers.forward) ? null : new Map(answers.forward),
-    reverse: isFailure(answers.reverse) ? null : new Map(answers.reverse),
+function explainResults(history: History, results: ReadResults): Fault[] {
+  const views = {
+    get: new Map([...results.get].filter((result): result is [ByteKey, ByteKey] => typeof result[1] === 'string')),
+    forward: isFailure(results.forward) ? null : new Map(results.forward),
+    reverse: isFailure(results.reverse) ? null : new Map(results.reverse),
   };
-  const held = newestSeen(history, [seen.forward, seen.reverse, seen.get]);
-  const wholeScan = seen.forward ?? seen.reverse;
-  /** Keys of which nothing is known: no scan ended, and `get` failed. */
+  const actual = findNewestValues(history, [views.forward, views.reverse, views.get]);
+  const completedScan = views.forward ?? views.reverse;
+  /** Keys whose state is unknown, because `get` and both scans failed. */
   const unknown = new Set(
-    [...answers.get]
-      .filter(([key, answer]) => isFailure(answer) && wholeScan === null && !held.has(key))
+    [...results.get]
+      .filter(([key, result]) => isFailure(result) && completedScan === null && !actual.has(key))
       .map(([key]) => key),
   );
 
-  const found = lostWrites(history, held, unknown);
-  const faults: Fault[] = [...found.faults, ...changedValues(history, held, found.left)];
+  const losses = findLostWrites(history, actual, unknown);
+  const faults: Fault[] = [...losses.faults, ...findChangedValues(history, actual, losses.surviving)];
   for (const view of storeViews) {
-    const answered = seen[view];
-    if (answered === null) {
+    const visible = views[view];
+    if (visible === null) {
       faults.push({ fault: 'failReads', view, key: null });
       continue;
     }
-    for (const key of new Set([...held.keys(), ...answered.keys()])) {
-      const failure = view === 'get' && isFailure(answers.get.get(key));
-      if (failure || (view === 'get' && !answers.get.has(key)) || answered.get(key) === held.get(key)) continue;
-      faults.push({ fault: 'hide', view, key, value: answered.get(key) });
+    for (const key of new Set([...actual.keys(), ...visible.keys()])) {
+      const hasFailed = view === 'get' && isFailure(results.get.get(key));
+      if (hasFailed || (view === 'get' && !results.get.has(key)) || visible.get(key) === actual.get(key)) continue;
+      faults.push({ fault: 'hide', view, key, value: visible.get(key) });
     }
   }
-  for (const [key, answer] of answers.get) if (isFailure(answer)) faults.push({ fault: 'failReads', view: 'get', key });
+  for (const [key, result] of results.get) if (isFailure(result)) faults.push({ fault: 'failReads', view: 'get', key });
   return faults;
 }
 
-/** Of each key the newest that any view shows: a view can miss a write, never see one that is lost. */
-function newestSeen(history: History, found: readonly (Contents | null)[]): Map<ByteKey, ByteKey> {
-  const held = new Map<ByteKey, ByteKey>();
-  for (const [key, value] of found.flatMap((contents) => [...(contents ?? [])])) {
-    const known = held.get(key);
-    const age = (each: ByteKey): number => writesMissed(history, key, each) ?? Infinity;
-    if (known === undefined || age(value) < age(known)) held.set(key, value);
+/** Returns the newest value of each key in any view. A view can miss a write, but never returns a lost one. */
+function findNewestValues(history: History, viewContents: readonly (Contents | null)[]): Map<ByteKey, ByteKey> {
+  const actual = new Map<ByteKey, ByteKey>();
+  for (const [key, value] of viewContents.flatMap((contents) => [...(contents ?? [])])) {
+    const newest = actual.get(key);
+    const getAge = (candidate: ByteKey): number => countMissedWrites(history, key, candidate) ?? Infinity;
+    if (newest === undefined || getAge(value) < getAge(newest)) actual.set(key, value);
   }
-  return held;
+  return actual;
 }
 
-/** Whole batches if they explain what is held, else single writes. `left` is what the store then holds. */
-function lostWrites(
+/**
+ * Explains `actual` by lost batches if possible, and otherwise by lost individual writes. `surviving` is the store's
+ * contents after those losses.
+ */
+function findLostWrites(
   history: History,
-  held: Contents,
+  actual: Contents,
   unknown: ReadonlySet<ByteKey>,
-): { readonly faults: Fault[]; readonly left: Contents } {
-  const intended = contentsOf(history);
-  const versions = versionsOf(history);
-  /** Keys that show one of their versions, or nothing: only they tell which writes are lost. */
-  const telling = [...versions].filter(([key, each]) => {
-    const value = held.get(key);
-    return !unknown.has(key) && (value === undefined || each.some((version) => version.value === value));
+): { readonly faults: Fault[]; readonly surviving: Contents } {
+  const intended = replayHistory(history);
+  const versions = collectVersions(history);
+  /** Only keys that are absent or have one of their written values reveal which writes were lost. */
+  const conclusiveKeys = [...versions].filter(([key, keyVersions]) => {
+    const value = actual.get(key);
+    return !unknown.has(key) && (value === undefined || keyVersions.some((version) => version.value === value));
   });
 
-  const lost = lostBatches(telling, held);
-  const left = contentsOf(history, (batch) => !lost.has(batch));
-  if (telling.every(([key]) => left.get(key) === held.get(key))) return { faults: batchFaults(history, lost), left };
+  const lost = findLostBatches(conclusiveKeys, actual);
+  const surviving = replayHistory(history, (batch) => !lost.has(batch));
+  if (conclusiveKeys.every(([key]) => surviving.get(key) === actual.get(key)))
+    return { faults: toBatchFaults(history, lost), surviving };
 
   const faults: Fault[] = [];
   const remaining = new Map(intended);
-  for (const [key] of telling) {
-    const value = held.get(key);
+  for (const [key] of conclusiveKeys) {
+    const value = actual.get(key);
     if (value === intended.get(key)) continue;
-    faults.push({ fault: 'forget', key, count: writesMissed(history, key, value) ?? Infinity });
+    faults.push({ fault: 'forget', key, count: countMissedWrites(history, key, value) ?? Infinity });
     if (value === undefined) remaining.delete(key);
     else remaining.set(key, value);
   }
-  return { faults, left: remaining };
+  return { faults, surviving: remaining };
 }
 
 interface Version {
@@ -128,8 +133,8 @@ interface Version {
   readonly value: ByteKey | undefined;
 }
 
-/** Per key what each batch left it with, oldest first. */
-function versionsOf(history: History): Map<ByteKey, Version[]> {
+/** Returns the value of each key after each batch that wrote it, oldest first. */
+function collectVersions(history: History): Map<ByteKey, Version[]> {
   const versions = new Map<ByteKey, Version[]>();
   for (const [batch, writes] of history.entries()) {
     for (const [key, { value }] of new Map(writes.map((write) => [write.key, write]))) {
@@ -140,56 +145,67 @@ function versionsOf(history: History): Map<ByteKey, Version[]> {
 }
 
 /**
- * The fewest batches that must be lost: while the newest batch left that wrote a key says otherwise than is held, it is lost.
- * Each step is forced, so if any set of whole batches explains what is held, this one does.
+ * Finds the minimal set of lost batches by fixed-point iteration: if the newest surviving batch that wrote a key
+ * disagrees with `actual`, that batch is lost. Every step is forced, so if any set of whole batches explains `actual`,
+ * this one does.
  */
-function lostBatches(telling: readonly (readonly [ByteKey, readonly Version[]])[], held: Contents): Set<number> {
+function findLostBatches(
+  conclusiveKeys: readonly (readonly [ByteKey, readonly Version[]])[],
+  actual: Contents,
+): Set<number> {
   const lost = new Set<number>();
-  for (let before = -1; before !== lost.size;) {
-    before = lost.size;
-    for (const [key, versions] of telling) {
+  for (let previousSize = -1; previousSize !== lost.size;) {
+    previousSize = lost.size;
+    for (const [key, versions] of conclusiveKeys) {
       const newest = versions.findLast(({ batch }) => !lost.has(batch));
-      if (newest !== undefined && newest.value !== held.get(key)) lost.add(newest.batch);
+      if (newest !== undefined && newest.value !== actual.get(key)) lost.add(newest.batch);
     }
   }
   return lost;
 }
 
-function batchFaults(history: History, lost: ReadonlySet<number>): Fault[] {
+function toBatchFaults(history: History, lost: ReadonlySet<number>): Fault[] {
   if (lost.size === 0) return [];
   if (lost.size === history.length) return [{ fault: 'lose' }];
   if (Math.min(...lost) === history.length - lost.size) return [{ fault: 'cutLog', count: lost.size }];
   return [...lost].sort((a, b) => b - a).map((batch) => ({ fault: 'vanish', batch }));
 }
 
-/** Values that their key never had. */
-function changedValues(history: History, held: Contents, left: Contents): Fault[] {
-  const owners = new Set(
+/** Finds the values that were never written to their key. */
+function findChangedValues(history: History, actual: Contents, surviving: Contents): Fault[] {
+  const writtenValues = new Set(
     history.flatMap((writes) => writes.flatMap(({ value }) => (value === undefined ? [] : [value]))),
   );
-  const versions = versionsOf(history);
-  return [...held].flatMap(([key, value]): Fault[] => {
-    if (left.get(key) === value) return [];
-    if (!versions.has(key) || owners.has(value)) return [{ fault: 'misplace', key, value }];
-    const flipped = versions.get(key)?.some((version) => bitsBetween(version.value, value) === 1) === true;
-    return [{ fault: flipped ? 'flipBit' : 'garble', key, value }];
+  const versions = collectVersions(history);
+  return [...actual].flatMap(([key, value]): Fault[] => {
+    if (surviving.get(key) === value) return [];
+    if (!versions.has(key) || writtenValues.has(value)) return [{ fault: 'misplace', key, value }];
+    const isBitFlip = versions.get(key)?.some((version) => countDifferingBits(version.value, value) === 1) === true;
+    return [{ fault: isBitFlip ? 'flipBit' : 'garble', key, value }];
   });
 }
 
-/** How many of the newest writes of `key` must be missed to see `value`; null when nothing brings it. */
-function writesMissed(history: History, key: ByteKey, value: ByteKey | undefined): number | null {
+/**
+ * Returns how many of the newest writes to `key` must be lost for it to have `value`, or null if it never had that
+ * value.
+ */
+function countMissedWrites(history: History, key: ByteKey, value: ByteKey | undefined): number | null {
   const written = history.flatMap((writes) => writes.filter((write) => write.key === key));
   if (value === undefined) return written.length;
-  const at = written.findLastIndex((write) => write.value === value);
-  return at < 0 ? null : written.length - 1 - at;
+  const index = written.findLastIndex((write) => write.value === value);
+  return index < 0 ? null : written.length - 1 - index;
 }
 
-/** Bits in which two values of one length differ; Infinity for different lengths. */
-function bitsBetween(a: ByteKey | undefined, b: ByteKey): number {
+/**
+ * Returns the Hamming distance, or Infinity if the lengths differ. Stops counting early once the distance is at least
+ * 2.
+ */
+function countDifferingBits(a: ByteKey | undefined, b: ByteKey): number {
   if (a?.length !== b.length) return Infinity;
   let bits = 0;
-  for (let at = 0; at < b.length && bits < 2; at += 1) {
-    for (let left = a.charCodeAt(at) ^ b.charCodeAt(at); left !== 0; left &= left - 1) bits += 1;
+  for (let index = 0; index < b.length && bits < 2; index += 1) {
+    for (let difference = a.charCodeAt(index) ^ b.charCodeAt(index); difference !== 0; difference &= difference - 1)
+      bits += 1;
   }
   return bits;
 }

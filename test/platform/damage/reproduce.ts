@@ -1,4 +1,4 @@
-/** The same faults on the simulated disk, and what a node is answered there. */
+/** Replays a history and its faults on the simulated disk, for comparison with the real store. */
 import { ClockSkew } from '../../sim/platform/clock.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
@@ -7,20 +7,20 @@ import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/ordered
 import { bootSimPlatform } from '../../sim/platform/platform.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
-import { ask } from './ask.ts';
+import { readStore } from './read-store.ts';
 import type { History } from './history.ts';
 import { isFailure, type Fault, type Outcome } from './outcome.ts';
 
-const store = 'store';
-/** Around every key that a store uses. */
+const storeName = 'store';
+/** Bounds that enclose every key in use. */
 const [firstKey, lastKey] = ['', '\xff\xff'];
 
-/** What the simulated store answers that was written as `history` says and then suffered `faults`. */
-export async function reproduce(history: History, faults: readonly Fault[]): Promise<Outcome> {
+/** Writes `history` to a simulated store, injects `faults`, and reads the store back. */
+export async function reproduceFaults(history: History, faults: readonly Fault[]): Promise<Outcome> {
   const scheduler = new SimScheduler();
   const random = new SimRandom('reproduce');
   const disk = new SimDiskState(random.fork('platter'));
-  const state = disk.keyValue(store);
+  const state = disk.keyValue(storeName);
   for (const writes of history) {
     state.apply(
       writes.map(({ key, value }) => ({ key, value: value === undefined ? undefined : fromByteKey(value) })),
@@ -29,35 +29,35 @@ export async function reproduce(history: History, faults: readonly Fault[]): Pro
   }
   if (state.history.length !== history.length)
     throw new Error('the simulated disk no longer remembers the first batch');
-  for (const fault of faults) inflict(disk, fault);
+  for (const fault of faults) injectFault(disk, fault);
   if (faults.some(({ fault }) => fault === 'crash')) return { kind: 'died' };
   const { disk: handle } = bootSimPlatform({ scheduler, disk, skew: new ClockSkew() }, random.fork('boot'));
-  return scheduler.complete(ask(() => handle.openKeyValue(store), keysOf(history)));
+  return scheduler.complete(readStore(() => handle.openKeyValue(storeName), listWrittenKeys(history)));
 }
 
 /**
- * Both answered the same. Not the order of a scan: where a stray key turns up depends on the table's blocks, and each
- * direction has its own.
+ * Compares two outcomes, ignoring scan order: the position of a stray key depends on the table's blocks and on the scan
+ * direction.
  */
-export function sameAnswers(real: Outcome, simulated: Outcome): boolean {
-  return isDeepStrictEqual(comparable(real), comparable(simulated));
+export function isSameOutcome(real: Outcome, simulated: Outcome): boolean {
+  return isDeepStrictEqual(toComparable(real), toComparable(simulated));
 }
 
-function comparable(outcome: Outcome): unknown {
+function toComparable(outcome: Outcome): unknown {
   if (outcome.kind !== 'opened') return outcome.kind === 'refused' ? outcome.code : outcome.kind;
-  const { get, forward, reverse } = outcome.answers;
-  const scanned = (scan: typeof forward): unknown => (isFailure(scan) ? 'failed' : new Map(scan));
-  const got = new Map([...get].map(([key, answer]) => [key, isFailure(answer) ? 'failed' : [answer]]));
-  return [got, scanned(forward), scanned(reverse)];
+  const { get, forward, reverse } = outcome.results;
+  const normalizeScan = (scan: typeof forward): unknown => (isFailure(scan) ? 'failed' : new Map(scan));
+  const lookups = new Map([...get].map(([key, result]) => [key, isFailure(result) ? 'failed' : [result]]));
+  return [lookups, normalizeScan(forward), normalizeScan(reverse)];
 }
 
-/** Every key that was ever written. */
-export function keysOf(history: History): ByteKey[] {
+/** Lists every key that was ever written. */
+export function listWrittenKeys(history: History): ByteKey[] {
   return [...new Set(history.flatMap((writes) => writes.map(({ key }) => key)))];
 }
 
-function inflict(disk: SimDiskState, fault: Fault): void {
-  const state = disk.keyValue(store);
+function injectFault(disk: SimDiskState, fault: Fault): void {
+  const state = disk.keyValue(storeName);
   switch (fault.fault) {
     case 'crash':
       return;
@@ -65,10 +65,10 @@ function inflict(disk: SimDiskState, fault: Fault): void {
       state.openError = fault.code === 'io' ? 'io' : 'damaged';
       return;
     case 'lose':
-      disk.loseStore(store);
+      disk.loseStore(storeName);
       return;
     case 'cutLog':
-      disk.cutLog(store, fault.count);
+      disk.cutLog(storeName, fault.count);
       return;
     case 'vanish':
       state.retainBatches(({ number }) => number !== fault.batch + 1);
@@ -86,14 +86,14 @@ function inflict(disk: SimDiskState, fault: Fault): void {
     case 'hide':
       state.readFaults.push({
         view: fault.view,
-        ...around(fault.key),
-        misses: missesFor(state, fault.key, fault.value),
+        ...toSingleKeyRange(fault.key),
+        misses: computeMisses(state, fault.key, fault.value),
       });
       return;
     case 'failReads':
       state.readFaults.push({
         view: fault.view,
-        ...(fault.key === null ? { gte: firstKey, lt: lastKey } : around(fault.key)),
+        ...(fault.key === null ? { gte: firstKey, lt: lastKey } : toSingleKeyRange(fault.key)),
         misses: 'unreadable',
       });
       return;
@@ -102,8 +102,11 @@ function inflict(disk: SimDiskState, fault: Fault): void {
   }
 }
 
-/** How many newest writes a view must miss to show `value`; the value itself when the key never had it. */
-function missesFor(state: KeyValueState, key: ByteKey, value: ByteKey | undefined): ReadFault['misses'] {
+/**
+ * Returns how many of the newest writes a view must miss to return `value`, or the value itself if the key never had
+ * it.
+ */
+function computeMisses(state: KeyValueState, key: ByteKey, value: ByteKey | undefined): ReadFault['misses'] {
   if (value === undefined) return 'all';
   for (let count = 1; count <= state.history.length; count += 1) {
     const older = state.getOlderValue(key, count);
@@ -112,6 +115,6 @@ function missesFor(state: KeyValueState, key: ByteKey, value: ByteKey | undefine
   return fromByteKey(value);
 }
 
-function around(key: ByteKey): { gte: ByteKey; lt: ByteKey } {
+function toSingleKeyRange(key: ByteKey): { gte: ByteKey; lt: ByteKey } {
   return { gte: key, lt: `${key}\0` };
 }

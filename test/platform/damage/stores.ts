@@ -1,4 +1,4 @@
-/** Real stores such as the block log and the index make, with the history of what went in. */
+/** Builds real LevelDB stores that resemble those of the block log and the index, and records their write history. */
 import { join } from 'node:path';
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { openLevel, type LevelOptions } from '../../../src/platform/real/key-value.ts';
@@ -9,28 +9,31 @@ import { getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
-import { recorded, type Write } from './history.ts';
+import { recordBatches, type Write } from './history.ts';
 
 export interface RealStore {
   readonly name: string;
   readonly path: string;
   readonly options: LevelOptions;
   readonly history: (readonly Write[])[];
-  readonly holds: 'log' | 'index';
+  readonly kind: 'log' | 'index';
 }
 
-/** More batches than this the simulated disk would not remember one by one. */
-const batchesMax = 60;
+/** The simulated disk tracks only a limited number of batches individually. */
+const maxBatches = 60;
 
-/** Small, so that some values are larger than a block of the write-ahead log, and few batches make many tables. */
+/** Small enough that a few batches produce many tables. */
 const writeBufferBytes = 64 * 1024;
-/** Never full: everything stays in the write-ahead log. */
+/** Never fills up, so everything stays in the write-ahead log. */
 const largeWriteBufferBytes = 4 * 1024 * 1024;
 const walOnly = { writeBufferBytes: largeWriteBufferBytes };
 const logOptions: LevelOptions = { compression: false, writeBufferBytes, dataDir: 'the data directory' };
 const indexOptions: LevelOptions = { ...logOptions, compression: true };
 
-/** One of each kind. A session is a boot: its write-ahead log becomes a table when the next one opens. */
+/**
+ * Builds one store of each kind. A session is one open-close cycle; its write-ahead log becomes a table at the next
+ * open.
+ */
 export async function buildStores(root: string, random: SeededRandom): Promise<RealStore[]> {
   return [
     await buildLog(root, 'log-wal', { sessions: 1, batches: 24, largeChance: 0, ...walOnly }, random),
@@ -44,7 +47,9 @@ export async function buildStores(root: string, random: SeededRandom): Promise<R
   ];
 }
 
-/** Blocks of mixed sizes, one or a few a batch, synced; now and then a conflict cuts the end off. */
+/**
+ * Writes synced batches of one to three entries of mixed sizes. Occasionally, a conflict truncates the end of the log.
+ */
 async function buildLog(
   root: string,
   name: string,
@@ -62,32 +67,34 @@ async function buildLog(
     path,
     options: { ...logOptions, writeBufferBytes: shape.writeBufferBytes ?? writeBufferBytes },
     history: [],
-    holds: 'log',
+    kind: 'log',
   };
   let term = 1;
   for (let session = 0; session < shape.sessions; session += 1) {
-    const log = await BlockLog.open({ keyValue: recorded(await openLevel(path, store.options), store.history) });
+    const log = await BlockLog.open({ keyValue: recordBatches(await openLevel(path, store.options), store.history) });
     if (log.base === null)
       await log.bootstrap({
         clusterId: 'c1',
         configuration: createVoterConfiguration([asReplicaId('n1#a')]),
         formatLevel: 1,
       });
-    for (let sequence = 1; sequence <= shape.batches && store.history.length < batchesMax; sequence += 1) {
-      // The first batch of a session is the likeliest to: then what it replaces lies in another table.
-      const cut = random.below(sequence === 1 ? 2 : 6) === 0 ? Math.min(log.last.index, random.between(1, 3)) : 0;
-      if (cut > 0) term += 1;
-      let before = emptyLog;
-      if (log.last.index > cut) before = getPosition(await log.read(asIndex(log.last.index - cut)));
+    for (let sequence = 1; sequence <= shape.batches && store.history.length < maxBatches; sequence += 1) {
+      // Truncation is most likely in the first batch of a session, where the replaced entries are in another table.
+      const truncateCount =
+        random.below(sequence === 1 ? 2 : 6) === 0 ? Math.min(log.last.index, random.between(1, 3)) : 0;
+      if (truncateCount > 0) term += 1;
+      let previous = emptyLog;
+      if (log.last.index > truncateCount)
+        previous = getPosition(await log.read(asIndex(log.last.index - truncateCount)));
       const entries: Entry[] = [];
       for (let count = random.between(1, 3); count > 0; count -= 1) {
-        const large = random.fraction() < shape.largeChance;
-        const payload = random.bytes(large ? random.between(25_000, 45_000) : random.between(20, 900));
-        const entry = makeEntryAfter(before, { term, payload });
+        const isLarge = random.fraction() < shape.largeChance;
+        const payload = random.bytes(isLarge ? random.between(25_000, 45_000) : random.between(20, 900));
+        const entry = makeEntryAfter(previous, { term, payload });
         entries.push(entry);
-        before = getPosition(entry);
+        previous = getPosition(entry);
       }
-      log.stage({ sequence, truncateFrom: cut > 0 ? (entries[0]?.index ?? null) : null, entries });
+      log.stage({ sequence, truncateFrom: truncateCount > 0 ? (entries[0]?.index ?? null) : null, entries });
       await log.flush();
     }
     await log.close();
@@ -95,7 +102,10 @@ async function buildLog(
   return store;
 }
 
-/** Several keys a batch, some overwritten or deleted, most batches unsynced. Half of each value compresses. */
+/**
+ * Writes several keys per batch, including overwrites and deletions. Most batches are unsynced, and about half of each
+ * value is compressible.
+ */
 async function buildIndex(
   root: string,
   name: string,
@@ -103,9 +113,9 @@ async function buildIndex(
   random: SeededRandom,
 ): Promise<RealStore> {
   const path = join(root, name);
-  const store: RealStore = { name, path, options: indexOptions, history: [], holds: 'index' };
+  const store: RealStore = { name, path, options: indexOptions, history: [], kind: 'index' };
   for (let session = 0; session < shape.sessions; session += 1) {
-    const keyValue: KeyValueStore = recorded(await openLevel(path, store.options), store.history);
+    const keyValue: KeyValueStore = recordBatches(await openLevel(path, store.options), store.history);
     for (let batch = 0; batch < shape.batches; batch += 1) {
       const operations = Array.from({ length: random.between(2, 6) }, (): KeyValueOperation => {
         const key = entryKey(1 + random.below(40));

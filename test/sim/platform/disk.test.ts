@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
-import { bytes, expectRejection, text } from '../../platform/harness.ts';
+import { toBytes, expectRejection, toLatin1 } from '../../platform/harness.ts';
 import type { CrashKind } from './disk-io.ts';
 import { SimDisk } from './disk.ts';
 import { SimDiskState } from './disk-state.ts';
@@ -12,7 +12,11 @@ import { SimProcess } from './process.ts';
 import { SimRandom } from './random.ts';
 import { SimScheduler } from './scheduler.ts';
 
-const put = (key: string, value: string): KeyValueOperation => ({ type: 'put', key: bytes(key), value: bytes(value) });
+const put = (key: string, value: string): KeyValueOperation => ({
+  type: 'put',
+  key: toBytes(key),
+  value: toBytes(value),
+});
 
 class Machine {
   readonly scheduler = new SimScheduler();
@@ -37,7 +41,7 @@ class Machine {
   dump(name = 'store'): string {
     return this.state
       .entries(name)
-      .map(([key, value]) => `${text(key)}=${text(value)}`)
+      .map(([key, value]) => `${toLatin1(key)}=${toLatin1(value)}`)
       .join(' ');
   }
 }
@@ -75,7 +79,7 @@ describe('crash', () => {
     const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1'), put('b', '1')], { sync: true });
-      await store.batch([put('a', '2'), put('b', '2'), { type: 'del', key: bytes('c') }], { sync: false });
+      await store.batch([put('a', '2'), put('b', '2'), { type: 'del', key: toBytes('c') }], { sync: false });
       machine.disk.crash('power');
       return machine.dump();
     };
@@ -97,7 +101,7 @@ describe('crash', () => {
     const store = await machine.disk.openKeyValue('store');
     let settled = 0;
     for (const key of ['a', 'b', 'c']) void store.batch([put(key, '1')], { sync: true }).finally(() => settled++);
-    void store.get(bytes('a')).finally(() => settled++);
+    void store.get(toBytes('a')).finally(() => settled++);
     machine.disk.crash(kind);
     const atCrash = machine.dump();
     await new Promise<void>((resolve) => machine.scheduler.after(1000, resolve));
@@ -126,7 +130,7 @@ describe('crash', () => {
       machine.disk.crash('process');
       machine.boot();
       const store = await machine.disk.openKeyValue('store');
-      const seen = await store.get(bytes('a'));
+      const seen = await store.get(toBytes('a'));
       machine.disk.crash('power');
       return `${seen?.length} ${machine.dump()}`;
     };
@@ -184,7 +188,7 @@ describe('damage', () => {
   it('drops any one synced batch, and reports the affected keys', async () => {
     const dropOneBatch = afterWrites((machine) => {
       const damage = machine.state.dropBatch('store');
-      return `${machine.dump()}, hurt ${damage?.keys.map(text).join()}`;
+      return `${machine.dump()}, hurt ${damage?.keys.map(toLatin1).join()}`;
     });
     expect(await collectOutcomes(40, dropOneBatch)).toEqual(['a=1 b=3, hurt a', 'a=2 b=2, hurt b', 'a=2 b=3, hurt ']);
   });
@@ -214,11 +218,11 @@ describe('damage', () => {
   it('flips a bit only within the given range, and returns null for an empty range', async () => {
     await collectOutcomes(20, async (machine) => {
       await writeBatches(machine);
-      expect(machine.state.flipBit('store', { gte: bytes('b'), lt: bytes('c') })).toEqual({
+      expect(machine.state.flipBit('store', { gte: toBytes('b'), lt: toBytes('c') })).toEqual({
         store: 'store',
-        keys: [bytes('b')],
+        keys: [toBytes('b')],
       });
-      expect(machine.state.flipBit('store', { gte: bytes('c'), lt: bytes('d') })).toBeNull();
+      expect(machine.state.flipBit('store', { gte: toBytes('c'), lt: toBytes('d') })).toBeNull();
       expect(machine.dump()).toMatch(/^a=2 /);
       return '';
     });
@@ -242,8 +246,8 @@ describe('damage', () => {
 });
 
 describe('table damage', () => {
-  const del = (key: string): KeyValueOperation => ({ type: 'del', key: bytes(key) });
-  const fullRange = { gte: bytes(''), lt: bytes([255]) };
+  const del = (key: string): KeyValueOperation => ({ type: 'del', key: toBytes(key) });
+  const fullRange = { gte: toBytes(''), lt: toBytes([255]) };
   /** Writes two synced batches: a=1, b=1 and c=1; then a=2, b=2 and a deletion of c. */
   const openPopulatedStore = async (machine: Machine): Promise<KeyValueStore> => {
     const store = await machine.disk.openKeyValue('store');
@@ -252,18 +256,18 @@ describe('table damage', () => {
     return store;
   };
   const formatEntries = (entries: readonly [Uint8Array, Uint8Array][]): string =>
-    entries.map(([key, value]) => `${text(key)}=${text(value)}`).join(' ');
+    entries.map(([key, value]) => `${toLatin1(key)}=${toLatin1(value)}`).join(' ');
   const scan = (store: KeyValueStore, reverse = false): Promise<string> =>
     store.range({ ...fullRange, reverse }).then(formatEntries, getErrorCode);
   const readKey = (store: KeyValueStore, key: string): Promise<string> =>
-    store.get(bytes(key)).then((value) => (value === undefined ? '-' : text(value)), getErrorCode);
+    store.get(toBytes(key)).then((value) => (value === undefined ? '-' : toLatin1(value)), getErrorCode);
   const getErrorCode = (error: unknown): string => (error instanceof DiskError ? error.code : String(error));
 
   it('restores old values and deleted keys, and splits batches', async () => {
     const seen = await collectOutcomes(300, async (machine) => {
       await openPopulatedStore(machine);
       const damage = machine.state.forget('store');
-      expect(damage?.keys.every((key) => ['a', 'b', 'c'].includes(text(key)))).toBe(true);
+      expect(damage?.keys.every((key) => ['a', 'b', 'c'].includes(toLatin1(key)))).toBe(true);
       return machine.dump();
     });
     expect(seen).toEqual([
@@ -284,7 +288,7 @@ describe('table damage', () => {
     await collectOutcomes(40, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       for (let n = 0; n < 100; n += 1) await store.batch([put(`a${n % 50}`, '1'), put('b', `${n}`)], { sync: true });
-      machine.state.forget('store', { gte: bytes('a'), lt: bytes('b') });
+      machine.state.forget('store', { gte: toBytes('a'), lt: toBytes('b') });
       expect(machine.dump()).toMatch(/b=99$/);
       return '';
     });
@@ -294,7 +298,7 @@ describe('table damage', () => {
     const lengths = await collectOutcomes(40, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', 'abcdefgh')], { sync: true });
-      expect(machine.state.garble('store')?.keys).toEqual([bytes('a')]);
+      expect(machine.state.garble('store')?.keys).toEqual([toBytes('a')]);
       const after = machine.dump();
       expect(after).not.toBe('a=abcdefgh');
       machine.state.dropBatch('store', 5);
@@ -309,9 +313,9 @@ describe('table damage', () => {
     const ordered = await collectOutcomes(60, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1'), put('b', '2'), put('c', '3')], { sync: true });
-      const [, to = bytes('')] = machine.state.misplace('store')?.keys ?? [];
+      const [, to = toBytes('')] = machine.state.misplace('store')?.keys ?? [];
       const entries = (await scan(store)).split(' ');
-      expect(entries).toContain(`${text(to)}=${text((await store.get(to)) ?? bytes(''))}`);
+      expect(entries).toContain(`${toLatin1(to)}=${toLatin1((await store.get(to)) ?? toBytes(''))}`);
       expect((await scan(store, true)).split(' ')).toEqual(entries.toReversed());
       return String(entries.join() === entries.toSorted().join());
     });
@@ -319,10 +323,10 @@ describe('table damage', () => {
   });
 
   it('makes a key missing, stale or corrupt in one view only', async () => {
-    const inverted = text(bytes('2').map((byte) => byte ^ 0xff));
+    const inverted = toLatin1(toBytes('2').map((byte) => byte ^ 0xff));
     const seen = await collectOutcomes(200, async (machine) => {
       const store = await openPopulatedStore(machine);
-      machine.state.hide('store', { gte: bytes('a'), lt: bytes('b') });
+      machine.state.hide('store', { gte: toBytes('a'), lt: toBytes('b') });
       return `${await readKey(store, 'a')} | ${await scan(store)} | ${await scan(store, true)}`;
     });
     const expected = [
@@ -342,7 +346,7 @@ describe('table damage', () => {
   it('fails reads, while a scan skips unreadable keys and fails only at its end', async () => {
     const seen = await collectOutcomes(100, async (machine) => {
       const store = await openPopulatedStore(machine);
-      machine.state.failReads('store', { gte: bytes('a'), lt: bytes('b') });
+      machine.state.failReads('store', { gte: toBytes('a'), lt: toBytes('b') });
       const first = formatEntries(await store.range({ ...fullRange, limit: 1 }));
       return `${await readKey(store, 'a')} ${await readKey(store, 'b')} | ${first} | ${await scan(store)} | ${await scan(store, true)}`;
     });
@@ -370,7 +374,7 @@ describe('table damage', () => {
     await collectOutcomes(3, async (machine) => {
       await (await openPopulatedStore(machine)).close();
       await (await machine.disk.openKeyValue('other')).batch([put('a', '1')], { sync: true });
-      expect(machine.state.loseStore('store').keys).toEqual([bytes('a'), bytes('b')]);
+      expect(machine.state.loseStore('store').keys).toEqual([toBytes('a'), toBytes('b')]);
       expect([machine.dump(), machine.dump('other')]).toEqual(['', 'a=1']);
       expect(await scan(await machine.disk.openKeyValue('store'))).toBe('');
       return '';
@@ -393,7 +397,7 @@ describe('a failing disk', () => {
       await expectRejection(store.batch([put('b', '1')], { sync: true }), { code: 'io' });
       machine.state.heal();
       await expectRejection(store.batch([put('c', '1')], { sync: true }), { code: 'io' });
-      expect(await store.get(bytes('a'))).toEqual(bytes('1'));
+      expect(await store.get(toBytes('a'))).toEqual(toBytes('1'));
       machine.disk.crash('process');
       return machine.dump();
     };
@@ -404,9 +408,9 @@ describe('a failing disk', () => {
     const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1')], { sync: true });
-      await store.compact({ gte: bytes('a'), lt: bytes('b') });
+      await store.compact({ gte: toBytes('a'), lt: toBytes('b') });
       machine.state.fail('store', 'io');
-      const compacted = await store.compact({ gte: bytes('a'), lt: bytes('b') }).then(
+      const compacted = await store.compact({ gte: toBytes('a'), lt: toBytes('b') }).then(
         () => 'resolved',
         () => 'rejected',
       );

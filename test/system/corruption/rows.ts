@@ -4,7 +4,7 @@
  */
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { inflict, type FileDamage } from '../../platform/damage/files.ts';
+import { applyDamage, type FileDamage } from '../../platform/damage/file-damage.ts';
 
 /**
  * How a node reacts to corrupt files.
@@ -49,7 +49,7 @@ const findLargestFile = (directory: string, suffix: string): string => {
   return file;
 };
 
-type DamageOptions = Pick<FileDamage, 'how'> & { readonly extent?: number; readonly at?: (bytes: Buffer) => number };
+type DamageOptions = Pick<FileDamage, 'method'> & { readonly extent?: number; readonly at?: (bytes: Buffer) => number };
 
 const findMidpoint = (bytes: Buffer): number => Math.floor(bytes.length / 2);
 
@@ -78,12 +78,18 @@ function findOffsetInValue(bytes: Buffer): number {
 function damageFile(
   store: 'log' | 'index',
   suffix: string,
-  { how, extent = 0, at: findOffset = findMidpoint }: DamageOptions,
+  { method, extent = 0, at: findOffset = findMidpoint }: DamageOptions,
 ): (node: string) => void {
   return (node) => {
     const directory = join(node, store);
     const file = findLargestFile(directory, suffix);
-    inflict(directory, { file, kind: 'wal', how, at: findOffset(readFileSync(join(directory, file))), extent });
+    applyDamage(directory, {
+      file,
+      kind: 'wal',
+      method,
+      offset: findOffset(readFileSync(join(directory, file))),
+      extent,
+    });
   };
 }
 
@@ -124,63 +130,63 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'one bit in the write-ahead log',
     outcomes: ['repaired'],
     messages: ['a damaged log entry was repaired'],
-    inflict: damageFile('log', wal, { how: 'flip' }),
+    inflict: damageFile('log', wal, { method: 'flip' }),
   },
   {
     part: 'log',
     damage: 'write-ahead log truncated to half',
     outcomes: ['recovering', 'rebuilt'],
     messages: ['lost log entries that it had confirmed', 'it was made from another log'],
-    inflict: damageFile('log', wal, { how: 'cut' }),
+    inflict: damageFile('log', wal, { method: 'cut' }),
   },
   {
     part: 'log',
     damage: 'write-ahead log deleted',
     outcomes: ['recovering', 'rebuilt'],
     messages: ['lost log entries that it had confirmed', 'it was made from another log'],
-    inflict: damageFile('log', wal, { how: 'delete' }),
+    inflict: damageFile('log', wal, { method: 'delete' }),
   },
   {
     part: 'log',
     damage: 'one bit in a table',
     outcomes: ['repaired'],
     messages: ['a damaged log entry was repaired'],
-    inflict: damageFile('log', table, { how: 'flip', at: findOffsetInFrame }),
+    inflict: damageFile('log', table, { method: 'flip', at: findOffsetInFrame }),
   },
   {
     part: 'log',
     damage: 'a page of a table zeroed',
     outcomes: ['exits'],
     messages: ['is damaged'],
-    inflict: damageFile('log', table, { how: 'zero', extent: 4096 }),
+    inflict: damageFile('log', table, { method: 'zero', extent: 4096 }),
   },
   {
     part: 'log',
     damage: 'a table deleted',
     outcomes: ['exits'],
     messages: ['is damaged'],
-    inflict: damageFile('log', table, { how: 'delete' }),
+    inflict: damageFile('log', table, { method: 'delete' }),
   },
   {
     part: 'log',
     damage: 'one bit in MANIFEST',
     outcomes: ['exits'],
     messages: ['is damaged'],
-    inflict: damageFile('log', 'MANIFEST', { how: 'flip' }),
+    inflict: damageFile('log', 'MANIFEST', { method: 'flip' }),
   },
   {
     part: 'log',
     damage: 'one bit in CURRENT',
     outcomes: ['exits'],
     messages: ['is damaged: its file CURRENT is missing or wrong'],
-    inflict: damageFile('log', 'CURRENT', { how: 'flip' }),
+    inflict: damageFile('log', 'CURRENT', { method: 'flip' }),
   },
   {
     part: 'log',
     damage: 'CURRENT deleted',
     outcomes: ['exits'],
     messages: ['is damaged: its file CURRENT is missing or wrong'],
-    inflict: damageFile('log', 'CURRENT', { how: 'delete' }),
+    inflict: damageFile('log', 'CURRENT', { method: 'delete' }),
   },
   {
     part: 'log',
@@ -230,28 +236,28 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'a page of the write-ahead log lost',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log'],
-    inflict: damageFile('index', wal, { how: 'zero', extent: 4096 }),
+    inflict: damageFile('index', wal, { method: 'zero', extent: 4096 }),
   },
   {
     part: 'index',
     damage: 'write-ahead log deleted',
     outcomes: ['unaffected'],
     messages: [],
-    inflict: damageFile('index', wal, { how: 'delete' }),
+    inflict: damageFile('index', wal, { method: 'delete' }),
   },
   {
     part: 'index',
     damage: 'one bit in a table',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log'],
-    inflict: damageFile('index', table, { how: 'flip', at: findOffsetInValue }),
+    inflict: damageFile('index', table, { method: 'flip', at: findOffsetInValue }),
   },
   {
     part: 'index',
     damage: 'a page of a table zeroed',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log'],
-    inflict: damageFile('index', table, { how: 'zero', extent: 4096 }),
+    inflict: damageFile('index', table, { method: 'zero', extent: 4096 }),
     mayCrash: true,
   },
   {
@@ -259,14 +265,14 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'a table deleted',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log, because its files cannot be opened'],
-    inflict: damageFile('index', table, { how: 'delete' }),
+    inflict: damageFile('index', table, { method: 'delete' }),
   },
   {
     part: 'index',
     damage: 'MANIFEST damaged',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log, because its files cannot be opened'],
-    inflict: damageFile('index', 'MANIFEST', { how: 'flip' }),
+    inflict: damageFile('index', 'MANIFEST', { method: 'flip' }),
   },
   {
     part: 'index',

@@ -18,7 +18,7 @@ import type { KeyValueStore } from '../../../../src/platform/key-value.ts';
 import { reindexDirectory } from '../../../../src/cli/offline/reindex-directory.ts';
 import { verifyDirectory } from '../../../../src/cli/offline/verify-directory.ts';
 import { OneNode } from '../../../api/one-node.ts';
-import { inflict, type FileDamage } from '../../../platform/damage/files.ts';
+import { applyDamage, type FileDamage } from '../../../platform/damage/file-damage.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { QuorateClient } from '../../../support/quorate-client.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -93,14 +93,14 @@ async function listFindings(): Promise<string[]> {
 
 const offsetFromMiddle = 64;
 
-function corruptFile(store: 'log' | 'index', suffix: string, how: FileDamage['how'], extent = 0): void {
+function corruptFile(store: 'log' | 'index', suffix: string, method: FileDamage['method'], extent = 0): void {
   const directory = join(data, store);
   const getSize = (file: string): number => statSync(join(directory, file)).size;
   const files = readdirSync(directory).filter((file) => file.endsWith(suffix) || file.startsWith(suffix));
   const [file = ''] = files.sort((a, b) => getSize(b) - getSize(a));
   // This offset falls inside a value. A corrupt key would make LevelDB abort the process, which is the test's own.
   const offset = Math.floor(getSize(file) / 2) + (suffix === '.ldb' ? offsetFromMiddle : 0);
-  inflict(directory, { file, kind: 'table', how, at: offset, extent });
+  applyDamage(directory, { file, kind: 'table', method, offset, extent });
 }
 
 /** Modifies records through LevelDB, so that their checksums stay valid. */

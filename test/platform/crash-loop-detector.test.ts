@@ -1,4 +1,4 @@
-/** Ends that were no stops are counted, for a while. */
+/** The detector counts recent exits that were not clean shutdowns. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-it('three ends in a row are a crash loop, one stop between them makes it none', async () => {
+it('three consecutive crashes are a crash loop, and a clean exit resets the count', async () => {
   const isLoop: boolean[] = [];
   for (let start = 0; start < 4; start += 1)
     isLoop.push((await CrashLoopDetector.recordStart(directory, 1_000 * start)).isCrashLoop);
@@ -20,13 +20,13 @@ it('three ends in a row are a crash loop, one stop between them makes it none', 
   expect((await CrashLoopDetector.recordStart(directory, 6_000)).recentCrashes).toBe(0);
 });
 
-it('ends of long ago, or of a clock that went back, do not count', async () => {
+it('ignores old crashes, and crashes in the future after the clock moved back', async () => {
   for (let start = 0; start < 3; start += 1) await CrashLoopDetector.recordStart(directory, 1_000 * start);
   expect((await CrashLoopDetector.recordStart(directory, 3_600_000)).recentCrashes).toBe(0);
   expect((await CrashLoopDetector.recordStart(directory, 1_000)).recentCrashes).toBe(0);
 });
 
-it('a record that makes no sense is none', async () => {
+it('treats a corrupt record as empty', async () => {
   writeFileSync(join(directory, 'starts'), '{"a"');
   expect((await CrashLoopDetector.recordStart(directory, 0)).recentCrashes).toBe(0);
 });
