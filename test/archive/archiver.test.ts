@@ -225,12 +225,16 @@ test('with retention rules, a writer also reads the blocks adjacent to its range
   expect(cluster.spans).toHaveLength(22);
   expect(cluster.leader?.runningStore.cluster.status.retention.trimmedTo).toBeGreaterThan(10);
   const { files, adjacentEntries } = cluster.worker;
-  const all = [...files.values()].flat();
+  const allEntries = [...files.values()].flat();
   expect(files.size).toBeGreaterThan(3);
   for (const [name, entries] of files) {
-    const [first, last] = [all.indexOf(entries[0] as Entry), all.indexOf(entries.at(-1) as Entry)];
-    const before = all.slice(0, first).filter(({ timeMs }) => timeMs > (all[first - 1]?.timeMs ?? 0) - archiveAroundMs);
-    const after = all.slice(last + 1).filter(({ timeMs }) => timeMs < (all[last + 1]?.timeMs ?? 0) + archiveAroundMs);
+    const [first, last] = [allEntries.indexOf(entries[0] as Entry), allEntries.indexOf(entries.at(-1) as Entry)];
+    const before = allEntries
+      .slice(0, first)
+      .filter(({ timeMs }) => timeMs > (allEntries[first - 1]?.timeMs ?? 0) - archiveAroundMs);
+    const after = allEntries
+      .slice(last + 1)
+      .filter(({ timeMs }) => timeMs < (allEntries[last + 1]?.timeMs ?? 0) + archiveAroundMs);
     expect(adjacentEntries.get(name)?.map(({ index }) => index)).toEqual(
       [...before, ...after].map(({ index }) => index),
     );
@@ -330,9 +334,9 @@ test('followers write files for a lagging archive, and a late or incorrect write
   expect(new Set(writerIds).size).toBe(3);
   expect(cluster.spans).toHaveLength(27);
 
-  const [slow, other] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode, ClusterNode];
+  const [slowNode, faultyNode] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode, ClusterNode];
   const rejections: string[] = [];
-  workers.set(slow.id, {
+  workers.set(slowNode.id, {
     write: async (task) => {
       await new Promise<void>((resolve) => void cluster.scheduler.after(40_000, resolve));
       return worker.write(task).catch((error: unknown) => {
@@ -341,20 +345,20 @@ test('followers write files for a lagging archive, and a late or incorrect write
       });
     },
   });
-  workers.set(other.id, new MemoryWorker());
+  workers.set(faultyNode.id, new MemoryWorker());
   await fallBehind(200);
   await cluster.runFor(90_000);
-  expect(writerIds).toContain(other.id);
-  expect(writerIds).not.toContain(slow.id);
+  expect(writerIds).toContain(faultyNode.id);
+  expect(writerIds).not.toContain(slowNode.id);
   expect(rejections).toEqual([expect.stringContaining('another node has archived the entries from')]);
   expect(cluster.spans).toHaveLength(52);
 
-  workers.set(other.id, {
+  workers.set(faultyNode.id, {
     write: async (task) => (await worker.write(task)).map((file) => ({ ...file, sha256: 'of other bytes' })),
   });
   await fallBehind(300);
   await cluster.runFor(90_000);
-  expect(writerIds).toContain(other.id);
+  expect(writerIds).toContain(faultyNode.id);
   expect(cluster.spans).toHaveLength(77);
   expect(new Set(cluster.spans).size).toBe(77);
   const files = cluster.leader?.runningStore.archive.files ?? [];

@@ -1,4 +1,6 @@
-/** An in-memory archive that can be taken over. The marker check itself is tested in process/control-location.test.ts. */
+/**
+ * An in-memory archive that can be taken over. The marker check itself is tested in process/location-control.test.ts.
+ */
 import type { LocationControl, PublishedState } from '../../src/archive/location-control.ts';
 import { MemoryWorker } from './memory-worker.ts';
 

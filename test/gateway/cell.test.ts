@@ -127,7 +127,7 @@ test('marks an unresponsive member as down and moves its pending requests to oth
   const before = silent.requestCount;
   for (let n = 0; n < 20; n += 1) await send();
   expect(silent.requestCount).toBe(before);
-  Object.assign(silent, { onProbe, answer: onRequest });
+  Object.assign(silent, { onProbe, onRequest });
   clock.advance(limits.memberOutMsMin);
   await waitForHealthy('n1', 'n2', 'n3');
 });
@@ -178,7 +178,10 @@ test('a member that is down recovers as soon as it serves a request, without wai
   for (const member of members) member.onRequest = member.onProbe = (request) => void request.socket.destroy();
   clock.advance(limits.memberLookMs);
   await waitForHealthy();
-  Object.assign(recovering, { onProbe, answer: ((_, response) => void response.end('ok')) satisfies typeof onProbe });
+  Object.assign(recovering, {
+    onProbe,
+    onRequest: ((_, response) => void response.end('ok')) satisfies typeof onProbe,
+  });
   await eventually('a request that reaches n1', async () => (await send().catch(() => '')) === '200 ok');
   await waitForHealthy('n1');
 });

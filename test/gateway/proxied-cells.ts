@@ -17,7 +17,7 @@ export interface JsonResponse {
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-/** Returns a response to send in place of the node's, `drop` to close the connection, or null to forward the request. */
+/** Returns a response to send instead of the node's, `drop` to close the connection, or null to forward the request. */
 export type Fault = (request: IncomingMessage) => Promise<JsonResponse | 'drop' | null> | JsonResponse | 'drop' | null;
 
 export async function call(url: string, method: string, path: string, body?: object): Promise<JsonResponse> {

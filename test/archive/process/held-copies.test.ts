@@ -24,10 +24,10 @@ const random = new SeededRandom(3);
 
 test('copies each held trace into a separate file, with identical spans', async () => {
   const first = createSmallExport(random, { spans: 3 });
-  const other = createSmallExport(random, { spans: 2 });
+  const second = createSmallExport(random, { spans: 2 });
   const continuation = createSmallExport(random, { spans: 40, traceId: first.traceId, noiseBytes: 50 });
   const last = createSmallExport(random, { spans: 5 });
-  const bodies = [first.body, other.body, continuation.body];
+  const bodies = [first.body, second.body, continuation.body];
   const createEntry = (body: Uint8Array, n: number): BlockEntry => ({
     ...{ index: asIndex(n + 1), kind: 'block', timeMs: 1_797_516_000_000 + n, payload: buildBlock(body, n) },
   });
@@ -39,12 +39,12 @@ test('copies each held trace into a separate file, with identical spans', async 
   ];
 
   const unknownTraceId = 'f'.repeat(32);
-  const copies = await copyHeldTraces(verified, realCodec, file, [first.traceId, unknownTraceId, other.traceId]);
+  const copies = await copyHeldTraces(verified, realCodec, file, [first.traceId, unknownTraceId, second.traceId]);
   expect(copies.map(({ name, spans }) => [parseHeldTraceId(name), spans])).toEqual([
     [first.traceId, 43],
-    [other.traceId, 2],
+    [second.traceId, 2],
   ]);
-  for (const [index, sent] of [[first.body, continuation.body], [other.body]].entries()) {
+  for (const [index, sent] of [[first.body, continuation.body], [second.body]].entries()) {
     const { name, ...copy } = copies[index] as ArchivedFile;
     expect(name).toMatch(/^keep=hold\/date=2026-12-17\//);
     expect(parseFileRange(name)).toMatchObject({ epoch: range.epoch, first: range.first, last: range.last });
@@ -57,7 +57,7 @@ test('copies each held trace into a separate file, with identical spans', async 
     );
   }
   // Copying is idempotent, because a new leader repeats it after a crash.
-  expect(await copyHeldTraces(verified, realCodec, file, [first.traceId, other.traceId])).toEqual(copies);
+  expect(await copyHeldTraces(verified, realCodec, file, [first.traceId, second.traceId])).toEqual(copies);
 
   // One copy was never recorded in the log. A sibling file of the same range has a copy that is about to be recorded.
   const siblingRange = {

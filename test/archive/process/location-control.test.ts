@@ -1,4 +1,4 @@
-/** Only the owner changes an archive, a lost marker is recreated only by the owner, and files can be adopted from their bytes. */
+/** Only the owner may change an archive or recreate a lost marker, and files can be adopted from their bytes. */
 import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { createKeywordExport } from '../../support/keyword-export.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
-const directory = createTestDirectory('control-location', afterAll);
+const directory = createTestDirectory('location-control', afterAll);
 const location = join(directory, 'archive');
 const marker = join(location, 'quorate-archive.json');
 const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });

@@ -9,7 +9,7 @@ import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
-const directory = createTestDirectory('cleaned-files', afterAll);
+const directory = createTestDirectory('purge-file', afterAll);
 const location = join(directory, 'archive');
 const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
 afterAll(async () => worker.close());
@@ -82,14 +82,14 @@ test('does not rewrite a corrupt or missing file', async () => {
 test('purges a manually rewritten file only after its exact contents are accepted', async () => {
   const [file] = await write(createEntry(1, 2, 3), 14);
   // Overwrite the file with a longer one that lacks trace 2.
-  const [other] = await write(createEntry(1, 3, 4, 5, 6), 14);
-  if (file === undefined || other === undefined) throw new Error('the blocks have spans');
+  const [replacement] = await write(createEntry(1, 3, 4, 5, 6), 14);
+  if (file === undefined || replacement === undefined) throw new Error('the blocks have spans');
   const task = { file, traceIds: Buffer.concat([toTraceId(1), toTraceId(2)]), cleanTo: asIndex(20) };
   await expect(worker.purge(task)).rejects.toThrow(`${file.name}.parquet is corrupt`);
   for (const sha256 of [file.sha256, null])
     await expect(worker.purge({ ...task, accepted: { sha256, heldTraceIds: [] } })).rejects.toThrow('has changed');
 
-  const [purged] = await worker.purge({ ...task, accepted: { sha256: other.sha256, heldTraceIds: [] } });
+  const [purged] = await worker.purge({ ...task, accepted: { sha256: replacement.sha256, heldTraceIds: [] } });
   expect(purged).toMatchObject({ name: file.name.replace('-c000000000014', '-c000000000020'), spans: 4 });
   expect(readAsText(`spans/${purged?.name}.parquet`)).not.toContain('user1');
   expect(readdirSync(join(location, 'unfinished'))).toEqual([]);
@@ -108,18 +108,18 @@ test('the sweep deletes a late copy of a held trace, unless a recorded file cont
   };
   // Two files of the same range. The log records only the second, and may be about to record its held copy.
   await writeFileWithCopy(1, 30);
-  const kept = await writeFileWithCopy(2, 400);
+  const recorded = await writeFileWithCopy(2, 400);
   const listHeldCopies = (): string[] => listFiles().filter((name) => name.includes('keep=hold'));
   const before = listHeldCopies();
   expect(before).toHaveLength(4);
-  const sweep = { epoch: range.epoch, to: range.last, newest: asIndex(50), names: new Set([kept.name]) };
-  await worker.sweep(sweep, [kept]);
+  const sweep = { epoch: range.epoch, to: range.last, newest: asIndex(50), names: new Set([recorded.name]) };
+  await worker.sweep(sweep, [recorded]);
   const secondCopy = before.filter((name) => name.includes(toTraceId(2).toString('hex')));
   expect(listHeldCopies()).toEqual(secondCopy);
 
   // This leader was paused. Its successor has recorded the copy and deleted the file.
-  await worker.remove([kept], null);
-  await worker.sweep(sweep, [kept]);
+  await worker.remove([recorded], null);
+  await worker.sweep(sweep, [recorded]);
   expect(listHeldCopies()).toEqual(secondCopy);
 });
 

@@ -127,15 +127,15 @@ test('detects a change to any character of a proof or a checkpoint', async () =>
 
 test('the checkpoint exposes a forged proof whose checksum has been corrected', async () => {
   const proof = decodeProof(await prove(3));
-  const [part, other] = proof.parts as [TraceProof['parts'][number], TraceProof['parts'][number]];
+  const [part, secondPart] = proof.parts as [TraceProof['parts'][number], TraceProof['parts'][number]];
   const flip = (bytes: Buffer): Buffer =>
     Buffer.from(bytes.map((byte, index) => (index === bytes.length - 1 ? byte ^ 1 : byte)));
   const [scope] = part.scopes as [(typeof part.scopes)[number]];
   const withScope = (overrides: Partial<typeof scope>): Partial<TraceProof> => ({
-    parts: [{ ...part, scopes: [{ ...scope, ...overrides }, ...part.scopes.slice(1)] }, other],
+    parts: [{ ...part, scopes: [{ ...scope, ...overrides }, ...part.scopes.slice(1)] }, secondPart],
   });
   const withPart = (overrides: Partial<typeof part>): Partial<TraceProof> => ({
-    parts: [{ ...part, ...overrides }, other],
+    parts: [{ ...part, ...overrides }, secondPart],
   });
   const forgeChain = (entry: number): TraceProof['chain'] =>
     proof.chain.map((link, index) =>
@@ -187,13 +187,13 @@ test('a deletion keeps the Merkle leaf, so the proofs of other traces do not cha
 
 test('rejects a proof that lists a span twice, wherever the duplicate is', async () => {
   const proof = decodeProof(await prove(3));
-  const [part, other] = proof.parts as [TraceProof['parts'][number], TraceProof['parts'][number]];
+  const [part, secondPart] = proof.parts as [TraceProof['parts'][number], TraceProof['parts'][number]];
   const [scope] = part.scopes as [(typeof part.scopes)[number]];
   const duplicate = scope.spans.slice(0, 1);
   for (const parts of [
     [{ ...part, scopes: [{ ...scope, spans: [...scope.spans, ...duplicate] }] }],
     [{ ...part, scopes: [scope, { ...scope, spans: duplicate }] }],
-    [part, other, part],
+    [part, secondPart, part],
   ])
     expect(() => verifyProof({ ...proof, parts }, [])).toThrow('more than once');
 });

@@ -1,4 +1,7 @@
-/** Holds, deletions and the archive survive every kind of recovery and restore, and a take-over catches up with the previous cluster. */
+/**
+ * Holds, deletions and the archive survive every kind of recovery and restore, and a take-over catches up with the
+ * previous cluster.
+ */
 import { describe, expect, test } from 'vitest';
 import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
 import { parseHeldTraceId } from '../../../src/archive/file-name.ts';

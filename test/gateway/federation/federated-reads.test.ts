@@ -51,19 +51,19 @@ async function send(
 
 beforeAll(async () => {
   [cells, reference] = await Promise.all([FederatedCells.start(3), OneNode.start()]);
-  const first: Uint8Array[] = [];
+  const uniqueExports: Uint8Array[] = [];
   for (const body of log.exports) {
     const fingerprint = computeExportFingerprint(body);
-    const existing = first.find((other) => computeExportFingerprint(other) === fingerprint);
+    const existing = uniqueExports.find((candidateExport) => computeExportFingerprint(candidateExport) === fingerprint);
     if (existing === undefined) {
       cellUrlByFingerprint.set(fingerprint, random.pick(cells.nodes).url);
-      first.push(body);
+      uniqueExports.push(body);
       // Two clients can use the same IDs. A different export with the same fingerprint is not a resend.
     } else if (Buffer.compare(existing, body) === 0) resentExports.push(body);
   }
-  while (first.length > 0)
+  while (uniqueExports.length > 0)
     await Promise.all(
-      first
+      uniqueExports
         .splice(0, 8)
         .flatMap((body) =>
           [reference.url, cellUrlByFingerprint.get(computeExportFingerprint(body)) ?? ''].map((url) => send(url, body)),
@@ -203,7 +203,7 @@ test('a search returns the same traces in the same order as a single node, for a
 });
 
 test('later pages ignore spans that arrived after the first page', async () => {
-  const first = await fetchJson<Page>(cells.url, '/api/v1/traces?q=&limit=3');
+  const firstPage = await fetchJson<Page>(cells.url, '/api/v1/traces?q=&limit=3');
   const expected = await searchAllPages(reference.url, '', 1_000);
   // Add a span to each trace that is newer than all existing spans.
   for (const [index, [span]] of traces.entries()) {
@@ -211,8 +211,8 @@ test('later pages ignore spans that arrived after the first page', async () => {
     const body = Buffer.from(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [newer] }] }] }));
     for (const url of [reference.url, random.pick(cells.nodes).url]) await send(url, body, 'application/json');
   }
-  const rest = await searchAllPages(cells.url, '', 4, first.next);
-  expect([...first.traces.map(normalizeSummary), ...rest]).toEqual(expected);
+  const rest = await searchAllPages(cells.url, '', 4, firstPage.next);
+  expect([...firstPage.traces.map(normalizeSummary), ...rest]).toEqual(expected);
 });
 
 test.each(['/tempo/api/v2/traces', '/tempo/api/traces'])(

@@ -1,4 +1,4 @@
-/** Archive files that one cell cannot read are named in the gateway's response, and do not hide what the other cells have. */
+/** The gateway reports archive files that one cell cannot read, and still returns the data of the other cells. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { run } from '../../cli/run-quorate.ts';
 import { call, createTraceId, type JsonResponse, type ProxiedCell, ProxiedCells } from '../proxied-cells.ts';

@@ -1,4 +1,7 @@
-/** Every source of bucket credentials, against loopback mocks. The instance metadata address is redirected in all tests. */
+/**
+ * Tests every source of bucket credentials against loopback mocks. The instance metadata address is redirected in all
+ * tests.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';

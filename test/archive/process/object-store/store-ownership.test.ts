@@ -9,7 +9,7 @@ import {
 } from '../../../../src/archive/process/object-store/store-ownership.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 
-const directory = createTestDirectory('archive-places', afterAll);
+const directory = createTestDirectory('store-ownership', afterAll);
 const claim = (name: string): Promise<void> =>
   claimStore(openObjectStore(join(directory, name)), { cluster: 'c1', writer: 'nodes', isNew: true });
 

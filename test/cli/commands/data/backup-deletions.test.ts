@@ -16,7 +16,7 @@ import { type Outcome, run } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('backup-deletions', afterAll);
 const data = join(directory, 'n1');
-const [secret, keptWord] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
+const [secret, survivorWord] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 const [deletedId, keptId] = ['1'.repeat(32), '2'.repeat(32)];
 let node: OneNode;
 
@@ -49,7 +49,7 @@ beforeAll(async () => {
   mkdirSync(data);
   node = await OneNode.start({}, data);
   for (const [traceId, word] of [
-    [keptId, keptWord],
+    [keptId, survivorWord],
     [deletedId, secret],
   ] as const) {
     await store(node, traceId, word);
@@ -92,7 +92,7 @@ test('purges the trace even if the backup cannot be extended because the deletio
   const backup = copyOldBackup('behind');
   const { code, stderr } = await backUp(backup);
   expect([code, stderr]).toEqual([1, expect.stringContaining('they have expired')]);
-  expect(await findStoredKeywords(backup, [secret, keptWord])).toEqual([keptWord]);
+  expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([survivorWord]);
 
   const restored = join(directory, 'restored');
   expect((await run(['restore', '--from', backup, '--data', restored])).code).toBe(0);
@@ -117,7 +117,7 @@ test('a cluster that was restored to an earlier entry still removes its deleted 
     code: 1,
     stderr: expect.stringContaining('another entry'),
   });
-  expect(await findStoredKeywords(backup, [secret, keptWord])).toEqual([secret]);
+  expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([secret]);
   expect((await run(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
 });
 
