@@ -10,7 +10,7 @@ import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.t
 
 test('counts each span once while a window of an hour with hourly rollups awaits its purge', async () => {
   const node = new IndexedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
-  node.everyMs = 600_000;
+  node.entryIntervalMs = 600_000;
   await node.start();
   for (let offset = 0; offset < 48; offset += 1) await node.append();
   const { machine, indexer, log, base } = node;

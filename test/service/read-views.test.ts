@@ -76,7 +76,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
   let isRead = false;
   const reads = Promise.all(windows.map((window) => window.readRollups())).finally(() => (isRead = true));
   // In this test, each log is on a separate simulated machine.
-  while (!isRead) for (const host of [machine, local?.node.machine]) await host?.events(1);
+  while (!isRead) for (const host of [machine, local?.node.machine]) await host?.runEvents(1);
   const rollups = await reads;
   release();
   return sumRollups(rollups.filter((windowRollups) => windowRollups !== null));

@@ -19,7 +19,7 @@ import { encodeSpansAsExport, spanFields, traceIdA } from '../otlp/bytes.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
-import { reportOf } from '../replication/transport/samples.ts';
+import { makeReport } from '../replication/transport/samples.ts';
 import { freshState, IsolatedNode, voters } from './isolated-node.ts';
 
 function createThreeEntries(): Entry[] {
@@ -116,7 +116,7 @@ describe('peer admission', () => {
     formatLevel: formatRange.newest,
     mode: null,
   });
-  const report = (hardStateCounter: number): PeerMessage => reportOf({ hardStateCounter });
+  const report = (hardStateCounter: number): PeerMessage => makeReport({ hardStateCounter });
 
   async function startBootstrappedNode(): Promise<TransportHandlers> {
     const node = new IsolatedNode();
@@ -220,7 +220,7 @@ test('never becomes ready after a fatal error during bootstrap', async () => {
   for (let events = 0; !isBootstrapped; events += 1) {
     const node = new IsolatedNode();
     const store = await node.open(['n1']);
-    await node.machine.events(events);
+    await node.machine.runEvents(events);
     isBootstrapped = store.cluster.replicaStatus !== null;
     const message = 'the cluster was recovered without n1';
     node.transport.handlers?.onRejected(asNodeId('n1'), { code: 'recovered-without-you', sentence: message });

@@ -36,7 +36,7 @@ export class Machine {
   }
 
   /** Runs `count` scheduler events, so that pending work makes partial progress. */
-  async events(count: number): Promise<void> {
+  async runEvents(count: number): Promise<void> {
     for (let event = 0; event < count; event += 1) await this.scheduler.step();
   }
 

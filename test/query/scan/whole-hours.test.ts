@@ -60,7 +60,7 @@ test('matches a full scan after late spans, trims, restarts and index rebuilds',
   const readCounts = { hours: 0, blocks: 0 };
   for (let seed = 1; seed <= (isDeep ? 100 : 4); seed += 1) {
     const node = new IndexedNode(seed, smallWindows);
-    node.everyMs = 600_000;
+    node.entryIntervalMs = 600_000;
     await node.start();
     const { random, machine } = node;
     for (let round = 0; round < 4; round += 1) {

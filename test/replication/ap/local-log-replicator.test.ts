@@ -1,4 +1,4 @@
-/** How a node brings its own log into the common one, where a block cannot be read any more. */
+/** Replication of the local log into the Raft log when a block is unreadable. */
 import { expect, test } from 'vitest';
 import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
 import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
@@ -7,16 +7,16 @@ import { asIndex, emptyLog } from '../../../src/raft/types.ts';
 import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
 import { Machine } from '../../store/machine.ts';
 
-test('who waits for a block that is damaged hears that it is lost, and never that it is stored', async () => {
+test('reports a corrupt block to its waiter as lost, never as replicated', async () => {
   const machine = new Machine(1);
-  const own: Pick<LocalLog, 'base' | 'end' | 'read'> = {
+  const localLog: Pick<LocalLog, 'base' | 'end' | 'read'> = {
     base: emptyLog.index,
     end: { ...emptyLog, index: asIndex(1) },
     read: async () => null,
   };
-  const drain = new LocalLogReplicator({
+  const replicator = new LocalLogReplicator({
     ...machine.platform,
-    localLog: own as LocalLog,
+    localLog: localLog as LocalLog,
     replica: { sendLocalBlock: () => true },
     metadata: new LogMetadataTracker(),
     logger: silentLogger,
@@ -24,8 +24,8 @@ test('who waits for a block that is damaged hears that it is lost, and never tha
       throw error;
     },
   });
-  const stored = drain.waitUntilReplicated(asIndex(1));
-  drain.poll();
-  expect(await machine.wait(stored)).toBe(false);
-  expect(drain.replicatedTo).toBe(1);
+  const isReplicated = replicator.waitUntilReplicated(asIndex(1));
+  replicator.poll();
+  expect(await machine.wait(isReplicated)).toBe(false);
+  expect(replicator.replicatedTo).toBe(1);
 });

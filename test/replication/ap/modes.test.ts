@@ -1,4 +1,4 @@
-/** Mode AP and the live switch, through real stores: what each node acknowledges, shows, keeps and says (rules H1 to H13). */
+/** AP mode and live mode switches, tested with real stores on a simulated cluster (rules H1 to H13). */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { localStores } from '../../../src/replication/ap/local-log.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
@@ -10,7 +10,7 @@ import { SimRandom } from '../../sim/platform/random.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, createSingleSpanExport, StoreCluster } from '../../service/store-cluster.ts';
 
-async function founded(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> {
+async function startCluster(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes });
   for (const node of cluster.nodes) node.mode = mode;
   await cluster.start(...cluster.nodes);
@@ -19,41 +19,41 @@ async function founded(mode: Mode, logVerifyBytes = 1e6): Promise<StoreCluster> 
   return cluster;
 }
 
-/** The mode in which each trace was acknowledged. */
+/** Writes the traces, and returns the mode in which each was acknowledged. */
 async function write(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<Mode[]> {
-  const given: Mode[] = [];
+  const ackModes: Mode[] = [];
   for (const trace of traces)
-    given.push((await cluster.scheduler.complete(node.runningStore.write(createSingleSpanExport(trace)))).mode);
-  return given;
+    ackModes.push((await cluster.scheduler.complete(node.runningStore.write(createSingleSpanExport(trace)))).mode);
+  return ackModes;
 }
 
 const read = (cluster: StoreCluster, node: ClusterNode, trace: number): Promise<TraceReadResult> =>
   cluster.scheduler.complete(node.runningStore.read(makeTraceId(trace), null));
 
-/** The traces that a node shows, each with all its spans. */
-async function shown(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<string[]> {
-  const found: string[] = [];
+/** Returns the names of all spans that the node serves for these traces. */
+async function readSpanNames(cluster: StoreCluster, node: ClusterNode, traces: readonly number[]): Promise<string[]> {
+  const names: string[] = [];
   for (const trace of traces)
-    found.push(
+    names.push(
       ...decodeTestSpans((await read(cluster, node, trace)).trace ?? new Uint8Array(0)).map(({ text }) => text),
     );
-  return found;
+  return names;
 }
 
-const textsOf = (traces: readonly number[]): string[] => traces.map((trace) => `span of ${trace}`);
+const expectedNames = (traces: readonly number[]): string[] => traces.map((trace) => `span of ${trace}`);
 
 const switchTo = (cluster: StoreCluster, node: ClusterNode, mode: Mode, expected: number | null = null) =>
   cluster.scheduler.complete(node.runningStore.cluster.changeMode({ mode, expected }));
 
 function isolate({ network, nodes }: StoreCluster, node: ClusterNode): void {
-  for (const other of nodes.filter((one) => one !== node)) {
+  for (const other of nodes.filter((peer) => peer !== node)) {
     network.cut(node.id, other.id);
     network.cut(other.id, node.id);
   }
 }
 
-/** `code: sentence` of the error. */
-async function refusal(work: Promise<unknown>): Promise<string> {
+/** Returns the error as `code: message`. */
+async function describeRejection(work: Promise<unknown>): Promise<string> {
   const error = await work.then(
     () => null,
     (thrown: unknown) => thrown,
@@ -61,9 +61,9 @@ async function refusal(work: Promise<unknown>): Promise<string> {
   return error instanceof QuorateError ? `${error.code}: ${error.message}` : `no refusal: ${String(error)}`;
 }
 
-describe('in mode ap', () => {
-  test('a node alone takes writes and shows them, also after a power loss; back together, every node has each once', async () => {
-    const cluster = await founded('ap');
+describe('in AP mode', () => {
+  test('an isolated node accepts and serves writes across a power failure, and later replicates each exactly once', async () => {
+    const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;
     expect(await write(cluster, n1, [1])).toEqual(['ap']);
     await cluster.runFor(500);
@@ -74,51 +74,52 @@ describe('in mode ap', () => {
     n3.crash();
     await cluster.start(n3);
     expect(await write(cluster, n3, [4])).toEqual(['ap']);
-    expect(await shown(cluster, n3, [1, 2, 3, 4])).toEqual(textsOf([1, 2, 3, 4]));
+    expect(await readSpanNames(cluster, n3, [1, 2, 3, 4])).toEqual(expectedNames([1, 2, 3, 4]));
     expect(n3.runningStore.cluster.unreplicated).toMatchObject({ blocks: 3, spans: 3 });
     await cluster.start(n1, n2);
     await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
     await cluster.waitUntilCaughtUp();
-    for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2, 3, 4])).toEqual(textsOf([1, 2, 3, 4]));
+    for (const node of cluster.nodes)
+      expect(await readSpanNames(cluster, node, [1, 2, 3, 4])).toEqual(expectedNames([1, 2, 3, 4]));
   });
 
-  test('no read is linearizable, and an answer says what it is', async () => {
-    const cluster = await founded('ap');
+  test('reads report that they are stale, and linearizable reads are rejected', async () => {
+    const cluster = await startCluster('ap');
     const [n1] = cluster.nodes;
     await write(cluster, n1, [1]);
     expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'ap', consistency: 'stale', undrainedMembers: [] });
-    expect(await refusal(cluster.read(n1, 1, 'linearizable'))).toBe(
+    expect(await describeRejection(cluster.read(n1, 1, 'linearizable'))).toBe(
       'conflict: the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
     );
   });
 
-  test('a linearizable read that waited while the cluster switched to ap is refused (rule D2)', async () => {
-    const cluster = await founded('cp');
+  test('rejects a linearizable read that was pending during the switch to AP (rule D2)', async () => {
+    const cluster = await startCluster('cp');
     const [n1] = cluster.nodes;
     await write(cluster, n1, [1]);
     const round = Promise.withResolvers<LogIndex>();
-    const waits = vi.spyOn(Replica.prototype, 'linearize').mockReturnValueOnce(round.promise);
-    onTestFinished(() => waits.mockRestore());
-    const answer = refusal(n1.runningStore.read(makeTraceId(1), 'linearizable'));
+    const linearize = vi.spyOn(Replica.prototype, 'linearize').mockReturnValueOnce(round.promise);
+    onTestFinished(() => linearize.mockRestore());
+    const rejection = describeRejection(n1.runningStore.read(makeTraceId(1), 'linearizable'));
     await cluster.runFor(10);
-    expect(waits).toHaveBeenCalledTimes(1);
+    expect(linearize).toHaveBeenCalledTimes(1);
     await switchTo(cluster, n1, 'ap');
     round.resolve(asIndex(1));
-    expect(await cluster.scheduler.complete(answer)).toMatch(/^conflict: the cluster is in mode ap/);
+    expect(await cluster.scheduler.complete(rejection)).toMatch(/^conflict: the cluster is in mode ap/);
   });
 
-  test('a node that is stopped copies what it took first, so its disk may go (H11)', async () => {
-    const cluster = await founded('ap');
+  test('a node drains its local log before stopping, so its disk can be discarded (H11)', async () => {
+    const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;
     await write(cluster, n3, [1]);
     await cluster.scheduler.complete(n3.stop());
     n3.disk.wipe();
     await cluster.runFor(500);
-    for (const node of [n1, n2]) expect(await shown(cluster, node, [1])).toEqual(textsOf([1]));
+    for (const node of [n1, n2]) expect(await readSpanNames(cluster, node, [1])).toEqual(expectedNames([1]));
   });
 
-  test('a damaged block of the own log is named and lost, and all others arrive (H12)', async () => {
-    const cluster = await founded('ap');
+  test('logs a corrupt block of the local log as lost, and replicates all others (H12)', async () => {
+    const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;
     for (const node of [n1, n2]) node.crash();
     await cluster.runFor(1_000);
@@ -128,12 +129,12 @@ describe('in mode ap', () => {
     await cluster.start(n1, n2, n3);
     await cluster.runUntil(() => n3.runningStore.ready && n3.runningStore.cluster.unreplicated.blocks === 0);
     await cluster.waitUntilCaughtUp();
-    expect(await shown(cluster, n1, [1, 2, 3])).toEqual(textsOf([1, 3]));
+    expect(await readSpanNames(cluster, n1, [1, 2, 3])).toEqual(expectedNames([1, 3]));
     expect(n3.logLines.filter((line) => line.startsWith('error: a block of spans'))).toHaveLength(1);
   });
 
-  test('blocks that the disk forgot are counted, and later ones are not taken for them (H4)', async () => {
-    const cluster = await founded('ap');
+  test('reports blocks that the disk lost, and does not mistake later blocks for them (H4)', async () => {
+    const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;
     await write(cluster, n3, [1, 2]);
     await cluster.runFor(500);
@@ -150,13 +151,13 @@ describe('in mode ap', () => {
     await cluster.start(n1, n2);
     await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
     await cluster.waitUntilCaughtUp();
-    expect(await shown(cluster, n1, [1, 2, 4, 5])).toEqual(textsOf([1, 2, 4, 5]));
+    expect(await readSpanNames(cluster, n1, [1, 2, 4, 5])).toEqual(expectedNames([1, 2, 4, 5]));
   });
 });
 
-describe('a switch', () => {
-  test('reaches every node, there and back, and each says by what it acknowledges', async () => {
-    const cluster = await founded('cp');
+describe('mode switch', () => {
+  test('reaches every node in both directions, and each acknowledgement reports its mode', async () => {
+    const cluster = await startCluster('cp');
     const [n1, n2, n3] = cluster.nodes;
     expect(await write(cluster, n1, [1])).toEqual(['cp']);
     expect(await switchTo(cluster, n2, 'ap')).toMatchObject({ mode: 'ap', epoch: 1 });
@@ -165,22 +166,23 @@ describe('a switch', () => {
     expect(await switchTo(cluster, n3, 'cp', 1)).toMatchObject({ mode: 'cp', epoch: 2 });
     expect(await write(cluster, n3, [3])).toEqual(['cp']);
     await cluster.runUntil(() => n1.runningStore.cluster.mode.unsettled.length === 0);
-    for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2, 3])).toEqual(textsOf([1, 2, 3]));
+    for (const node of cluster.nodes)
+      expect(await readSpanNames(cluster, node, [1, 2, 3])).toEqual(expectedNames([1, 2, 3]));
     expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'cp', consistency: 'linearizable' });
   });
 
-  test('to the mode in force changes nothing, and one that names an old epoch is refused', async () => {
-    const cluster = await founded('cp');
+  test('is a no-op for the current mode, and is rejected with a stale epoch', async () => {
+    const cluster = await startCluster('cp');
     const [n1] = cluster.nodes;
     expect(await switchTo(cluster, n1, 'cp')).toMatchObject({ mode: 'cp', epoch: 0 });
     await switchTo(cluster, n1, 'ap');
-    expect(await refusal(switchTo(cluster, n1, 'cp', 0))).toBe(
+    expect(await describeRejection(switchTo(cluster, n1, 'cp', 0))).toBe(
       'conflict: the mode has changed in the meantime (epoch 1, mode ap): look at `quorate cluster status`, then retry',
     );
   });
 
-  test('that a node misses leaves it in ap: linearizable reads name it until its spans have come (H7, H10)', async () => {
-    const cluster = await founded('ap');
+  test('a partitioned node stays in AP mode, and linearizable reads list it until it has drained (H7, H10)', async () => {
+    const cluster = await startCluster('ap');
     const [n1, , n3] = cluster.nodes;
     isolate(cluster, n3);
     await cluster.runFor(3_000);
@@ -188,7 +190,7 @@ describe('a switch', () => {
     expect(await write(cluster, n1, [1])).toEqual(['cp']);
     expect(await write(cluster, n3, [2])).toEqual(['ap']);
     await cluster.runFor(1_000);
-    expect(await shown(cluster, n3, [2])).toEqual(textsOf([2]));
+    expect(await readSpanNames(cluster, n3, [2])).toEqual(expectedNames([2]));
     expect(await read(cluster, n1, 2)).toMatchObject({
       trace: null,
       consistency: 'linearizable',
@@ -197,11 +199,11 @@ describe('a switch', () => {
     cluster.network.heal();
     await cluster.runUntil(() => n1.runningStore.cluster.mode.unsettled.length === 0);
     expect(await read(cluster, n1, 2)).toMatchObject({ undrainedMembers: [] });
-    for (const node of cluster.nodes) expect(await shown(cluster, node, [1, 2])).toEqual(textsOf([1, 2]));
+    for (const node of cluster.nodes) expect(await readSpanNames(cluster, node, [1, 2])).toEqual(expectedNames([1, 2]));
   });
 
-  test('is not over for a node that starts again before its spans have come: reads name it (H7)', async () => {
-    const cluster = await founded('ap', 1_000);
+  test('a node that restarts before draining stays undrained until its spans arrive (H7)', async () => {
+    const cluster = await startCluster('ap', 1_000);
     const [n1, n2, n3] = cluster.nodes;
     await write(cluster, n1, [2, 3, 4, 5, 6, 7, 8, 9]);
     await cluster.runFor(1_000);
@@ -211,27 +213,27 @@ describe('a switch', () => {
     const span = { trace: 1, resource: 'r', scope: 's', text, startNs: 1, endNs: 2 };
     await cluster.scheduler.complete(n3.runningStore.write(encodeTestExport([span])));
     await switchTo(cluster, n1, 'cp');
-    // It hears of the switch, and its spans do not get through.
+    // n3 receives the switch, but its spans do not get through.
     cluster.network.heal();
     for (const other of [n1, n2]) cluster.network.cut(n3.id, other.id, 'large');
     await cluster.runUntil(() => n3.runningStore.cluster.mode.epoch === 2);
     n3.crash();
-    // So it needs the others before it looks into its own log.
+    // The corrupt entry forces n3 to contact its peers before it opens its local log.
     n3.corruptEntry(1);
     cluster.network.heal();
     const started = n3.start();
     await cluster.runUntil(() => n1.runningStore.cluster.mode.unsettled.length === 0);
-    expect(await shown(cluster, n1, [1])).toEqual([text]);
+    expect(await readSpanNames(cluster, n1, [1])).toEqual([text]);
     await started;
   });
 
-  test('to ap waits for the last node of an old version', async () => {
+  test('to AP is rejected while a member runs an old version', async () => {
     const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
     const [n1, , n3] = cluster.nodes;
     n3.formats = { oldest: 1, newest: 1 };
     await cluster.start(...cluster.nodes);
     await cluster.waitUntilCaughtUp();
-    expect(await refusal(switchTo(cluster, n1, 'ap'))).toBe(
+    expect(await describeRejection(switchTo(cluster, n1, 'ap'))).toBe(
       'conflict: mode ap needs Quorate 0.3 or newer on every member: upgrade them first. `quorate cluster status` shows their versions',
     );
   });
@@ -249,8 +251,8 @@ describe('--mode', () => {
     );
   });
 
-  test('is a warning once the cluster has another mode, and changes nothing (H13)', async () => {
-    const cluster = await founded('cp');
+  test('only causes a warning once the cluster is in a different mode (H13)', async () => {
+    const cluster = await startCluster('cp');
     const [n1, n2, n3] = cluster.nodes;
     await switchTo(cluster, n1, 'ap');
     for (const node of [n1, n2, n3]) node.crash();
@@ -261,28 +263,28 @@ describe('--mode', () => {
   });
 });
 
-describe('a member that leaves in mode ap (H11)', () => {
+describe('removing a member in AP mode (H11)', () => {
   const removal = { kind: 'remove', node: asNodeId('n3'), replaces: null, expected: null } as const;
 
-  test('copies its spans first, and from then on takes none', async () => {
-    const cluster = await founded('ap');
+  test('drains the member first, after which it rejects writes', async () => {
+    const cluster = await startCluster('ap');
     const [n1, , n3] = cluster.nodes;
     await write(cluster, n3, [1]);
     await cluster.scheduler.complete(n1.runningStore.cluster.changeMembers(removal));
-    expect(await shown(cluster, n1, [1])).toEqual(textsOf([1]));
+    expect(await readSpanNames(cluster, n1, [1])).toEqual(expectedNames([1]));
     await cluster.runFor(15_000);
-    expect(await refusal(write(cluster, n3, [2]))).toMatch(/^unavailable: /);
+    expect(await describeRejection(write(cluster, n3, [2]))).toMatch(/^unavailable: /);
   });
 
-  test('goes without them only by force, if it is away', async () => {
-    const cluster = await founded('ap');
+  test('requires force if the member is unreachable', async () => {
+    const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;
     isolate(cluster, n3);
     await cluster.runFor(3_000);
     const [leader = n1] = [n1, n2].filter((node) => node === cluster.leader);
-    expect(await refusal(cluster.scheduler.complete(leader.runningStore.cluster.changeMembers(removal)))).toMatch(
-      /^conflict: n3 is not connected, and may have acknowledged spans in mode ap that no other node has/,
-    );
+    expect(
+      await describeRejection(cluster.scheduler.complete(leader.runningStore.cluster.changeMembers(removal))),
+    ).toMatch(/^conflict: n3 is not connected, and may have acknowledged spans in mode ap that no other node has/);
     const { configuration } = await cluster.scheduler.complete(
       leader.runningStore.cluster.changeMembers({ ...removal, force: true }),
     );

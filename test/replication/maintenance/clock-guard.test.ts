@@ -1,4 +1,4 @@
-/** Which clocks are believed: for the time in entries, and for what expires by age (rule E3). */
+/** Which clocks are trusted for timestamping entries and for expiry by age (rule E3). */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -10,35 +10,38 @@ import type { ClockReading } from '../../../src/platform/clock.ts';
 
 const second = 1_000;
 const day = 86_400 * second;
-const tolerance = limits.clockToleranceMs;
+const toleranceMs = limits.clockToleranceMs;
 
-describe('bounds of the median', () => {
+describe('median bounds', () => {
   const anyClocks = fc.array(fc.integer({ min: -9, max: 9 }), { minLength: 1, maxLength: 7 });
-  const middle = (clocks: readonly number[]): [number, number] => {
-    const sorted = clocks.toSorted((left, right) => left - right);
+  const computeMedians = (clocks: readonly number[]): [number, number] => {
+    const sorted = clocks.toSorted((a, b) => a - b);
     return [sorted[Math.ceil(clocks.length / 2) - 1] ?? NaN, sorted[Math.floor(clocks.length / 2)] ?? NaN];
   };
 
-  test('hold the median of all clocks, whatever those show that were not heard, and no bound could be tighter (invariant K1)', () => {
+  test('are the tightest bounds on the true median for any values of the unknown clocks (invariant K1)', () => {
     fc.assert(
       fc.property(anyClocks, fc.nat(6), (clocks, hidden) => {
-        const heard = clocks.slice(Math.min(hidden, clocks.length - 1));
-        const unheard = clocks.length - heard.length;
-        const bounds = computeMedianBounds(heard, clocks.length);
-        if (heard.length <= clocks.length / 2) {
+        const known = clocks.slice(Math.min(hidden, clocks.length - 1));
+        const unknownCount = clocks.length - known.length;
+        const bounds = computeMedianBounds(known, clocks.length);
+        if (known.length <= clocks.length / 2) {
           expect(bounds).toBeNull();
           return;
         }
-        const [low, high] = middle(clocks);
+        const [low, high] = computeMedians(clocks);
         expect(bounds?.lower).toBeLessThanOrEqual(low);
         expect(bounds?.upper).toBeGreaterThanOrEqual(high);
-        const all = (shown: number): number[] => [...heard, ...Array<number>(unheard).fill(shown)];
-        expect(bounds).toEqual({ lower: middle(all(-Infinity))[0], upper: middle(all(Infinity))[1] });
+        const withUnknownAt = (value: number): number[] => [...known, ...Array<number>(unknownCount).fill(value)];
+        expect(bounds).toEqual({
+          lower: computeMedians(withUnknownAt(-Infinity))[0],
+          upper: computeMedians(withUnknownAt(Infinity))[1],
+        });
       }),
     );
   });
 
-  test('of five, two jumped and two down: the wrong clock is not the median, though it is that of the three', () => {
+  test('with two of five clocks wrong and two unknown, the bounds still include the correct clock', () => {
     expect(computeMedianBounds([100, 900, 900], 5)).toEqual({ lower: 100, upper: 900 });
     expect(computeMedianBounds([900, 900], 5)).toBeNull();
   });
@@ -52,14 +55,14 @@ const [n1, n2, n3, n4, n5] = ['n1#a', 'n2#b', 'n3#c', 'n4#d', 'n5#e'].map(asRepl
   ReplicaId,
 ];
 
-/** n1 on a day of its own, with what it has heard of the others. */
-class Stage {
-  /** True time is `start` + this. */
+/** The clock guard of n1, with a controllable local clock and controllable peer readings. */
+class Fixture {
+  /** The true time is `startMs` plus this value. */
   monotonicMs = 5_000;
-  /** What is wrong with n1's clock. */
-  offMs = 0;
+  /** The error of n1's wall clock. */
+  skewMs = 0;
   configuration: Configuration | null;
-  readonly told = new Map<ReplicaId, ClockReading>();
+  readonly readings = new Map<ReplicaId, ClockReading>();
   readonly log: string[] = [];
   readonly guard: ClockGuard;
 
@@ -76,213 +79,220 @@ class Stage {
         error: (_, line) => this.log.push(line),
       },
       configuration: () => this.configuration,
-      getClockReading: (replica) => this.told.get(replica) ?? null,
+      getClockReading: (replica) => this.readings.get(replica) ?? null,
     });
   }
 
   get trueMs(): number {
-    return start + this.monotonicMs;
+    return startMs + this.monotonicMs;
   }
   get now(): ClockReading {
-    return { wallMs: this.trueMs + this.offMs, monotonicMs: this.monotonicMs };
+    return { wallMs: this.trueMs + this.skewMs, monotonicMs: this.monotonicMs };
   }
 
-  hear(replica: ReplicaId, offMs = 0): void {
-    this.told.set(replica, { wallMs: this.trueMs + offMs, monotonicMs: this.monotonicMs });
+  receiveReading(replica: ReplicaId, skewMs = 0): void {
+    this.readings.set(replica, { wallMs: this.trueMs + skewMs, monotonicMs: this.monotonicMs });
   }
 
-  /** As leader of a log of which all before `expiredMs` has expired. */
-  look(expiredMs: number | null = this.trueMs - 7 * day): number | null {
+  /**
+   * Updates the guard as the leader of a log whose entries before `expiredMs` have expired. Returns the expiry time.
+   */
+  pollAsLeader(expiredMs: number | null = this.trueMs - 7 * day): number | null {
     this.guard.update(this.now, { expiredMs });
     return this.guard.expiryTimeMs;
   }
 
-  follow(): void {
+  pollAsFollower(): void {
     this.guard.update(this.now, null);
   }
 
-  /** Looks four times a second, and hears these clocks as often. */
+  /** Receives readings from `others` and polls as the leader, four times per second. */
   runFor(durationMs: number, others: readonly ReplicaId[] = [n2, n3], expiredMs?: number | null): number | null {
     let expiry: number | null = null;
-    for (let passed = 0; passed < durationMs; passed += 250) {
+    for (let elapsed = 0; elapsed < durationMs; elapsed += 250) {
       this.monotonicMs += 250;
-      for (const replica of others) this.hear(replica);
-      expiry = this.look(expiredMs);
+      for (const replica of others) this.receiveReading(replica);
+      expiry = this.pollAsLeader(expiredMs);
     }
     return expiry;
   }
 }
-const start = 1_800_000_000_000;
+const startMs = 1_800_000_000_000;
 
-describe('the time of an entry', () => {
-  test('is the own clock, at most a minute off the bounds', () => {
-    const stage = new Stage();
-    stage.hear(n2);
-    stage.hear(n3, 2 * second);
-    const at = (offMs: number): number => {
-      stage.offMs = offMs;
-      return stage.guard.entryTimeMs(stage.now, 0) - stage.trueMs;
+describe('entry time', () => {
+  test('is the local clock, clamped to within a minute of the median bounds', () => {
+    const fixture = new Fixture();
+    fixture.receiveReading(n2);
+    fixture.receiveReading(n3, 2 * second);
+    const getEntrySkewMs = (skewMs: number): number => {
+      fixture.skewMs = skewMs;
+      return fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs;
     };
-    expect([at(0), at(1_500), at(30 * second), at(-30 * second)]).toEqual([0, 1_500, 30 * second, -30 * second]);
-    // The median is the clock of n3 when that of n1 is ahead, and of n2 when it is behind.
-    expect(at(8 * day)).toBe(2 * second + tolerance);
-    expect(at(-8 * day)).toBe(-tolerance);
+    expect([
+      getEntrySkewMs(0),
+      getEntrySkewMs(1_500),
+      getEntrySkewMs(30 * second),
+      getEntrySkewMs(-30 * second),
+    ]).toEqual([0, 1_500, 30 * second, -30 * second]);
+    // The median is n3's clock when n1 is ahead, and n2's when n1 is behind.
+    expect(getEntrySkewMs(8 * day)).toBe(2 * second + toleranceMs);
+    expect(getEntrySkewMs(-8 * day)).toBe(-toleranceMs);
   });
 
-  test('is the own clock alone while no majority was heard, and where there is no cluster yet', () => {
-    const stage = new Stage([n1, n2, n3, n4, n5]);
-    stage.offMs = 8 * day;
-    stage.hear(n2);
-    expect(stage.guard.entryTimeMs(stage.now, 0)).toBe(stage.trueMs + 8 * day);
-    stage.hear(n3);
-    stage.hear(n4);
-    expect(stage.guard.entryTimeMs(stage.now, 0)).toBe(stage.trueMs + tolerance);
-    stage.configuration = null;
-    expect(stage.guard.entryTimeMs(stage.now, 0)).toBe(stage.trueMs + 8 * day);
+  test('is the unclamped local clock without readings from a majority, or before bootstrap', () => {
+    const fixture = new Fixture([n1, n2, n3, n4, n5]);
+    fixture.skewMs = 8 * day;
+    fixture.receiveReading(n2);
+    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
+    fixture.receiveReading(n3);
+    fixture.receiveReading(n4);
+    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + toleranceMs);
+    fixture.configuration = null;
+    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
   });
 
-  test('goes by what was said in the last minute, as if those clocks had run on', () => {
-    const stage = new Stage();
-    stage.hear(n2);
-    stage.hear(n3);
-    stage.offMs = 8 * day;
-    stage.monotonicMs += limits.clockReportMs;
-    expect(stage.guard.entryTimeMs(stage.now, 0)).toBe(stage.trueMs + tolerance);
-    stage.monotonicMs += 1;
-    expect(stage.guard.entryTimeMs(stage.now, 0)).toBe(stage.trueMs + 8 * day);
+  test('extrapolates readings from the last minute, and ignores older ones', () => {
+    const fixture = new Fixture();
+    fixture.receiveReading(n2);
+    fixture.receiveReading(n3);
+    fixture.skewMs = 8 * day;
+    fixture.monotonicMs += limits.clockReportMs;
+    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + toleranceMs);
+    fixture.monotonicMs += 1;
+    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
   });
 
-  test('is that of another voter where the own clock is behind the log, and so is wrong', () => {
-    const stage = new Stage();
-    stage.offMs = -8 * day;
-    stage.hear(n2);
-    const { trueMs } = stage;
-    // One of three is away: nobody else could say which of the two is right.
-    expect(stage.guard.entryTimeMs(stage.now, trueMs - 10 * second)).toBe(trueMs);
-    expect(stage.guard.entryTimeMs(stage.now, trueMs - 9 * day)).toBe(trueMs - 8 * day);
-    // Nobody's clock is ahead of the log: the core does not go back.
-    expect(stage.guard.entryTimeMs(stage.now, trueMs + second)).toBe(trueMs - 8 * day);
-    // A clock that is ahead of what the median can be is none to go by.
-    stage.hear(n2, 0);
-    stage.hear(n3, 8 * day);
-    expect(stage.guard.entryTimeMs(stage.now, trueMs + second)).toBe(trueMs - tolerance);
+  test("falls back to another voter's clock if the local clock is behind the log", () => {
+    const fixture = new Fixture();
+    fixture.skewMs = -8 * day;
+    fixture.receiveReading(n2);
+    const { trueMs } = fixture;
+    // One of the three voters is down, so only the log can break the tie.
+    expect(fixture.guard.entryTimeMs(fixture.now, trueMs - 10 * second)).toBe(trueMs);
+    expect(fixture.guard.entryTimeMs(fixture.now, trueMs - 9 * day)).toBe(trueMs - 8 * day);
+    // No clock is ahead of the log. The Raft core keeps entry times from decreasing.
+    expect(fixture.guard.entryTimeMs(fixture.now, trueMs + second)).toBe(trueMs - 8 * day);
+    // A clock beyond the upper bound of the median is not used.
+    fixture.receiveReading(n2, 0);
+    fixture.receiveReading(n3, 8 * day);
+    expect(fixture.guard.entryTimeMs(fixture.now, trueMs + second)).toBe(trueMs - toleranceMs);
   });
 
-  test('stands still while nobody bears the own clock out, but for the first entry of all', () => {
-    const stage = new Stage();
-    stage.offMs = 8 * day;
-    expect(stage.guard.entryTimeMs(stage.now, stage.trueMs - second)).toBe(stage.trueMs - second);
-    expect(stage.guard.entryTimeMs(stage.now, 0)).toBe(stage.trueMs + 8 * day);
+  test('does not advance while no peer confirms the local clock, except for the very first entry', () => {
+    const fixture = new Fixture();
+    fixture.skewMs = 8 * day;
+    expect(fixture.guard.entryTimeMs(fixture.now, fixture.trueMs - second)).toBe(fixture.trueMs - second);
+    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
   });
 
-  test('can be told once a majority was heard', () => {
-    const stage = new Stage();
-    expect(stage.guard.hasQuorumOfReadings(stage.now)).toBe(false);
-    stage.hear(n3);
-    expect(stage.guard.hasQuorumOfReadings(stage.now)).toBe(true);
-    stage.monotonicMs += limits.clockReportMs + 1;
-    expect(stage.guard.hasQuorumOfReadings(stage.now)).toBe(false);
+  test('has a quorum only while readings from a majority are fresh', () => {
+    const fixture = new Fixture();
+    expect(fixture.guard.hasQuorumOfReadings(fixture.now)).toBe(false);
+    fixture.receiveReading(n3);
+    expect(fixture.guard.hasQuorumOfReadings(fixture.now)).toBe(true);
+    fixture.monotonicMs += limits.clockReportMs + 1;
+    expect(fixture.guard.hasQuorumOfReadings(fixture.now)).toBe(false);
   });
 
-  test('while the members change, both halves count', () => {
-    const stage = new Stage([n1, n4, n5]);
-    stage.configuration = { ...createVoterConfiguration([n1, n4, n5]), outgoing: [n1, n2, n3] };
-    stage.offMs = 8 * day;
-    for (const replica of [n4, n5]) stage.hear(replica, 3 * day);
-    expect(stage.guard.entryTimeMs(stage.now, 0) - stage.trueMs).toBe(8 * day);
-    for (const replica of [n2, n3]) stage.hear(replica);
-    expect(stage.guard.entryTimeMs(stage.now, 0) - stage.trueMs).toBe(3 * day + tolerance);
-    stage.offMs = -8 * day;
-    expect(stage.guard.entryTimeMs(stage.now, 0) - stage.trueMs).toBe(-tolerance);
+  test('considers both voter sets during joint consensus', () => {
+    const fixture = new Fixture([n1, n4, n5]);
+    fixture.configuration = { ...createVoterConfiguration([n1, n4, n5]), outgoing: [n1, n2, n3] };
+    fixture.skewMs = 8 * day;
+    for (const replica of [n4, n5]) fixture.receiveReading(replica, 3 * day);
+    expect(fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(8 * day);
+    for (const replica of [n2, n3]) fixture.receiveReading(replica);
+    expect(fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(3 * day + toleranceMs);
+    fixture.skewMs = -8 * day;
+    expect(fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(-toleranceMs);
   });
 });
 
-describe('the time that age goes by (invariant K2)', () => {
-  test('is the least of the own clock and the lower bound', () => {
-    const stage = new Stage();
-    stage.runFor(second);
-    stage.hear(n2, 5 * second);
-    stage.hear(n3, 9 * second);
-    expect(stage.look()).toBe(stage.trueMs);
-    stage.hear(n2, -5 * second);
-    stage.hear(n3, -9 * second);
-    stage.monotonicMs += 30 * second;
-    expect(stage.look()).toBe(stage.trueMs - 5 * second);
-    stage.offMs = -50 * second;
-    expect(stage.look()).toBe(stage.trueMs - 50 * second);
+describe('expiry time (invariant K2)', () => {
+  test('is the minimum of the local clock and the lower bound', () => {
+    const fixture = new Fixture();
+    fixture.runFor(second);
+    fixture.receiveReading(n2, 5 * second);
+    fixture.receiveReading(n3, 9 * second);
+    expect(fixture.pollAsLeader()).toBe(fixture.trueMs);
+    fixture.receiveReading(n2, -5 * second);
+    fixture.receiveReading(n3, -9 * second);
+    fixture.monotonicMs += 30 * second;
+    expect(fixture.pollAsLeader()).toBe(fixture.trueMs - 5 * second);
+    fixture.skewMs = -50 * second;
+    expect(fixture.pollAsLeader()).toBe(fixture.trueMs - 50 * second);
   });
 
-  test('of five, two jumped and two down: nothing expires by the wrong clock', () => {
-    const stage = new Stage([n1, n2, n3, n4, n5]);
-    stage.offMs = 8 * day;
-    for (let passed = 0; passed < 3_600; passed += 1) {
-      stage.monotonicMs += second;
-      stage.hear(n2, 8 * day);
-      stage.hear(n3);
-      expect(stage.look() ?? 0).toBeLessThanOrEqual(stage.trueMs);
+  test('ignores the wrong clocks when two of five have jumped and two are down', () => {
+    const fixture = new Fixture([n1, n2, n3, n4, n5]);
+    fixture.skewMs = 8 * day;
+    for (let elapsed = 0; elapsed < 3_600; elapsed += 1) {
+      fixture.monotonicMs += second;
+      fixture.receiveReading(n2, 8 * day);
+      fixture.receiveReading(n3);
+      expect(fixture.pollAsLeader() ?? 0).toBeLessThanOrEqual(fixture.trueMs);
     }
   });
 
-  test('begins where the log does, and grows by ten seconds a second until it is there', () => {
-    const stage = new Stage();
-    const expiredMs = stage.trueMs - 8 * day;
-    for (const replica of [n2, n3]) stage.hear(replica);
-    expect(stage.look(expiredMs)).toBe(expiredMs + 7 * day);
-    expect(stage.runFor(60 * second, [n2, n3], expiredMs)).toBe(expiredMs + 7 * day + 600 * second);
-    expect(stage.runFor(2 * 3_600 * second, [n2, n3], expiredMs)).toBe(expiredMs + 7 * day + 10 * 7_260 * second);
-    expect(stage.runFor(2 * 3_600 * second, [n2, n3], expiredMs)).toBe(stage.trueMs);
+  test("starts from the log's expired time, and catches up at ten seconds per second", () => {
+    const fixture = new Fixture();
+    const expiredMs = fixture.trueMs - 8 * day;
+    for (const replica of [n2, n3]) fixture.receiveReading(replica);
+    expect(fixture.pollAsLeader(expiredMs)).toBe(expiredMs + 7 * day);
+    expect(fixture.runFor(60 * second, [n2, n3], expiredMs)).toBe(expiredMs + 7 * day + 600 * second);
+    expect(fixture.runFor(2 * 3_600 * second, [n2, n3], expiredMs)).toBe(expiredMs + 7 * day + 10 * 7_260 * second);
+    expect(fixture.runFor(2 * 3_600 * second, [n2, n3], expiredMs)).toBe(fixture.trueMs);
   });
 
-  test('what the pace leaves over is not saved up, also not while there is an alarm', () => {
-    const stage = new Stage([n1]);
-    const expiredMs = stage.trueMs - 7 * day;
-    expect(stage.runFor(3_600 * second, [], expiredMs)).toBe(stage.trueMs);
-    // The only clock there is: nobody can say that it is wrong.
-    stage.offMs = 8 * day;
-    const before = stage.trueMs;
-    expect(stage.runFor(limits.clockReportMs, [], expiredMs)).toBeNull();
-    const after = stage.runFor(10 * second, [], expiredMs);
+  test('does not accumulate unused catch-up allowance, even during an alarm', () => {
+    const fixture = new Fixture([n1]);
+    const expiredMs = fixture.trueMs - 7 * day;
+    expect(fixture.runFor(3_600 * second, [], expiredMs)).toBe(fixture.trueMs);
+    // With a single voter, no other clock can contradict the jump.
+    fixture.skewMs = 8 * day;
+    const before = fixture.trueMs;
+    expect(fixture.runFor(limits.clockReportMs, [], expiredMs)).toBeNull();
+    const after = fixture.runFor(10 * second, [], expiredMs);
     expect(after).toBeGreaterThan(before);
     expect(after).toBeLessThanOrEqual(before + 11 * 10 * second);
   });
 
-  test('a base that came from elsewhere needs no pace', () => {
-    const stage = new Stage();
-    const expiredMs = stage.trueMs - 100 * day;
-    stage.runFor(second, [n2, n3], expiredMs);
-    expect(stage.look(stage.trueMs - 8 * day)).toBe(stage.trueMs - day);
+  test('skips ahead without throttling when the base advances externally', () => {
+    const fixture = new Fixture();
+    const expiredMs = fixture.trueMs - 100 * day;
+    fixture.runFor(second, [n2, n3], expiredMs);
+    expect(fixture.pollAsLeader(fixture.trueMs - 8 * day)).toBe(fixture.trueMs - day);
   });
 
-  test('a new term of office begins anew', () => {
-    const stage = new Stage();
-    stage.runFor(second);
-    expect(stage.look()).toBe(stage.trueMs);
-    stage.follow();
-    expect(stage.guard.expiryTimeMs).toBeNull();
-    stage.monotonicMs += second;
-    expect(stage.look(stage.trueMs - 9 * day)).toBe(stage.trueMs - 2 * day);
+  test('is reset when the node becomes the leader again', () => {
+    const fixture = new Fixture();
+    fixture.runFor(second);
+    expect(fixture.pollAsLeader()).toBe(fixture.trueMs);
+    fixture.pollAsFollower();
+    expect(fixture.guard.expiryTimeMs).toBeNull();
+    fixture.monotonicMs += second;
+    expect(fixture.pollAsLeader(fixture.trueMs - 9 * day)).toBe(fixture.trueMs - 2 * day);
   });
 
-  test('there is none where nothing can expire, by setting or for want of entries', () => {
-    const kept = new Stage([n1, n2, n3], null);
-    expect([kept.runFor(second), kept.guard.alarm]).toEqual([null, null]);
-    const empty = new Stage();
+  test('is null without an age limit or without entries', () => {
+    const noAgeLimit = new Fixture([n1, n2, n3], null);
+    expect([noAgeLimit.runFor(second), noAgeLimit.guard.alarm]).toEqual([null, null]);
+    const empty = new Fixture();
     expect([empty.runFor(second, [n2, n3], null), empty.guard.alarm]).toEqual([null, null]);
-    expect(empty.look()).not.toBeNull();
+    expect(empty.pollAsLeader()).not.toBeNull();
   });
 });
 
 describe('a clock jumps while the last report of a stopped voter is still wrong', () => {
-  function jumpAfterStaleReport(staleOffMs: number, ownOffMs: number): Stage {
-    const stage = new Stage();
-    stage.runFor(second);
-    stage.hear(n2, staleOffMs);
-    stage.runFor(10 * second, [n3]);
-    stage.offMs = ownOffMs;
-    return stage;
+  function jumpAfterStaleReport(staleSkewMs: number, localSkewMs: number): Fixture {
+    const fixture = new Fixture();
+    fixture.runFor(second);
+    fixture.receiveReading(n2, staleSkewMs);
+    fixture.runFor(10 * second, [n3]);
+    fixture.skewMs = localSkewMs;
+    return fixture;
   }
 
-  test('both are behind: entries take the time of the right clock', () => {
+  test('both are behind: entries use the time of the correct clock', () => {
     const { guard, now, trueMs } = jumpAfterStaleReport(-day, -6 * day);
     expect(guard.entryTimeMs(now, trueMs - 3_600 * second)).toBe(trueMs);
   });
@@ -290,88 +300,88 @@ describe('a clock jumps while the last report of a stopped voter is still wrong'
   test.each([
     ['behind', -day, -6 * day],
     ['ahead', 6 * day, day],
-  ])('both are %s: nothing expires, and an alarm is raised until a majority agrees', (_, staleOffMs, ownOffMs) => {
-    const stage = jumpAfterStaleReport(staleOffMs, ownOffMs);
-    expect(stage.runFor(second, [n3])).toBeNull();
-    expect(stage.guard.safeTimeMs(stage.now)).toBeNull();
-    expect(stage.guard.alarm).toMatch(/no majority/);
-    stage.offMs = 0;
-    expect(stage.runFor(second, [n3])).toBe(stage.trueMs);
-    expect(stage.guard.alarm).toBeNull();
+  ])('both are %s: nothing expires, and an alarm is raised until a majority agrees', (_, staleSkewMs, localSkewMs) => {
+    const fixture = jumpAfterStaleReport(staleSkewMs, localSkewMs);
+    expect(fixture.runFor(second, [n3])).toBeNull();
+    expect(fixture.guard.safeTimeMs(fixture.now)).toBeNull();
+    expect(fixture.guard.alarm).toMatch(/no majority/);
+    fixture.skewMs = 0;
+    expect(fixture.runFor(second, [n3])).toBe(fixture.trueMs);
+    expect(fixture.guard.alarm).toBeNull();
   });
 });
 
-describe('the alarm', () => {
-  test('of a clock that jumps, at the next look, until it is right again; it is logged once', () => {
-    const stage = new Stage();
-    expect(stage.runFor(10 * second)).not.toBeNull();
-    stage.offMs = 8 * day;
-    stage.monotonicMs += 1;
-    expect(stage.look()).toBeNull();
-    expect(stage.guard.alarm).toBe(
+describe('clock alarm', () => {
+  test('is raised at the first poll after a jump, logged once, and cleared when the clock is corrected', () => {
+    const fixture = new Fixture();
+    expect(fixture.runFor(10 * second)).not.toBeNull();
+    fixture.skewMs = 8 * day;
+    fixture.monotonicMs += 1;
+    expect(fixture.pollAsLeader()).toBeNull();
+    expect(fixture.guard.alarm).toBe(
       'the clock of this node is 691200 s ahead of the clocks of the voters: set it right (NTP). Until then no spans expire by age while this node is the leader',
     );
-    expect(stage.runFor(10 * second)).toBeNull();
-    stage.offMs = -61 * second;
-    expect(stage.runFor(250)).toBeNull();
-    expect(stage.guard.alarm).toMatch(/^the clock of this node is 61 s behind the clocks of the voters/);
-    stage.offMs = -60 * second;
-    expect([stage.runFor(250), stage.guard.alarm]).toEqual([expect.any(Number), null]);
-    expect(stage.log).toEqual([
+    expect(fixture.runFor(10 * second)).toBeNull();
+    fixture.skewMs = -61 * second;
+    expect(fixture.runFor(250)).toBeNull();
+    expect(fixture.guard.alarm).toMatch(/^the clock of this node is 61 s behind the clocks of the voters/);
+    fixture.skewMs = -60 * second;
+    expect([fixture.runFor(250), fixture.guard.alarm]).toEqual([expect.any(Number), null]);
+    expect(fixture.log).toEqual([
       expect.stringContaining('691200 s ahead'),
       'the clock alarm is over; no action is needed',
     ]);
   });
 
-  test('is not raised by a leader that has yet to hear the others; a minute later it is', () => {
-    const stage = new Stage();
-    expect([stage.look(), stage.guard.alarm]).toEqual([null, null]);
-    expect(stage.runFor(limits.clockReportMs, [])).toBeNull();
-    expect(stage.guard.alarm).toBeNull();
-    stage.runFor(250, []);
-    expect(stage.guard.alarm).toMatch(/^this leader has not heard the clocks of a majority/);
-    expect(stage.runFor(250, [n3])).not.toBeNull();
-    expect(stage.guard.alarm).toBeNull();
+  test('is raised by a new leader only after a minute without readings from a majority', () => {
+    const fixture = new Fixture();
+    expect([fixture.pollAsLeader(), fixture.guard.alarm]).toEqual([null, null]);
+    expect(fixture.runFor(limits.clockReportMs, [])).toBeNull();
+    expect(fixture.guard.alarm).toBeNull();
+    fixture.runFor(250, []);
+    expect(fixture.guard.alarm).toMatch(/^this leader has not heard the clocks of a majority/);
+    expect(fixture.runFor(250, [n3])).not.toBeNull();
+    expect(fixture.guard.alarm).toBeNull();
   });
 
-  test('for want of a majority is for those whose entries expire by age, while they lead', () => {
-    const follower = new Stage();
-    for (let passed = 0; passed < 70; passed += 1) {
+  test('for a missing majority is raised only on a leader with an age limit', () => {
+    const follower = new Fixture();
+    for (let elapsed = 0; elapsed < 70; elapsed += 1) {
       follower.monotonicMs += second;
-      follower.follow();
+      follower.pollAsFollower();
     }
-    expect([follower.look(), follower.guard.alarm]).toEqual([null, null]);
-    const kept = new Stage([n1, n2, n3], null);
-    kept.runFor(70 * second, []);
-    expect(kept.guard.alarm).toBeNull();
+    expect([follower.pollAsLeader(), follower.guard.alarm]).toEqual([null, null]);
+    const noAgeLimit = new Fixture([n1, n2, n3], null);
+    noAgeLimit.runFor(70 * second, []);
+    expect(noAgeLimit.guard.alarm).toBeNull();
   });
 
-  test('a follower tells of its own clock, too', () => {
-    const stage = new Stage();
-    stage.offMs = -day;
-    for (const replica of [n2, n3]) stage.hear(replica);
-    stage.follow();
-    expect(stage.guard.alarm).toContain('86400 s behind');
+  test('is also raised by a follower whose clock is wrong', () => {
+    const fixture = new Fixture();
+    fixture.skewMs = -day;
+    for (const replica of [n2, n3]) fixture.receiveReading(replica);
+    fixture.pollAsFollower();
+    expect(fixture.guard.alarm).toContain('86400 s behind');
   });
 
-  test('a lone voter that jumps is told of it for a minute; one of three is not, where it jumps back to the others', () => {
-    const lone = new Stage([n1]);
+  test("lasts a minute after a sole voter's clock jumps, and is not raised for a jump back into agreement", () => {
+    const lone = new Fixture([n1]);
     expect(lone.runFor(second, [])).not.toBeNull();
-    lone.offMs = 8 * day;
+    lone.skewMs = 8 * day;
     expect(lone.runFor(250, [])).toBeNull();
     expect(lone.guard.alarm).toMatch(/^the clock of this node jumped 691200 s ahead, and there is no other voter/);
     expect(lone.runFor(limits.clockReportMs + 250, [])).not.toBeNull();
     expect(lone.guard.alarm).toBeNull();
-    const stage = new Stage();
-    stage.offMs = day;
-    stage.runFor(second);
-    stage.offMs = 0;
-    expect(stage.runFor(250)).not.toBeNull();
+    const fixture = new Fixture();
+    fixture.skewMs = day;
+    fixture.runFor(second);
+    fixture.skewMs = 0;
+    expect(fixture.runFor(250)).not.toBeNull();
   });
 });
 
 describe('in a cluster', () => {
-  test('nodes tell one another their clocks: whoever is wrong says so in its status', async () => {
+  test('nodes exchange clock readings, and only the skewed node reports an alarm', async () => {
     const { cluster, leader, followers } = await startReadyCluster(1_000);
     expect(cluster.nodes.map((node) => node.runningStore.cluster.status.clockAlarm)).toEqual([null, null, null]);
     followers[0].skew.offsetMs = 8 * day;

@@ -1,4 +1,4 @@
-/** How much space is enough, on disks of every size (rule A5). */
+/** Free space watermarks for disks of all sizes (rule A5). */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import type { SpaceLevel } from '../../../src/platform/disk-space.ts';
@@ -12,43 +12,43 @@ import {
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;
 
-interface Disk {
+interface DiskOptions {
   readonly totalBytes?: number;
-  readonly before?: SpaceLevel;
+  readonly previousLevel?: SpaceLevel;
   readonly hasBallast?: boolean;
 }
 
-function levelAt(
+function computeLevel(
   freeBytes: number,
-  { totalBytes = 100 * GiB, before = 'ample', hasBallast = true }: Disk = {},
+  { totalBytes = 100 * GiB, previousLevel = 'ample', hasBallast = true }: DiskOptions = {},
 ): SpaceLevel {
   const ballastBytes = hasBallast ? getBallastBytes(totalBytes) : 0;
-  return computeSpaceLevel({ freeBytes, totalBytes, ballastBytes }, before);
+  return computeSpaceLevel({ freeBytes, totalBytes, ballastBytes }, previousLevel);
 }
 
-test('data is taken down to 5 % of a disk, and on large ones down to 2 GiB', () => {
-  for (const [totalBytes, mark] of [
+test('the low watermark is 5% of the disk, capped at 2 GiB', () => {
+  for (const [totalBytes, watermark] of [
     [2 * GiB, 0.1 * GiB],
     [40 * GiB, 2 * GiB],
     [100 * GiB, 2 * GiB],
     [20_000 * GiB, 2 * GiB],
   ] as const) {
-    expect(levelAt(Math.ceil(mark), { totalBytes })).toBe('ample');
-    expect(levelAt(Math.floor(mark) - 1, { totalBytes })).toBe('low');
+    expect(computeLevel(Math.ceil(watermark), { totalBytes })).toBe('ample');
+    expect(computeLevel(Math.floor(watermark) - 1, { totalBytes })).toBe('low');
   }
 });
 
-test('another amount may be set, and never brings the low mark down to the reserve', () => {
-  const set = { percent: 10, bytes: Infinity };
-  expect(getLowWatermark(100 * GiB, set)).toBe(10 * GiB);
-  expect(computeSpaceLevel({ freeBytes: 9 * GiB, totalBytes: 100 * GiB, ballastBytes: 64 * MiB }, 'ample', set)).toBe(
-    'low',
-  );
+test('the low watermark is configurable, but always stays above the reserve', () => {
+  const custom = { percent: 10, bytes: Infinity };
+  expect(getLowWatermark(100 * GiB, custom)).toBe(10 * GiB);
+  expect(
+    computeSpaceLevel({ freeBytes: 9 * GiB, totalBytes: 100 * GiB, ballastBytes: 64 * MiB }, 'ample', custom),
+  ).toBe('low');
   for (const totalBytes of [MiB, 256 * MiB, 100 * GiB])
     expect(getLowWatermark(totalBytes, { percent: 0, bytes: 0 })).toBeGreaterThan(getMinStartupBytes(totalBytes));
 });
 
-test('small disks have marks that do not vanish with them', () => {
+test('small disks have minimum watermarks', () => {
   expect([getLowWatermark(GiB), getMinStartupBytes(GiB), getBallastBytes(GiB)]).toEqual([64 * MiB, 32 * MiB, 64 * MiB]);
   expect([getLowWatermark(256 * MiB), getMinStartupBytes(256 * MiB), getBallastBytes(256 * MiB)]).toEqual([
     32 * MiB,
@@ -57,7 +57,7 @@ test('small disks have marks that do not vanish with them', () => {
   ]);
 });
 
-test.each([MiB, 64 * MiB, GiB, 10_000 * GiB])('the marks of a disk of %i bytes stand in their order', (totalBytes) => {
+test.each([MiB, 64 * MiB, GiB, 10_000 * GiB])('the watermarks of a disk of %i bytes are ordered', (totalBytes) => {
   const reserve = getMinStartupBytes(totalBytes);
   expect(reserve).toBeGreaterThan(0);
   expect(getLowWatermark(totalBytes)).toBeGreaterThan(reserve);
@@ -65,13 +65,13 @@ test.each([MiB, 64 * MiB, GiB, 10_000 * GiB])('the marks of a disk of %i bytes s
   expect(getBallastBytes(totalBytes)).toBeLessThanOrEqual(limits.ballastBytes);
 });
 
-test('what the ballast lacks is not there to be used: who lives on it appends nothing', () => {
-  expect(levelAt(64 * MiB, { hasBallast: false })).toBe('reserve');
-  expect(levelAt(32 * MiB, { totalBytes: GiB })).toBe('low');
-  expect(levelAt(32 * MiB + 64 * MiB, { totalBytes: GiB, hasBallast: false })).toBe('low');
+test('space that the missing ballast needs does not count as free', () => {
+  expect(computeLevel(64 * MiB, { hasBallast: false })).toBe('reserve');
+  expect(computeLevel(32 * MiB, { totalBytes: GiB })).toBe('low');
+  expect(computeLevel(32 * MiB + 64 * MiB, { totalBytes: GiB, hasBallast: false })).toBe('low');
 });
 
-describe('once it was too little', () => {
+describe('hysteresis', () => {
   test.each<[number, SpaceLevel, SpaceLevel]>([
     [2.2 * GiB, 'ample', 'ample'],
     [2.2 * GiB, 'low', 'low'],
@@ -81,11 +81,11 @@ describe('once it was too little', () => {
     [39 * MiB, 'reserve', 'low'],
     [2.2 * GiB, 'reserve', 'low'],
     [2.5 * GiB, 'reserve', 'ample'],
-  ])('%i bytes after %s: %s', (freeBytes, before, level) => {
-    expect(levelAt(freeBytes, { before })).toBe(level);
+  ])('%i free bytes at level %s give level %s', (freeBytes, previousLevel, level) => {
+    expect(computeLevel(freeBytes, { previousLevel })).toBe(level);
   });
 });
 
-test('a file system that does not tell its size is believed to have space', () => {
-  expect(levelAt(0, { totalBytes: 0 })).toBe('ample');
+test('a file system that reports no size is assumed to have space', () => {
+  expect(computeLevel(0, { totalBytes: 0 })).toBe('ample');
 });

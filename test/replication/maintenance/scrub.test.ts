@@ -1,4 +1,4 @@
-/** The scrub finds damage that nobody reads, while others can mend it, and delays nobody (rules F2, F3). */
+/** The scrub finds corruption in data that is never read, while peers can still repair it (rules F2, F3). */
 import { expect, test } from 'vitest';
 import { bucketKey, openRecord, sealRecord } from '../../../src/store/index/index-records.ts';
 import { decodePostings, encodePostings } from '../../../src/store/index/postings.ts';
@@ -14,37 +14,37 @@ import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { type ClusterNode, scrubRestMs, StoreCluster } from '../../service/store-cluster.ts';
 
-const traces = Array.from({ length: 12 }, (_, at) => at + 1);
-/** Long enough for a pass over so little, and for the repair. */
+const traces = Array.from({ length: 12 }, (_, i) => i + 1);
+/** Long enough for one pass over this small log, and for the repair. */
 const passMs = 10_000;
 
-async function twelveTraces(): Promise<{
+async function startClusterWithTraces(): Promise<{
   cluster: StoreCluster;
   nodes: readonly [ClusterNode, ClusterNode];
-  old: number;
+  oldIndex: number;
 }> {
   const cluster = new StoreCluster({ logVerifyBytes: 600 });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   const { leader } = cluster;
-  if (leader === null) throw new Error('somebody leads');
+  if (leader === null) throw new Error('expected a leader');
   const other = cluster.nodes.find((node) => node !== leader);
-  if (other === undefined) throw new Error('nobody follows');
-  const entryOf = await cluster.write(leader, traces);
+  if (other === undefined) throw new Error('expected a follower');
+  const entryByTrace = await cluster.write(leader, traces);
   await cluster.waitUntilCaughtUp();
   await cluster.runFor(1_000);
-  return { cluster, nodes: [other, leader], old: entryOf.get(4) ?? 0 };
+  return { cluster, nodes: [other, leader], oldIndex: entryByTrace.get(4) ?? 0 };
 }
 
-test('an old entry is damaged and nobody reads it: the scrub meets it, and it is fetched from a peer', async () => {
-  const { cluster, nodes, old } = await twelveTraces();
-  const [victim, whole] = nodes;
+test('finds a corrupt entry that is never read, and repairs it from a peer', async () => {
+  const { cluster, nodes, oldIndex } = await startClusterWithTraces();
+  const [victim, healthy] = nodes;
   victim.crash();
-  victim.corruptEntry(old);
+  victim.corruptEntry(oldIndex);
   await cluster.start(victim);
   await cluster.waitUntilCaughtUp();
   await cluster.runFor(passMs);
-  expect(victim.readEntryFromDisk(old)).toBe(whole.readEntryFromDisk(old));
+  expect(victim.readEntryFromDisk(oldIndex)).toBe(healthy.readEntryFromDisk(oldIndex));
   expect(victim.logLines).toContain(
     'warn: the scrub found damage in the log; this node repairs it from another node by itself',
   );
@@ -52,20 +52,20 @@ test('an old entry is damaged and nobody reads it: the scrub meets it, and it is
   expect(victim.store?.cluster.logRepairs).toEqual({ damaged: 0, repaired: 1 });
 });
 
-test('damage below what memory still keeps is mended from there, also with nobody else', async () => {
-  const { cluster, nodes, old } = await twelveTraces();
+test('repairs a corrupt entry from the cache, even with all peers down', async () => {
+  const { cluster, nodes, oldIndex } = await startClusterWithTraces();
   const [victim, other] = nodes;
-  const before = victim.readEntryFromDisk(old);
+  const before = victim.readEntryFromDisk(oldIndex);
   for (const node of cluster.nodes) if (node !== victim) node.crash();
-  victim.corruptEntry(old);
+  victim.corruptEntry(oldIndex);
   await cluster.runFor(passMs + scrubRestMs);
-  expect(victim.readEntryFromDisk(old)).toBe(before);
+  expect(victim.readEntryFromDisk(oldIndex)).toBe(before);
   expect(victim.store?.cluster.logRepairs).toEqual({ damaged: 0, repaired: 1 });
   expect(other.store).toBeNull();
 });
 
-test('a sound log: every entry is read, nothing is found, and the next pass comes after a rest', async () => {
-  const { cluster, nodes } = await twelveTraces();
+test('finds nothing in a healthy log, and starts another pass after a delay', async () => {
+  const { cluster, nodes } = await startClusterWithTraces();
   const [node] = nodes;
   await cluster.runFor(passMs);
   const status = node.store?.cluster.scrubStatus;
@@ -76,11 +76,11 @@ test('a sound log: every entry is read, nothing is found, and the next pass come
   expect(node.store?.cluster.scrubStatus?.entries).toBeGreaterThan(status?.entries ?? Infinity);
 });
 
-test('a block that the index does not find through a trace in it: the index is rebuilt', async () => {
-  const { cluster, nodes } = await twelveTraces();
+test('rebuilds the index if a trace does not map to its block', async () => {
+  const { cluster, nodes } = await startClusterWithTraces();
   const [victim] = nodes;
   await cluster.scheduler.complete(victim.stop());
-  forgetOneBlock(victim);
+  clearFirstBucket(victim);
   await cluster.start(victim);
   await cluster.waitUntilCaughtUp();
   await cluster.runFor(passMs);
@@ -92,14 +92,14 @@ test('a block that the index does not find through a trace in it: the index is r
   for (const trace of traces) expect(await cluster.readSpanNames(victim, trace)).toEqual([`span of ${trace}`]);
 });
 
-test('what a trim took while it was read is no damage, and the scrub goes on behind it', async () => {
+test('skips entries that are trimmed during a pass, without reporting corruption', async () => {
   const machine = new Machine(1);
   const entries: Entry[] = [];
-  const end = (): LogPosition => entries.map(getPosition).at(-1) ?? emptyLog;
-  while (entries.length < 12) entries.push(makeEntryAfter(end(), { payload: new Uint8Array(0) }));
+  const getEnd = (): LogPosition => entries.map(getPosition).at(-1) ?? emptyLog;
+  while (entries.length < 12) entries.push(makeEntryAfter(getEnd(), { payload: new Uint8Array(0) }));
   let base = 0;
-  const read: number[] = [];
-  const baseAt = (index: number): BaseRecord => ({
+  const readIndexes: number[] = [];
+  const makeBase = (index: number): BaseRecord => ({
     clusterId: 'c1',
     position: entries.slice(0, index).map(getPosition).at(-1) ?? emptyLog,
     timeMs: 0,
@@ -111,12 +111,12 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
     platform: machine.platform,
     log: {
       get base() {
-        return baseAt(base);
+        return makeBase(base);
       },
     },
     entries: {
       readStored: async (index) => {
-        read.push(index);
+        readIndexes.push(index);
         if (index === 3) base = 8;
         if (index <= base) throw new CorruptEntryError(index, 'it is missing');
         return entries[index - 1] ?? null;
@@ -130,13 +130,13 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
     passDelayMs: 1_000_000,
   });
   await machine.scheduler.run({ afterEvent: () => scrub.status.lastPassMs !== null });
-  expect(read).toEqual([1, 2, 3, 9, 10, 11, 12]);
+  expect(readIndexes).toEqual([1, 2, 3, 9, 10, 11, 12]);
   expect(scrub.status.findings).toBe(0);
   scrub.stop();
 });
 
-/** The first trace in the index leads nowhere any more; every checksum fits. */
-function forgetOneBlock(node: ClusterNode): void {
+/** Empties the posting lists of the index's first bucket, keeping its checksum valid. */
+function clearFirstBucket(node: ClusterNode): void {
   const index = node.disk.keyValue('index');
   for (let window = 0; window < traces.length; window += 1) {
     for (let bucket = 0; bucket < 256; bucket += 1) {

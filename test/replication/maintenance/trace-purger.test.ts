@@ -1,4 +1,4 @@
-/** Deleted traces leave the disk of a node: real LevelDB, read byte by byte. */
+/** Deleted traces must leave no bytes on a node's disk. The first test searches the files of a real LevelDB. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -37,25 +37,25 @@ import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 
 const secret = 'Ada-Lovelace-4711';
-const kept = 'Charles-Babbage-12';
+const retained = 'Charles-Babbage-12';
 
-/** Entry n has spans of the traces n and n + 1; entry 21 has some of trace 5, too. */
-function entries(platform: Platform, count: number): Entry[] {
-  const made: Entry[] = [];
-  for (let at = 1; at <= count; at += 1) {
-    const spans = [at === 21 ? 5 : at, at + 1].map((trace): TestSpan => ({
-      ...{ trace, startNs: at, endNs: at + 5, scope: 'http' },
+/** Entry n has spans of traces n and n + 1, except that entry 21 has trace 5 instead of trace 21. */
+function buildEntries(platform: Platform, count: number): Entry[] {
+  const built: Entry[] = [];
+  for (let index = 1; index <= count; index += 1) {
+    const spans = [index === 21 ? 5 : index, index + 1].map((trace): TestSpan => ({
+      ...{ trace, startNs: index, endNs: index + 5, scope: 'http' },
       resource: trace === 5 ? `resource of ${secret}` : 'shop',
-      text: trace === 5 ? secret : trace === 6 ? kept : `operation ${at}`,
+      text: trace === 5 ? secret : trace === 6 ? retained : `operation ${index}`,
     }));
     const request = encodeTestExport(spans);
     const builder = new BlockBuilder({ codec: platform.codec, bootId: 'ab'.repeat(16) });
     builder.add(request, walkExportSync(request, limits));
-    const last = made.at(-1);
-    const { payload } = builder.seal(at, 1_000, 2);
-    made.push(makeEntryAfter(last === undefined ? emptyLog : getPosition(last), { payload }));
+    const last = built.at(-1);
+    const { payload } = builder.seal(index, 1_000, 2);
+    built.push(makeEntryAfter(last === undefined ? emptyLog : getPosition(last), { payload }));
   }
-  return made;
+  return built;
 }
 
 async function openNode(dataDir: string) {
@@ -74,8 +74,11 @@ async function openNode(dataDir: string) {
   return { ...common, entries: reader, index };
 }
 
-/** What `quorate verify` says of deletions, if the log and the index are sound. These tests have no hard state. */
-async function verified(dataDir: string): Promise<Partial<VerifiedDirectory>> {
+/**
+ * Runs `quorate verify`, asserts that the log and the index are intact, and returns its deletion counts. Hard state
+ * findings are ignored, because these tests have no hard state.
+ */
+async function verifyDeletions(dataDir: string): Promise<Partial<VerifiedDirectory>> {
   const findings: Finding[] = [];
   const onFinding = (finding: Finding): void => void (finding.part !== 'hard state' && findings.push(finding));
   const { deletedTraces, uncleanBlocks } = await verifyDirectory({
@@ -86,88 +89,85 @@ async function verified(dataDir: string): Promise<Partial<VerifiedDirectory>> {
   return { deletedTraces, uncleanBlocks };
 }
 
-// LevelDB may still have in memory what it is told to replace.
+// Without a restart, the old bytes may still be in LevelDB's memtable.
 test.each([
-  ['that was stored long ago', true],
-  ['that has just been stored', false],
-])(
-  'nothing of a deleted trace %s is left in any file, packed or unpacked, and all is sound',
-  async (_, startsAgain) => {
-    const dataDir = mkdtempSync(join(tmpdir(), 'quorate-cleaner-'));
-    onTestFinished(() => rmSync(dataDir, { recursive: true }));
-    let node = await openNode(dataDir);
-    const [lost, ...reversed] = entries(node.platform, 21).toReversed();
-    const blocks = reversed.toReversed();
-    const record: TombstoneRecord = {
-      ...{ previous: emptyLog, deletion: 1, isLast: true, ticket: null, by: null, atMs: 0, spans: 2 },
-      traceIds: makeTraceId(5),
-    };
-    const payload = encodeTombstoneRecord(record);
-    const draft = makeEntryAfter(getPosition(blocks[19] as Entry), { payload, term: 2 });
-    const erase = sealEntry({ ...draft, kind: 'erase' });
-    const written = [...blocks, erase];
-    // The leader of an entry died, and the next one has never seen it.
-    node.log.stage({ sequence: 1, truncateFrom: null, entries: [...blocks, lost as Entry] });
-    await node.log.flush();
-    node.log.stage({ sequence: 2, truncateFrom: erase.index, entries: [erase] });
-    await node.log.flush();
-    for (const entry of written) node.index.apply(entry);
-    if (startsAgain) {
-      await node.index.close();
-      await node.log.close();
-      expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([secret, kept]);
-      expect(await verified(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 2 });
-      node = await openNode(dataDir);
-    }
-    const tombstones = new TombstoneTable();
-    const fingerprint = computeFingerprint(makeTraceId(5));
-    const cleaned = new Set<LogIndex>();
-    const cleaner = new TracePurger({
-      ...node,
-      tombstones,
-      localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => true },
-      unpurged: {
-        isEmpty: true,
-        find: async () => (await node.index.lookup(fingerprint)).filter((block) => !cleaned.has(block)),
-        markPurged: (block) => cleaned.add(block),
-      },
-    });
-    cleaner.poll();
-    expect(cleaner.state.cleanTo).toBe(0);
-    tombstones.apply({ ...record, index: erase.index });
-    // What it rewrote stays in memory, too, for other nodes.
-    cleaner.poll();
-    await cleaner.idle();
-    expect(cleaner.state.cleanTo).toBe(21);
-    expect(cleaned).toEqual(new Set([4, 5]));
-    expect(await node.index.lookup(fingerprint)).toEqual([]);
-    expect(await node.index.lookup(computeFingerprint(makeTraceId(6)))).toEqual([5, 6]);
-    expect(await node.log.compactor.readPurgeRecord()).toMatchObject({ cleanTo: 21, blocks: [] });
+  ['stored before a restart', true],
+  ['that was just stored', false],
+])('purges a trace %s from all files, compressed or not, and leaves the directory valid', async (_, restarts) => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'quorate-purger-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  let node = await openNode(dataDir);
+  const [uncommitted, ...reversed] = buildEntries(node.platform, 21).toReversed();
+  const blocks = reversed.toReversed();
+  const record: TombstoneRecord = {
+    ...{ previous: emptyLog, deletion: 1, isLast: true, ticket: null, by: null, atMs: 0, spans: 2 },
+    traceIds: makeTraceId(5),
+  };
+  const payload = encodeTombstoneRecord(record);
+  const draft = makeEntryAfter(getPosition(blocks[19] as Entry), { payload, term: 2 });
+  const tombstoneEntry = sealEntry({ ...draft, kind: 'erase' });
+  const written = [...blocks, tombstoneEntry];
+  // A leader appended an entry and crashed, and its successor overwrites that entry.
+  node.log.stage({ sequence: 1, truncateFrom: null, entries: [...blocks, uncommitted as Entry] });
+  await node.log.flush();
+  node.log.stage({ sequence: 2, truncateFrom: tombstoneEntry.index, entries: [tombstoneEntry] });
+  await node.log.flush();
+  for (const entry of written) node.index.apply(entry);
+  if (restarts) {
     await node.index.close();
     await node.log.close();
-    expect(await findStoredKeywords(dataDir, [secret, kept])).toEqual([kept]);
+    expect(await findStoredKeywords(dataDir, [secret, retained])).toEqual([secret, retained]);
+    expect(await verifyDeletions(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 2 });
+    node = await openNode(dataDir);
+  }
+  const tombstones = new TombstoneTable();
+  const fingerprint = computeFingerprint(makeTraceId(5));
+  const purged = new Set<LogIndex>();
+  const purger = new TracePurger({
+    ...node,
+    tombstones,
+    localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => true },
+    unpurged: {
+      isEmpty: true,
+      find: async () => (await node.index.lookup(fingerprint)).filter((block) => !purged.has(block)),
+      markPurged: (block) => purged.add(block),
+    },
+  });
+  purger.poll();
+  expect(purger.state.cleanTo).toBe(0);
+  tombstones.apply({ ...record, index: tombstoneEntry.index });
+  // Rewritten entries also stay in memory, for other nodes.
+  purger.poll();
+  await purger.idle();
+  expect(purger.state.cleanTo).toBe(21);
+  expect(purged).toEqual(new Set([4, 5]));
+  expect(await node.index.lookup(fingerprint)).toEqual([]);
+  expect(await node.index.lookup(computeFingerprint(makeTraceId(6)))).toEqual([5, 6]);
+  expect(await node.log.compactor.readPurgeRecord()).toMatchObject({ cleanTo: 21, blocks: [] });
+  await node.index.close();
+  await node.log.close();
+  expect(await findStoredKeywords(dataDir, [secret, retained])).toEqual([retained]);
 
-    expect(await verified(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 0 });
-  },
-);
+  expect(await verifyDeletions(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 0 });
+});
 
-/** A cleaner of these entries, without a disk. */
-function cleanerOf(
+/** Creates a purger over in-memory entries. */
+function createPurger(
   machine: Machine,
   stored: Map<LogIndex, Entry>,
-  { damaged, onIndexed = () => undefined }: { readonly damaged?: LogIndex; readonly onIndexed?: () => void },
+  { corruptIndex, onIndexed = () => undefined }: { readonly corruptIndex?: LogIndex; readonly onIndexed?: () => void },
   log: { base: { readonly position: LogPosition } | null; deletedTo: number } = { base: null, deletedTo: 0 },
 ) {
   const tombstones = new TombstoneTable();
-  const erase = (deletion: number): void =>
+  const addTombstone = (deletion: number): void =>
     tombstones.apply({
       ...{ previous: emptyLog, deletion, isLast: true, ticket: null, by: null, atMs: 0, spans: 1 },
       ...{ traceIds: makeTraceId(deletion), index: asIndex(10 + deletion) },
     });
-  const unclean = new Set(stored.keys());
+  const unpurgedBlocks = new Set(stored.keys());
   const disk = {
     hasDroppedWindows: false,
-    hasTrimmedOwnBlocks: false,
+    hasTrimmedLocalBlocks: false,
     compacted: [] as (readonly [first: number, last: number])[],
   };
   const index = {
@@ -178,9 +178,9 @@ function cleanerOf(
       return new Map<LogIndex, Error>();
     },
   };
-  const cleaner = new TracePurger({
+  const purger = new TracePurger({
     ...{ platform: machine.platform, logger: silentLogger, tombstones },
-    localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => !disk.hasTrimmedOwnBlocks },
+    localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => !disk.hasTrimmedLocalBlocks },
     log: {
       get base() {
         return log.base as BlockLog['base'];
@@ -196,90 +196,96 @@ function cleanerOf(
     },
     entries: {
       readStored: async (block) => {
-        if (block === damaged) throw new CorruptEntryError(block, 'its checksum is wrong');
+        if (block === corruptIndex) throw new CorruptEntryError(block, 'its checksum is wrong');
         return stored.get(block) ?? null;
       },
       rewrite: async (entry) => stored.set(entry.index, entry).has(entry.index),
     },
     index,
-    unpurged: { isEmpty: true, find: async () => [...unclean], markPurged: (block) => unclean.delete(block) },
+    unpurged: {
+      isEmpty: true,
+      find: async () => [...unpurgedBlocks],
+      markPurged: (block) => unpurgedBlocks.delete(block),
+    },
   });
-  return { cleaner, erase, erased: tombstones, unclean, index, disk };
+  return { purger, addTombstone, tombstones, unpurgedBlocks, index, disk };
 }
 
-test('a deletion that comes while a block is cleaned for another one counts for this block, too', async () => {
+test('applies a deletion that arrives while the block is being purged for another one', async () => {
   const machine = new Machine(1);
-  const [first] = entries(machine.platform, 1) as [Entry];
+  const [first] = buildEntries(machine.platform, 1) as [Entry];
   const stored = new Map([[first.index, first]]);
-  const { cleaner, erase, erased } = cleanerOf(machine, stored, { onIndexed: () => erased.size === 1 && erase(2) });
-  erase(1);
-  cleaner.poll();
-  await machine.wait(cleaner.idle());
-  const left = stored.get(first.index) ?? first;
-  expect(readSpanCount(left.payload)).toBe(0);
-  expect(findHashError(left)).toBeNull();
+  const { purger, addTombstone, tombstones } = createPurger(machine, stored, {
+    onIndexed: () => tombstones.size === 1 && addTombstone(2),
+  });
+  addTombstone(1);
+  purger.poll();
+  await machine.wait(purger.idle());
+  const rewritten = stored.get(first.index) ?? first;
+  expect(readSpanCount(rewritten.payload)).toBe(0);
+  expect(findHashError(rewritten)).toBeNull();
 });
 
-test('a node that knows a deletion from its disk is not clean before it has applied the log up to there', async () => {
+test('does not report a deletion loaded from disk as purged until the index has caught up to it', async () => {
   const machine = new Machine(1);
-  const [first] = entries(machine.platform, 1) as [Entry];
+  const [first] = buildEntries(machine.platform, 1) as [Entry];
   const stored = new Map([[first.index, first]]);
-  const { cleaner, erase, unclean, index } = cleanerOf(machine, stored, {});
-  // The node has started with an empty index, which names no block yet.
+  const { purger, addTombstone, unpurgedBlocks, index } = createPurger(machine, stored, {});
+  // The node started with an empty index, which lists no blocks yet.
   index.applied = emptyLog.index;
-  unclean.clear();
-  erase(1);
-  cleaner.poll();
-  await machine.wait(cleaner.idle());
-  expect(cleaner.state.cleanTo).toBe(0);
+  unpurgedBlocks.clear();
+  addTombstone(1);
+  purger.poll();
+  await machine.wait(purger.idle());
+  expect(purger.state.cleanTo).toBe(0);
 
   index.applied = asIndex(11);
-  unclean.add(first.index);
+  unpurgedBlocks.add(first.index);
   await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
-  cleaner.poll();
-  await machine.wait(cleaner.idle());
-  expect(cleaner.state.cleanTo).toBe(11);
+  purger.poll();
+  await machine.wait(purger.idle());
+  expect(purger.state.cleanTo).toBe(11);
   expect(readSpanCount((stored.get(first.index) ?? first).payload)).toBe(1);
 });
 
-test('a damaged block does not keep the others from being cleaned, and the node does not call itself clean', async () => {
+test('a corrupt block does not prevent purging the others, but keeps the purge incomplete', async () => {
   const machine = new Machine(1);
-  const stored = new Map(entries(machine.platform, 3).map((entry) => [entry.index, entry]));
-  const { cleaner, erase, unclean } = cleanerOf(machine, stored, { damaged: asIndex(2) });
-  erase(3);
-  cleaner.poll();
-  await machine.wait(cleaner.idle());
+  const stored = new Map(buildEntries(machine.platform, 3).map((entry) => [entry.index, entry]));
+  const { purger, addTombstone, unpurgedBlocks } = createPurger(machine, stored, { corruptIndex: asIndex(2) });
+  addTombstone(3);
+  purger.poll();
+  await machine.wait(purger.idle());
   expect([...stored.values()].map(({ payload }) => readSpanCount(payload))).toEqual([2, 2, 1]);
-  expect([...unclean]).toEqual([2]);
-  expect(cleaner.state).toEqual({ cleanTo: 0, sinceMs: null });
+  expect([...unpurgedBlocks]).toEqual([2]);
+  expect(purger.state).toEqual({ cleanTo: 0, sinceMs: null });
 });
 
-test('a block that expires while it is cleaned counts until the disk has deleted it and its window, and compacted both', async () => {
+test('a block that expires during a purge is pending until it and its window are deleted and compacted', async () => {
   const machine = new Machine(1);
-  const made = entries(machine.platform, 3);
+  const built = buildEntries(machine.platform, 3);
   const log = { base: null as { position: LogPosition } | null, deletedTo: 0 };
-  const expire = (): void => void (log.base = { position: getPosition(made[1] as Entry) });
-  const { cleaner, erase, disk } = cleanerOf(
+  const expire = (): void => void (log.base = { position: getPosition(built[1] as Entry) });
+  const { purger, addTombstone, disk } = createPurger(
     machine,
-    new Map(made.map((entry) => [entry.index, entry])),
+    new Map(built.map((entry) => [entry.index, entry])),
     { onIndexed: expire },
     log,
   );
-  erase(1);
-  const looked = async (): Promise<number> => {
+  addTombstone(1);
+  const pollOnce = async (): Promise<number> => {
     await machine.wait(new Promise<void>((resolve) => machine.scheduler.after(limits.cleaningEveryMs, resolve)));
-    cleaner.poll();
-    await machine.wait(cleaner.idle());
-    return cleaner.state.cleanTo;
+    purger.poll();
+    await machine.wait(purger.idle());
+    return purger.state.cleanTo;
   };
-  expect(await looked()).toBe(0);
+  expect(await pollOnce()).toBe(0);
   log.deletedTo = 2;
   disk.hasDroppedWindows = true;
-  expect(await looked()).toBe(0);
+  expect(await pollOnce()).toBe(0);
   disk.hasDroppedWindows = false;
-  disk.hasTrimmedOwnBlocks = true;
-  expect(await looked()).toBe(0);
-  disk.hasTrimmedOwnBlocks = false;
-  expect(await looked()).toBe(11);
+  disk.hasTrimmedLocalBlocks = true;
+  expect(await pollOnce()).toBe(0);
+  disk.hasTrimmedLocalBlocks = false;
+  expect(await pollOnce()).toBe(11);
   expect(disk.compacted).toContainEqual([0, 2]);
 });

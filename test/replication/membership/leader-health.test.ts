@@ -1,37 +1,37 @@
-/** A leader with a slow disk makes room, once, and only for one that is better off (rule G3). */
+/** A leader with a slow disk transfers leadership once, and only to a voter with a better disk (rule G3). */
 import { describe, expect, test } from 'vitest';
 import { encodeTestExport } from '../../store/export-fixtures.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 
-interface Stage {
+interface Fixture {
   readonly cluster: StoreCluster;
   readonly leader: ClusterNode;
 }
 
-async function readyCluster(): Promise<Stage> {
+async function startCluster(): Promise<Fixture> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   const { leader } = cluster;
-  if (leader === null) throw new Error('somebody leads');
+  if (leader === null) throw new Error('expected a leader');
   return { cluster, leader };
 }
 
-/** A disk whose synced writes take so long. */
+/** Sets the latency range of the node's synced writes. */
 function slowDown(node: ClusterNode, syncMs: readonly [number, number]): void {
   node.disk.latency = { ...node.disk.latency, syncMs, slowChance: 0 };
 }
 
-let traces = 0;
+let traceCount = 0;
 
-/** Somebody writes all the time, through any node; what becomes of a write at a change of leader is not the point here. */
-async function writeFor({ cluster }: Stage, durationMs: number): Promise<void> {
+/** Writes continuously through all nodes. Failures are ignored, because a leader change may interrupt a write. */
+async function writeFor({ cluster }: Fixture, durationMs: number): Promise<void> {
   const deadlineMs = cluster.scheduler.nowMs + durationMs;
   while (cluster.scheduler.nowMs < deadlineMs) {
-    traces += 1;
-    const span = { trace: traces, resource: 'r', scope: 's', text: 'span', startNs: 1, endNs: 2 };
-    const node = cluster.nodes[traces % 3];
+    traceCount += 1;
+    const span = { trace: traceCount, resource: 'r', scope: 's', text: 'span', startNs: 1, endNs: 2 };
+    const node = cluster.nodes[traceCount % 3];
     await cluster.scheduler.complete(
       Promise.resolve(node?.runningStore.write(encodeTestExport([span])).catch(() => undefined)),
     );
@@ -39,77 +39,77 @@ async function writeFor({ cluster }: Stage, durationMs: number): Promise<void> {
   }
 }
 
-const handOvers = ({ cluster }: Stage): string[] =>
+const getTransferWarnings = ({ cluster }: Fixture): string[] =>
   cluster.nodes.flatMap(({ id, logLines }) =>
     logLines.filter((line) => line.startsWith('warn: the disk of this leader')).map((line) => `${id} ${line}`),
   );
 
-const termOf = (node: ClusterNode): number => node.runningStore.cluster.replicaStatus?.term ?? 0;
+const getTerm = (node: ClusterNode): number => node.runningStore.cluster.replicaStatus?.term ?? 0;
 
 describe('a leader with a slow disk', () => {
-  test('hands over after some seconds to one that is not slow, and every node tells of it', async () => {
-    const stage = await readyCluster();
-    const { cluster, leader } = stage;
-    const [slow, quick] = cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode];
+  test('transfers leadership to a fast voter after a few seconds, and every node reports it', async () => {
+    const fixture = await startCluster();
+    const { cluster, leader } = fixture;
+    const [slow, fast] = cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode];
     slowDown(leader, [100, 150]);
     slowDown(slow, [90, 140]);
-    await writeFor(stage, 4_000);
+    await writeFor(fixture, 4_000);
     expect(cluster.leader?.id).toBe(leader.id);
-    await writeFor(stage, 15_000);
-    expect(cluster.leader?.id).toBe(quick.id);
-    expect(handOvers(stage)).toEqual([
-      `${leader.id} warn: the disk of this leader has a problem (slow disk), so it hands over to ${quick.id}`,
+    await writeFor(fixture, 15_000);
+    expect(cluster.leader?.id).toBe(fast.id);
+    expect(getTransferWarnings(fixture)).toEqual([
+      `${leader.id} warn: the disk of this leader has a problem (slow disk), so it hands over to ${fast.id}`,
     ]);
     for (const node of cluster.nodes)
       expect(node.runningStore.cluster.status.lastHandOver).toMatchObject({
         from: leader.id,
-        to: quick.id,
+        to: fast.id,
         why: 'slow disk',
       });
   });
 
-  deepTest('whose disk only stalled for a moment stays', async () => {
-    const stage = await readyCluster();
-    const { cluster, leader } = stage;
+  deepTest('remains the leader after a brief slowdown', async () => {
+    const fixture = await startCluster();
+    const { cluster, leader } = fixture;
     slowDown(leader, [100, 150]);
-    await writeFor(stage, 3_000);
+    await writeFor(fixture, 3_000);
     slowDown(leader, [0.2, 3]);
-    await writeFor(stage, 20_000);
-    expect([cluster.leader?.id, handOvers(stage)]).toEqual([leader.id, []]);
+    await writeFor(fixture, 20_000);
+    expect([cluster.leader?.id, getTransferWarnings(fixture)]).toEqual([leader.id, []]);
   });
 
-  deepTest('whose disk hangs while the others commit makes room, too', async () => {
-    const stage = await readyCluster();
-    const { cluster, leader } = stage;
-    await writeFor(stage, 2_000);
+  deepTest('is replaced if its disk hangs while the others commit', async () => {
+    const fixture = await startCluster();
+    const { cluster, leader } = fixture;
+    await writeFor(fixture, 2_000);
     leader.disk.stall(Infinity);
-    await writeFor(stage, 25_000);
+    await writeFor(fixture, 25_000);
     expect(cluster.leader?.id).not.toBe(leader.id);
   });
 
-  deepTest('and if the slowness follows the lead, it is handed on once a minute at most', async () => {
-    const stage = await readyCluster();
-    const { cluster } = stage;
+  deepTest('transfers at most once a minute if every leader becomes slow', async () => {
+    const fixture = await startCluster();
+    const { cluster } = fixture;
     const startMs = cluster.scheduler.nowMs;
     while (cluster.scheduler.nowMs - startMs < 150_000) {
       for (const node of cluster.nodes) slowDown(node, node === cluster.leader ? [100, 150] : [0.2, 3]);
-      await writeFor(stage, 500);
+      await writeFor(fixture, 500);
     }
-    // The first after some seconds, the others a minute later each.
-    expect(handOvers(stage)).toHaveLength(3);
+    // The first transfer happens after a few seconds, and the others at one-minute intervals.
+    expect(getTransferWarnings(fixture)).toHaveLength(3);
   });
 });
 
-describe('on one disk that all share', () => {
+describe('when all nodes share one disk', () => {
   test.each<[string, readonly [number, number]]>([
     ['steadily slow', [100, 120]],
     ['slow and uneven', [5, 400]],
-  ])('%s: nobody hands over, and nobody else is elected', async (_, syncMs) => {
-    const stage = await readyCluster();
-    const { cluster, leader } = stage;
-    const term = termOf(leader);
+  ])('%s: there is no transfer and no election', async (_, syncMs) => {
+    const fixture = await startCluster();
+    const { cluster, leader } = fixture;
+    const term = getTerm(leader);
     for (const node of cluster.nodes) slowDown(node, syncMs);
-    await writeFor(stage, isDeep ? 180_000 : 60_000);
-    expect([cluster.leader?.id, termOf(leader), handOvers(stage)]).toEqual([leader.id, term, []]);
+    await writeFor(fixture, isDeep ? 180_000 : 60_000);
+    expect([cluster.leader?.id, getTerm(leader), getTransferWarnings(fixture)]).toEqual([leader.id, term, []]);
   });
 });

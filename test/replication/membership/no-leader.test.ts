@@ -1,4 +1,4 @@
-/** A node that waits because what was promised is on no disk names the entry (rule A2). */
+/** The explanation that a node gives when there is no leader because a disk lost its durable tail (rule A2). */
 import { expect, test } from 'vitest';
 import { asHash, asIndex, asNodeId, asTerm } from '../../../src/raft/types.ts';
 import type { ReplicaStatus } from '../../../src/replication/replica/replica.ts';
@@ -6,7 +6,7 @@ import { explainNoLeader } from '../../../src/replication/membership/no-leader.t
 import { makeChain } from '../../store/entry-fixtures.ts';
 import { freshState, IsolatedNode, voters } from '../../service/isolated-node.ts';
 
-test('the status of a node whose disk lost its promise', async () => {
+test('a node that lost its durable tail reports the missing entry', async () => {
   const node = new IsolatedNode();
   const promised = { index: asIndex(5), term: asTerm(1), hash: asHash('5'.repeat(32)) };
   await node.prepareDisk({ ...freshState, term: asTerm(1), promised }, { voters, entries: makeChain(2) });
@@ -17,10 +17,10 @@ test('the status of a node whose disk lost its promise', async () => {
   );
 });
 
-test('a node that lost nothing points at those that did', () => {
-  const whole = { lostTail: null } as ReplicaStatus;
-  expect(explainNoLeader(whole, ['n2', 'n3'].map(asNodeId))).toBe(
+test('an intact node names the peers that lost entries', () => {
+  const intactStatus = { lostTail: null } as ReplicaStatus;
+  expect(explainNoLeader(intactStatus, ['n2', 'n3'].map(asNodeId))).toBe(
     'no leader: the disk of n2 and n3 lost log entries that it had confirmed. Start all other nodes, so that it can get them back',
   );
-  expect(explainNoLeader(whole, [])).toMatch(/^no leader: start the missing nodes/);
+  expect(explainNoLeader(intactStatus, [])).toMatch(/^no leader: start the missing nodes/);
 });

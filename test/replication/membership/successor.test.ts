@@ -1,31 +1,31 @@
-/** Who is to lead next, when nobody was named. */
+/** Choosing the next leader when a transfer names no target. */
 import { expect, test } from 'vitest';
 import { asIndex, asReplicaId } from '../../../src/raft/types.ts';
 import { chooseSuccessor, type Candidate } from '../../../src/replication/membership/successor.ts';
 
-const well = { recovering: false, ready: true };
-const candidate = (name: string, other: Partial<Candidate> = {}): Candidate => ({
+const healthy = { recovering: false, ready: true };
+const candidate = (name: string, overrides: Partial<Candidate> = {}): Candidate => ({
   voter: asReplicaId(name),
   connected: true,
-  report: well,
+  report: healthy,
   match: asIndex(10),
-  ...other,
+  ...overrides,
 });
 
 test.each<[string, readonly Candidate[], string | null]>([
-  ['nobody', [], null],
-  ['the first of equals', [candidate('a'), candidate('b')], 'a'],
-  ['the one that lacks least', [candidate('a'), candidate('b', { match: asIndex(12) })], 'b'],
+  ['returns null without candidates', [], null],
+  ['picks the first of equal candidates', [candidate('a'), candidate('b')], 'a'],
+  ['picks the most up-to-date candidate', [candidate('a'), candidate('b', { match: asIndex(12) })], 'b'],
   [
-    'one that serves, before one that lacks less',
-    [candidate('a', { report: { ...well, ready: false }, match: asIndex(12) }), candidate('b')],
+    'prefers a ready candidate to a more up-to-date one',
+    [candidate('a', { report: { ...healthy, ready: false }, match: asIndex(12) }), candidate('b')],
     'b',
   ],
-  ['one that does not serve, before nobody', [candidate('a', { report: { ...well, ready: false } })], 'a'],
-  ['not one that lacks what is committed', [candidate('a', { match: asIndex(9) })], null],
-  ['not one that is recovering', [candidate('a', { report: { ...well, recovering: true } })], null],
-  ['not one that has said nothing of itself', [candidate('a', { report: null })], null],
-  ['not one that is not connected', [candidate('a', { connected: false })], null],
+  ['falls back to a candidate that is not ready', [candidate('a', { report: { ...healthy, ready: false } })], 'a'],
+  ['skips a candidate that lacks committed entries', [candidate('a', { match: asIndex(9) })], null],
+  ['skips a recovering candidate', [candidate('a', { report: { ...healthy, recovering: true } })], null],
+  ['skips a candidate that has sent no report', [candidate('a', { report: null })], null],
+  ['skips a disconnected candidate', [candidate('a', { connected: false })], null],
 ])('%s', (_, candidates, best) => {
   expect(chooseSuccessor(candidates, asIndex(10))).toBe(best);
 });

@@ -1,4 +1,4 @@
-/** Appends get their entries from the log: all of them in order, or nothing (bug e14). */
+/** An append carries either all of its entries in order, or is not sent (bug e14). */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { AppendSender } from '../../../src/replication/replica/append-sender.ts';
@@ -11,8 +11,8 @@ import { makeChain } from '../../store/entry-fixtures.ts';
 const entries = makeChain(6);
 const peer = asReplicaId('n2#b');
 
-/** What the log is asked for and what it gives, by hand. */
-class Stage {
+/** A sender whose log reads are completed by the test. */
+class Fixture {
   readonly sent: string[] = [];
   readonly failed: string[] = [];
   readonly core = {
@@ -20,14 +20,14 @@ class Stage {
     term: asTerm(1),
     reportUnreachable: (to: ReplicaId) => void this.failed.push(to),
   };
-  /** The answers of the disk, in the order of the questions. */
-  readonly reads: ((answer: readonly Entry[] | Error) => void)[] = [];
+  /** Callbacks that complete the pending reads, oldest first. */
+  readonly reads: ((result: readonly Entry[] | Error) => void)[] = [];
   readonly sender = new AppendSender({
     log: { getCached: () => null },
     entries: {
       tryReadRange: () =>
         new Promise((resolve, reject) => {
-          this.reads.push((answer) => (answer instanceof Error ? reject(answer) : resolve([...answer])));
+          this.reads.push((result) => (result instanceof Error ? reject(result) : resolve([...result])));
         }),
       getRepairError: () => null,
     },
@@ -58,47 +58,47 @@ class Stage {
     this.sender.send(range);
   }
 
-  /** The disk answers the question that is open. */
-  async answer(answer: readonly Entry[] | Error): Promise<void> {
-    await turn();
+  /** Completes the oldest pending read. */
+  async completeRead(result: readonly Entry[] | Error): Promise<void> {
+    await nextTurn();
     const read = this.reads.shift();
-    if (read === undefined) throw new Error('nothing is asked');
-    read(answer);
-    await turn();
+    if (read === undefined) throw new Error('no read is pending');
+    read(result);
+    await nextTurn();
   }
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('an entry that cannot be read: nothing is sent in its place, and the follower is asked again later', async () => {
-  const stage = new Stage();
-  stage.send(2, 4);
-  await stage.answer(new CorruptEntryError(asIndex(3), 'its bytes are others'));
-  expect(stage).toMatchObject({ sent: [], failed: [peer] });
+test('sends nothing and reports the follower unreachable if an entry cannot be read', async () => {
+  const fixture = new Fixture();
+  fixture.send(2, 4);
+  await fixture.completeRead(new CorruptEntryError(asIndex(3), 'its checksum does not match'));
+  expect(fixture).toMatchObject({ sent: [], failed: [peer] });
 });
 
-test('entries leave in the order they were asked for, in as many appends as they need', async () => {
-  const stage = new Stage();
-  stage.send(0, 4);
-  stage.send(4, 6);
-  await stage.answer(entries.slice(0, 2));
-  await stage.answer(entries.slice(2, 4));
-  await stage.answer(entries.slice(4, 6));
-  expect(stage.sent).toEqual(['after 0: 1 2', 'after 2: 3 4', 'after 4: 5 6']);
+test('sends entries in request order, split into as many appends as needed', async () => {
+  const fixture = new Fixture();
+  fixture.send(0, 4);
+  fixture.send(4, 6);
+  await fixture.completeRead(entries.slice(0, 2));
+  await fixture.completeRead(entries.slice(2, 4));
+  await fixture.completeRead(entries.slice(4, 6));
+  expect(fixture.sent).toEqual(['after 0: 1 2', 'after 2: 3 4', 'after 4: 5 6']);
 });
 
-test('a log that gives others than those that follow: nothing is sent', async () => {
-  const stage = new Stage();
-  stage.send(1, 3);
-  await stage.answer(entries.slice(0, 2));
-  expect(stage).toMatchObject({ sent: [], failed: [peer] });
+test('sends nothing if the log returns entries that do not follow the previous index', async () => {
+  const fixture = new Fixture();
+  fixture.send(1, 3);
+  await fixture.completeRead(entries.slice(0, 2));
+  expect(fixture).toMatchObject({ sent: [], failed: [peer] });
 });
 
-test('whoever leads no more when they have been read sends nothing', async () => {
-  const stage = new Stage();
-  stage.send(0, 2);
-  await turn();
-  stage.core.role = 'follower';
-  await stage.answer(entries.slice(0, 2));
-  expect(stage).toMatchObject({ sent: [], failed: [] });
+test('sends nothing if leadership is lost during the read', async () => {
+  const fixture = new Fixture();
+  fixture.send(0, 2);
+  await nextTurn();
+  fixture.core.role = 'follower';
+  await fixture.completeRead(entries.slice(0, 2));
+  expect(fixture).toMatchObject({ sent: [], failed: [] });
 });

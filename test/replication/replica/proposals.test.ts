@@ -1,4 +1,4 @@
-/** Blocks on their way into the log (rules C1, C2): each resolves exactly once (bug l12). */
+/** Each proposed block resolves exactly once (rules C1, C2; bug l12). */
 import { beforeEach, expect, test } from 'vitest';
 import { asTerm, type Term } from '../../../src/raft/types.ts';
 import { Proposals, type ProposalOutcome } from '../../../src/replication/replica/proposals.ts';
@@ -27,73 +27,73 @@ beforeEach(() => {
 function submit(id: string): void {
   void proposals.submit(id, payload).then((outcome) => outcomes.push([id, outcome]));
 }
-const pass = (ms: number): Promise<void> => scheduler.run({ untilMs: scheduler.nowMs + ms });
+const advance = (ms: number): Promise<void> => scheduler.run({ untilMs: scheduler.nowMs + ms });
 
-test('waits for a leader, goes to it, and is committed when it is applied here', async () => {
+test('waits for a leader, sends the block, and resolves as committed when it is applied locally', async () => {
   submit('a');
   expect(sent).toEqual([]);
   proposals.onLeaderChange(t1);
   expect(sent).toEqual([t1]);
   proposals.onApplied(t1, ['a']);
   proposals.onApplied(t1, ['a']);
-  await pass(10_000);
+  await advance(10_000);
   expect(outcomes).toEqual([['a', 'committed']]);
 });
 
-test('bug l12: a block that an entry of a later term overtook is lost for certain, and goes to the new leader by itself', async () => {
+test('bug l12: resends a block to the new leader once an entry of a later term proves it lost', async () => {
   proposals.onLeaderChange(t1);
   submit('a');
   proposals.onLeaderChange(null);
   proposals.onLeaderChange(t2);
-  // Not yet: the leader of term 1 may have got it into the log.
+  // Not yet: the leader of term 1 may have appended it.
   expect(sent).toEqual([t1]);
-  proposals.onApplied(t1, ['somebody else']);
+  proposals.onApplied(t1, ['another block']);
   expect(sent).toEqual([t1]);
   proposals.onApplied(t2, []);
   expect(sent).toEqual([t1, t2]);
   proposals.onApplied(t2, ['a']);
-  await pass(10_000);
+  await advance(10_000);
   expect(outcomes).toEqual([['a', 'committed']]);
 });
 
-test('a block that was met in an older term before the later term began is committed, not sent again', async () => {
+test('does not resend a block that is applied before the first entry of the new term', async () => {
   proposals.onLeaderChange(t1);
   submit('a');
   proposals.onLeaderChange(t3);
   proposals.onApplied(t1, ['a']);
   proposals.onApplied(t3, []);
-  await pass(0);
+  await advance(0);
   expect(sent).toEqual([t1]);
   expect(outcomes).toEqual([['a', 'committed']]);
 });
 
-test('is sent again to the leader of the same term while it does not show up', async () => {
+test('retransmits to the same leader while the block is not applied', async () => {
   proposals.onLeaderChange(t1);
   submit('a');
-  await pass(300);
+  await advance(300);
   proposals.tick();
   expect(sent).toEqual([t1]);
-  await pass(200);
+  await advance(200);
   proposals.tick();
   proposals.tick();
   expect(sent).toEqual([t1, t1]);
 });
 
-test('is unknown at its deadline, and stays so', async () => {
+test('resolves as unknown at the deadline, even if the block is applied later', async () => {
   proposals.onLeaderChange(t1);
   submit('a');
-  await pass(5_001);
+  await advance(5_001);
   proposals.onApplied(t1, ['a']);
-  await pass(0);
+  await advance(0);
   expect(outcomes).toEqual([['a', 'unknown']]);
   expect(proposals.size).toBe(0);
 });
 
-test('bug l12: when the node stops everything under way is unknown', async () => {
+test('bug l12: resolves all pending blocks as unknown at shutdown', async () => {
   submit('a');
   submit('b');
   proposals.abandon();
-  await pass(0);
+  await advance(0);
   expect(outcomes).toEqual([
     ['a', 'unknown'],
     ['b', 'unknown'],

@@ -1,4 +1,4 @@
-/** Readers that wait for a read index and for it to be applied (rule D1; bugs r2, r6, r8). */
+/** Readers wait until their read index is known and applied (rule D1; bugs r2, r6, r8). */
 import { beforeEach, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -9,94 +9,94 @@ import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
 
 let scheduler: SimScheduler;
-let gate: ReadIndexQueue;
-let asked: string[];
-let seen: string[];
+let queue: ReadIndexQueue;
+let requestIds: string[];
+let outcomes: string[];
 
 beforeEach(() => {
   scheduler = new SimScheduler();
-  asked = [];
-  seen = [];
+  requestIds = [];
+  outcomes = [];
   const options = {
     clock: new SimClock(new SimProcess(scheduler)),
     boot: 'boot',
-    core: { leader: null, readIndex: (requestId: string) => void asked.push(requestId) },
+    core: { leader: null, readIndex: (requestId: string) => void requestIds.push(requestId) },
     entries: { getRepairError: () => null },
     wake: () => undefined,
   };
-  gate = new ReadIndexQueue(options, asIndex(5));
+  queue = new ReadIndexQueue(options, asIndex(5));
 });
 
 function read(name: string): void {
-  gate.wait().then(
-    (index) => seen.push(`${name} at ${index}`),
-    (error: unknown) => seen.push(`${name} ${error instanceof QuorateError ? error.code : 'what?'}`),
+  queue.wait().then(
+    (index) => outcomes.push(`${name} at ${index}`),
+    (error: unknown) => outcomes.push(`${name} ${error instanceof QuorateError ? error.code : 'unexpected error'}`),
   );
 }
-const pass = (ms: number): Promise<void> => scheduler.run({ untilMs: scheduler.nowMs + ms });
+const advance = (ms: number): Promise<void> => scheduler.run({ untilMs: scheduler.nowMs + ms });
 
-test('passes once the index is applied, not before', async () => {
+test('resolves a read only once its index is applied', async () => {
   read('r');
-  gate.onResponse('boot:1', asIndex(7));
-  await pass(10);
-  expect(seen).toEqual([]);
-  gate.onApplied(asIndex(6));
-  gate.onApplied(asIndex(8));
-  await pass(10);
-  expect(seen).toEqual(['r at 8']);
+  queue.onResponse('boot:1', asIndex(7));
+  await advance(10);
+  expect(outcomes).toEqual([]);
+  queue.onApplied(asIndex(6));
+  queue.onApplied(asIndex(8));
+  await advance(10);
+  expect(outcomes).toEqual(['r at 8']);
 });
 
-test('who comes while a request is under way waits for the next one', async () => {
+test('a read that arrives during a request waits for the next request', async () => {
   read('first');
   read('second');
-  expect(asked).toEqual(['boot:1']);
-  gate.onResponse('boot:1', asIndex(5));
-  await pass(1);
-  expect(seen).toEqual(['first at 5']);
-  expect(asked).toEqual(['boot:1', 'boot:2']);
-  gate.onResponse('boot:2', asIndex(5));
-  await pass(1);
-  expect(seen).toEqual(['first at 5', 'second at 5']);
+  expect(requestIds).toEqual(['boot:1']);
+  queue.onResponse('boot:1', asIndex(5));
+  await advance(1);
+  expect(outcomes).toEqual(['first at 5']);
+  expect(requestIds).toEqual(['boot:1', 'boot:2']);
+  queue.onResponse('boot:2', asIndex(5));
+  await advance(1);
+  expect(outcomes).toEqual(['first at 5', 'second at 5']);
 });
 
-test('bug r2: a late answer to an earlier question serves nobody', async () => {
+test('bug r2: ignores a late response to an earlier request', async () => {
   read('r');
-  gate.retry();
-  expect(asked).toEqual(['boot:1', 'boot:2']);
-  gate.onResponse('boot:1', asIndex(5));
-  await pass(1);
-  expect(seen).toEqual([]);
-  gate.onResponse('boot:2', asIndex(5));
-  await pass(1);
-  expect(seen).toEqual(['r at 5']);
+  queue.retry();
+  expect(requestIds).toEqual(['boot:1', 'boot:2']);
+  queue.onResponse('boot:1', asIndex(5));
+  await advance(1);
+  expect(outcomes).toEqual([]);
+  queue.onResponse('boot:2', asIndex(5));
+  await advance(1);
+  expect(outcomes).toEqual(['r at 5']);
 });
 
-test('bug r8: an unanswered question is asked again, and given up at the deadline', async () => {
+test('bug r8: retries an unanswered request, and fails the read at the deadline', async () => {
   read('r');
-  gate.onResponse('boot:1', null);
-  await pass(160);
-  expect(asked).toEqual(['boot:1', 'boot:2']);
-  await pass(limits.readDeadlineMs);
-  expect(seen).toEqual(['r unavailable']);
-  const before = asked.length;
-  await pass(limits.readDeadlineMs);
-  expect(asked.length - before).toBeLessThanOrEqual(1);
+  queue.onResponse('boot:1', null);
+  await advance(160);
+  expect(requestIds).toEqual(['boot:1', 'boot:2']);
+  await advance(limits.readDeadlineMs);
+  expect(outcomes).toEqual(['r unavailable']);
+  const before = requestIds.length;
+  await advance(limits.readDeadlineMs);
+  expect(requestIds.length - before).toBeLessThanOrEqual(1);
 });
 
-test('bug r6: after a pause of the process the deadline has passed, whatever is answered then', async () => {
+test('bug r6: fails a read whose deadline passed during a process pause, despite a later response', async () => {
   read('r');
-  await pass(limits.readDeadlineMs + 1);
-  gate.onResponse(asked.at(-1) ?? '', asIndex(5));
-  await pass(1);
-  expect(seen).toEqual(['r unavailable']);
+  await advance(limits.readDeadlineMs + 1);
+  queue.onResponse(requestIds.at(-1) ?? '', asIndex(5));
+  await advance(1);
+  expect(outcomes).toEqual(['r unavailable']);
 });
 
-test('closing gives everybody up, later readers too', async () => {
+test('closing fails all pending and future reads', async () => {
   read('waiting');
-  gate.onResponse('boot:1', asIndex(9));
+  queue.onResponse('boot:1', asIndex(9));
   read('asking');
-  gate.close();
+  queue.close();
   read('late');
-  await pass(1);
-  expect(seen.toSorted()).toEqual(['asking unavailable', 'late unavailable', 'waiting unavailable']);
+  await advance(1);
+  expect(outcomes.toSorted()).toEqual(['asking unavailable', 'late unavailable', 'waiting unavailable']);
 });

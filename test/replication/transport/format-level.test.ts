@@ -1,50 +1,50 @@
-/** Who is refused for the format levels that it can read, and which messages need one (rules B3, B4). */
+/** Rejection of peers by format level, and the level that a message requires (rules B3, B4). */
 import { describe, expect, test } from 'vitest';
 import { encodeFormatLevel } from '../../../src/raft/format-level.ts';
 import { checkFormatLevel, checkPeerCompatibility } from '../../../src/replication/transport/handshake.ts';
 import { getMessageFormatLevel } from '../../../src/replication/transport/message-level.ts';
-import { chain, helloOf } from './samples.ts';
+import { chainPayloads, makeHello } from './samples.ts';
 
-test('an entry that raises the level is for who reads the new one', () => {
-  const [raise] = chain([encodeFormatLevel(3)], undefined, 'format-level');
-  const [block] = chain([Uint8Array.of(3)]);
-  expect([raise, block].map((entry) => entry && getMessageFormatLevel({ kind: 'fetched', entry }))).toEqual([3, 1]);
+test('an entry that raises the format level requires the new level', () => {
+  const [upgrade] = chainPayloads([encodeFormatLevel(3)], undefined, 'format-level');
+  const [block] = chainPayloads([Uint8Array.of(3)]);
+  expect([upgrade, block].map((entry) => entry && getMessageFormatLevel({ kind: 'fetched', entry }))).toEqual([3, 1]);
 });
 
-describe('a node that cannot read the format level of a cluster', () => {
+describe('format level compatibility', () => {
   type Levels = [formatLevel: number | null, oldest: number, newest: number, version: string];
-  const saying =
+  const helloFactory =
     (node: string) =>
-    (...[formatLevel, oldest, newest, version]: Levels): ReturnType<typeof helloOf> =>
-      helloOf(node, { formatLevel, formats: { oldest, newest }, version });
-  const [at, other] = [saying('n1'), saying('n2')];
+    (...[formatLevel, oldest, newest, version]: Levels): ReturnType<typeof makeHello> =>
+      makeHello(node, { formatLevel, formats: { oldest, newest }, version });
+  const [n1Hello, n2Hello] = [helloFactory('n1'), helloFactory('n2')];
 
-  test('is refused by a sentence that names the version it takes, whichever of the two says it (invariant U5)', () => {
-    const [member, old] = [at(2, 1, 2, '0.3.0'), other(1, 1, 1, '0.2.0')];
+  test('both sides reject an incompatible node with a message that names the required version (invariant U5)', () => {
+    const [member, old] = [n1Hello(2, 1, 2, '0.3.0'), n2Hello(1, 1, 1, '0.2.0')];
     const message =
       'n2 runs Quorate 0.2.0, and the cluster of n1 is at format level 2: start n2 with Quorate 0.3.0 or newer';
     expect(checkPeerCompatibility(member, old, null)).toEqual({ code: 'format-level', sentence: message });
     expect(checkPeerCompatibility(old, member, null)).toEqual({ code: 'format-level', sentence: message });
-    // The first release that reads the level, where that is known here.
-    expect(checkFormatLevel(at(1, 1, 2, '0.3.0'), other(null, 0, 0, '0.0.1'))?.sentence).toBe(
+    // The message names the first release that supports the level, if it is known.
+    expect(checkFormatLevel(n1Hello(1, 1, 2, '0.3.0'), n2Hello(null, 0, 0, '0.0.1'))?.sentence).toBe(
       'n2 runs Quorate 0.0.1, and the cluster of n1 is at format level 1: start n2 with Quorate 0.2.0 or newer',
     );
-    expect(checkPeerCompatibility(at(1, 1, 2, '0.3.0'), other(null, 2, 3, '0.4.0'), null)?.sentence).toBe(
+    expect(checkPeerCompatibility(n1Hello(1, 1, 2, '0.3.0'), n2Hello(null, 2, 3, '0.4.0'), null)?.sentence).toBe(
       'n2 runs Quorate 0.4.0, and the cluster of n1 is at format level 1: upgrade the cluster to a version in between first (docs/upgrade.md)',
     );
   });
 
-  test('0.2.0-dev is refused whatever it reads, as its levels have the same numbers and other meanings', () => {
-    expect(checkPeerCompatibility(at(2, 1, 2, '0.3.0'), other(2, 1, 2, '0.2.0-dev'), null)).toEqual({
+  test('always rejects 0.2.0-dev, whose level numbers have different meanings', () => {
+    expect(checkPeerCompatibility(n1Hello(2, 1, 2, '0.3.0'), n2Hello(2, 1, 2, '0.2.0-dev'), null)).toEqual({
       code: 'protocol',
       sentence:
         'n2 runs Quorate 0.2.0-dev, which cannot be in one cluster with Quorate 0.3.0: stop all nodes, then start Quorate 0.3.0 on all of them',
     });
   });
 
-  test('and whoever can is not: old and new at level 1, empty ones, levels that one has yet to hear of', () => {
-    expect(checkPeerCompatibility(at(1, 1, 2, '0.3.0'), other(1, 1, 1, '0.2.0'), null)).toBeNull();
-    expect(checkPeerCompatibility(at(null, 1, 2, '0.3.0'), other(null, 1, 1, '0.2.0'), null)).toBeNull();
-    expect(checkPeerCompatibility(at(2, 1, 2, '0.3.0'), other(1, 1, 2, '0.3.0'), null)).toBeNull();
+  test('accepts mixed versions at level 1, empty nodes, and a node that has yet to learn of a supported level', () => {
+    expect(checkPeerCompatibility(n1Hello(1, 1, 2, '0.3.0'), n2Hello(1, 1, 1, '0.2.0'), null)).toBeNull();
+    expect(checkPeerCompatibility(n1Hello(null, 1, 2, '0.3.0'), n2Hello(null, 1, 1, '0.2.0'), null)).toBeNull();
+    expect(checkPeerCompatibility(n1Hello(2, 1, 2, '0.3.0'), n2Hello(1, 1, 2, '0.3.0'), null)).toBeNull();
   });
 });

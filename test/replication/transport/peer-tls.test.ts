@@ -1,4 +1,4 @@
-/** Nodes with `--peer-tls`: who may speak to whom, and what each side is told. */
+/** Peer authentication with `--peer-tls`: which connections are accepted, and what each side logs. */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -19,33 +19,33 @@ import { asNodeId, type NodeId } from '../../../src/raft/types.ts';
 import { TcpTransport } from '../../../src/replication/transport/tcp.ts';
 import { expiredValidity, TestAuthority, writeCertificates } from '../../support/certificates.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
-import { founded, Party, transportContract, until } from './contract.ts';
-import { helloOf, n1, n2, n3 } from './samples.ts';
+import { makeBootstrapMessage, TestPeer, testTransportContract, waitUntil } from './contract.ts';
+import { makeHello, n1, n2, n3 } from './samples.ts';
 import { extendTransportTimeouts } from './extend-timeouts.ts';
 import { openReal } from './tcp-subjects.ts';
 
 const authority = await TestAuthority.create();
-const foreign = await TestAuthority.create();
+const foreignAuthority = await TestAuthority.create();
 const directory = mkdtempSync(join(tmpdir(), 'quorate-peer-tls-'));
 
-interface Node extends Party {
+interface TlsNode extends TestPeer {
   readonly log: readonly string[];
   readonly address: { readonly host: string; readonly port: number };
 }
-const open: Party[] = [];
+const openPeers: TestPeer[] = [];
 afterEach(async () => {
-  await Promise.all(open.splice(0).map(({ transport }) => transport.close()));
+  await Promise.all(openPeers.splice(0).map(({ transport }) => transport.close()));
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
 type TlsSettings = Partial<Omit<PeerTlsOptions, 'certificates'>> & {
   readonly trusted?: string;
-  /** `clients`: this node does not look at its own certificate, as the program of an attacker. */
+  /** With `clients`, the node does not validate its own certificate, so it can present an invalid one. */
   readonly trusts?: 'peers' | 'clients';
 };
 
-/** What a node uses that shows `certificate`; null: it has no TLS. */
-async function networkOf(
+/** Creates a network that presents `certificate`, or one without TLS if it is null. */
+async function createNetwork(
   id: string,
   certificate: KeyPair | null,
   settings: TlsSettings = {},
@@ -70,118 +70,114 @@ async function start(
   certificate: KeyPair | null,
   settings: TlsSettings = {},
   logUnknownPeer?: (line: string) => void,
-): Promise<Node> {
+): Promise<TlsNode> {
   const log: string[] = [];
   const transport = new TcpTransport({
     self: asNodeId(id),
     listen: { host: '127.0.0.1', port: 0 },
-    network: await networkOf(id, certificate, settings),
+    network: await createNetwork(id, certificate, settings),
     clock: realClock,
     random: realRandom,
     log: (line) => log.push(line),
     ...(logUnknownPeer && { logUnknownPeer }),
   });
-  const party = new Party(transport, helloOf(id));
-  open.push(party);
-  await party.start();
-  return Object.assign(party, { log, address: transport.address ?? { host: '', port: 0 } });
+  const peer = new TestPeer(transport, makeHello(id));
+  openPeers.push(peer);
+  await peer.start();
+  return Object.assign(peer, { log, address: transport.address ?? { host: '', port: 0 } });
 }
 
-/** `from` connects to `to`, which does not connect back. */
-const lead = (from: Node, to: Node, as: NodeId = to.hello.node): void =>
-  from.transport.setPeers(new Map([[as, [formatAddress(to.address)]]]));
+/** Makes `from` dial `to`, which does not dial back. */
+const dial = (from: TlsNode, to: TlsNode, expectedId: NodeId = to.hello.node): void =>
+  from.transport.setPeers(new Map([[expectedId, [formatAddress(to.address)]]]));
 
-const logged = (node: Node, text: string): Promise<unknown> =>
+const waitForLog = (node: TlsNode, text: string): Promise<unknown> =>
   vi.waitFor(() => expect(node.log.join('\n')).toContain(text), { timeout: hangTimeoutMs });
 
 const handshakeTimeoutTest = 'a connection that never finishes the TLS handshake is closed';
 const networks = new Map<NodeId, RealPipeNetwork>();
-for (const id of [n1, n2, n3]) networks.set(id, await networkOf(id, await authority.issueNodeCertificate(id)));
+for (const id of [n1, n2, n3]) networks.set(id, await createNetwork(id, await authority.issueNodeCertificate(id)));
 beforeEach(({ task }) => {
   if (task.name !== handshakeTimeoutTest) extendTransportTimeouts();
 });
 
-transportContract('TLS on the loopback', () => openReal(networks));
+testTransportContract('TLS on the loopback', () => openReal(networks));
 
-test('nodes with certificates of their own speak to one another', async () => {
-  // A host is not needed in a certificate: nodes move.
+test('nodes with their own certificates can communicate', async () => {
+  // A certificate needs no host name, because nodes can move.
   const [left, right] = [
     await start('n1', await authority.issueNodeCertificate('n1', { names: ['n1'] })),
     await start('n2', await authority.issueNodeCertificate('n2', { names: ['n2'] })),
   ];
-  lead(left, right);
-  lead(right, left);
-  await until(realClock, () => left.up.has(n2) && right.up.has(n1));
-  await until(realClock, () => left.transport.send(n2, 'bulk', founded('secret')));
-  await until(realClock, () => right.received.length === 1);
+  dial(left, right);
+  dial(right, left);
+  await waitUntil(realClock, () => left.up.has(n2) && right.up.has(n1));
+  await waitUntil(realClock, () => left.transport.send(n2, 'bulk', makeBootstrapMessage('secret')));
+  await waitUntil(realClock, () => right.received.length === 1);
 });
 
-test('a node with the valid certificate of another node is refused by name', async () => {
+test('rejects a dialer that presents the valid certificate of another node', async () => {
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
-  const liar = await start('n3', await authority.issueNodeCertificate('n2', { names: ['n2'] }));
-  lead(liar, honest);
-  const why = 'it says that it is n3, but its certificate is for n2: give each node a certificate with its own id';
-  await logged(honest, `this node refused n3: ${why}`);
-  await logged(liar, `n1 refused this node: ${why}`);
-  expect(liar.events).toContain(`n1 refused (certificate): ${why}`);
+  const impostor = await start('n3', await authority.issueNodeCertificate('n2', { names: ['n2'] }));
+  dial(impostor, honest);
+  const reason = 'it says that it is n3, but its certificate is for n2: give each node a certificate with its own id';
+  await waitForLog(honest, `this node refused n3: ${reason}`);
+  await waitForLog(impostor, `n1 refused this node: ${reason}`);
+  expect(impostor.events).toContain(`n1 refused (certificate): ${reason}`);
   expect(honest.up.size).toBe(0);
 });
 
-test('a node that answers in the name of another one is refused, too', async () => {
+test('rejects a listener that presents the valid certificate of another node', async () => {
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
-  const liar = await start('n2', await authority.issueNodeCertificate('n3'));
-  lead(honest, liar);
-  await logged(honest, 'this node refused n2: it says that it is n2, but its certificate is for n3');
-  await logged(liar, 'n1 refused this node: it says that it is n2');
+  const impostor = await start('n2', await authority.issueNodeCertificate('n3'));
+  dial(honest, impostor);
+  await waitForLog(honest, 'this node refused n2: it says that it is n2, but its certificate is for n3');
+  await waitForLog(impostor, 'n1 refused this node: it says that it is n2');
   expect(honest.up.size).toBe(0);
 });
 
-const wrong: [string, () => Promise<KeyPair>, string][] = [
+const invalidCertificates: [string, () => Promise<KeyPair>, string][] = [
   [
     'an expired',
     () => authority.issueNodeCertificate('n2', { names: ['n2'], validity: expiredValidity }),
     'it has expired',
   ],
   [
-    'a foreign',
-    () => foreign.issueNodeCertificate('n2', { names: ['n2'] }),
+    'an untrusted',
+    () => foreignAuthority.issueNodeCertificate('n2', { names: ['n2'] }),
     'it is not signed by an authority (CA) that this side trusts',
   ],
-  [
-    "a client's",
-    () => authority.issueClientCertificate('n2'),
-    'it is made for another purpose (its extended key usage)',
-  ],
+  ['a client', () => authority.issueClientCertificate('n2'), 'it is made for another purpose (its extended key usage)'],
 ];
-test.each(wrong)('%s certificate is refused, and both sides say why', async (_, make, fault) => {
+test.each(invalidCertificates)('rejects %s certificate, and both sides log the reason', async (_, make, problem) => {
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
-  const trusted = `${foreign.certificate}${authority.certificate}`;
+  const trusted = `${foreignAuthority.certificate}${authority.certificate}`;
   const other = await start('n2', await make(), { trusted, trusts: 'clients' });
-  const why = `the certificate for n2 is refused: ${fault}`;
-  lead(other, honest);
-  await logged(honest, `this node refused a connection: ${why}`);
-  await logged(other, `n1 refused this node: ${why}`);
-  lead(honest, other);
-  await logged(honest, `this node refused n2: ${why}`);
-  await logged(other, `the node n1 refused this node: ${why}`);
+  const reason = `the certificate for n2 is refused: ${problem}`;
+  dial(other, honest);
+  await waitForLog(honest, `this node refused a connection: ${reason}`);
+  await waitForLog(other, `n1 refused this node: ${reason}`);
+  dial(honest, other);
+  await waitForLog(honest, `this node refused n2: ${reason}`);
+  await waitForLog(other, `the node n1 refused this node: ${reason}`);
   expect(honest.up.size + other.up.size).toBe(0);
 });
 
-test('strangers at the port of a node are refused, and the log says why', async () => {
+test('rejects and logs clients without a certificate, without TLS, or with TLS 1.2', async () => {
   const node = await start('n1', await authority.issueNodeCertificate('n1'));
   const { port } = node.address;
-  const without = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false }).on('error', () => undefined);
-  await logged(node, 'this node refused a connection: the program at 127.0.0.1 showed no certificate');
-  const web = connect(port, '127.0.0.1').on('error', () => undefined);
-  web.write('GET / HTTP/1.1\r\nhost: n1\r\n\r\n');
-  await logged(
+  const noCertificate = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false }).on('error', () => undefined);
+  await waitForLog(node, 'this node refused a connection: the program at 127.0.0.1 showed no certificate');
+  const plainHttp = connect(port, '127.0.0.1').on('error', () => undefined);
+  plainHttp.write('GET / HTTP/1.1\r\nhost: n1\r\n\r\n');
+  await waitForLog(
     node,
     'this node refused a connection: 127.0.0.1 connected without TLS: start that node with --peer-tls',
   );
-  const old = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false, maxVersion: 'TLSv1.2' });
-  old.on('error', () => undefined);
-  await logged(node, 'this node refused a connection: the TLS handshake with 127.0.0.1 failed');
-  for (const socket of [without, web, old]) socket.destroy();
+  const oldTls = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false, maxVersion: 'TLSv1.2' });
+  oldTls.on('error', () => undefined);
+  await waitForLog(node, 'this node refused a connection: the TLS handshake with 127.0.0.1 failed');
+  for (const socket of [noCertificate, plainHttp, oldTls]) socket.destroy();
 });
 
 test(handshakeTimeoutTest, async () => {
@@ -191,58 +187,58 @@ test(handshakeTimeoutTest, async () => {
   await once(socket, 'close');
 });
 
-test('a node without TLS and one that requires it: both say what to do', async () => {
+test('a plaintext node and one that requires TLS both log how to fix the mismatch', async () => {
   const [secure, plain] = [await start('n1', await authority.issueNodeCertificate('n1')), await start('n2', null)];
-  lead(secure, plain);
-  await logged(secure, 'it does not take TLS: start that node with --peer-tls');
-  lead(plain, secure);
-  await logged(plain, 'without TLS: start that node with --peer-tls');
+  dial(secure, plain);
+  await waitForLog(secure, 'it does not take TLS: start that node with --peer-tls');
+  dial(plain, secure);
+  await waitForLog(plain, 'without TLS: start that node with --peer-tls');
   expect(secure.up.size + plain.up.size).toBe(0);
 });
 
-test('with --peer-tls-mode prefer, nodes with and without TLS speak to one another', async () => {
+test('with --peer-tls-mode prefer, nodes with and without TLS can communicate', async () => {
   const preferring = await start('n1', await authority.issueNodeCertificate('n1'), { mode: 'prefer' });
   const plain = await start('n2', null);
-  lead(preferring, plain);
-  lead(plain, preferring);
-  await until(realClock, () => preferring.up.has(n2) && plain.up.has(n1));
-  await logged(preferring, 'connected to n2 without TLS');
+  dial(preferring, plain);
+  dial(plain, preferring);
+  await waitUntil(realClock, () => preferring.up.has(n2) && plain.up.has(n1));
+  await waitForLog(preferring, 'connected to n2 without TLS');
   const strict = await start('n3', await authority.issueNodeCertificate('n3'));
-  lead(preferring, strict);
-  await until(realClock, () => preferring.up.has(asNodeId('n3')));
+  dial(preferring, strict);
+  await waitUntil(realClock, () => preferring.up.has(asNodeId('n3')));
   expect(preferring.log.at(-1)).toBe('connected to n3');
 });
 
-test('names that all nodes have prove nothing', async () => {
+test('names that every certificate contains do not authenticate a node', async () => {
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
   for (const id of ['localhost', '127.0.0.1']) {
-    const liar = await start(id, await authority.issueNodeCertificate('n2'));
-    lead(liar, honest);
-    await logged(honest, `this node refused ${id}: it says that it is ${id}, but its certificate is for n2`);
+    const impostor = await start(id, await authority.issueNodeCertificate('n2'));
+    dial(impostor, honest);
+    await waitForLog(honest, `this node refused ${id}: it says that it is ${id}, but its certificate is for n2`);
   }
 });
 
-test('with --peer-san, one certificate may serve all nodes', async () => {
+test('with --peer-san, all nodes can share one certificate', async () => {
   const shared = await authority.issueNodeCertificate('quorate.mesh');
   const san = /^quorate\.mesh$/;
   const [left, right] = [await start('n1', shared, { san }), await start('n2', shared, { san })];
-  lead(left, right);
-  await until(realClock, () => left.up.has(n2));
+  dial(left, right);
+  await waitUntil(realClock, () => left.up.has(n2));
 });
 
-test('a crowd that says nothing keeps no node out: the oldest gives way', async () => {
+test('evicts the oldest idle connection, so that idle clients cannot lock out a node', async () => {
   const { address } = await start('n1', await authority.issueNodeCertificate('n1'));
-  const crowd = Array.from({ length: limits.strangersMax + 1 }, () => connect(address.port, address.host));
-  const [oldest, newest] = [crowd[0], crowd.at(-1)] as [Socket, Socket];
+  const idleSockets = Array.from({ length: limits.strangersMax + 1 }, () => connect(address.port, address.host));
+  const [oldest, newest] = [idleSockets[0], idleSockets.at(-1)] as [Socket, Socket];
   await once(oldest, 'close');
   expect(newest.closed).toBe(false);
-  for (const socket of crowd) socket.destroy();
+  for (const socket of idleSockets) socket.destroy();
 });
 
-test('what strangers cause in the log is told apart, because they can cause any number of lines', async () => {
-  const strangers: string[] = [];
-  const node = await start('n1', await authority.issueNodeCertificate('n1'), {}, (line) => strangers.push(line));
+test('logs unknown peers separately, because they can cause unlimited log lines', async () => {
+  const unknownPeerLog: string[] = [];
+  const node = await start('n1', await authority.issueNodeCertificate('n1'), {}, (line) => unknownPeerLog.push(line));
   connectTls({ ...node.address, rejectUnauthorized: false }).on('error', () => undefined);
-  await expect.poll(() => strangers).toEqual([expect.stringContaining('showed no certificate')]);
+  await expect.poll(() => unknownPeerLog).toEqual([expect.stringContaining('showed no certificate')]);
   expect(node.log).toEqual([]);
 });

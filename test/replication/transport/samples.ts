@@ -1,4 +1,4 @@
-/** One of everything that travels between nodes, and hellos to go with it. */
+/** Sample hellos and reports, and fast-check generators for peer messages. */
 import { formatRange } from '../../../src/raft/format-level.ts';
 import { version } from '../../../src/common/version.ts';
 import fc from 'fast-check';
@@ -32,7 +32,7 @@ export const n1 = asNodeId('n1');
 export const n2 = asNodeId('n2');
 export const n3 = asNodeId('n3');
 
-export function helloOf(node: string, change: Partial<Hello> = {}): Hello {
+export function makeHello(node: string, overrides: Partial<Hello> = {}): Hello {
   return {
     protocol: protocolVersion,
     node: asNodeId(node),
@@ -48,14 +48,14 @@ export function helloOf(node: string, change: Partial<Hello> = {}): Hello {
     formats: formatRange,
     formatLevel: formatRange.newest,
     mode: null,
-    ...change,
+    ...overrides,
   };
 }
 
 type Report = PeerMessage & { readonly kind: 'report' };
 
-/** What a node with nothing to say reports. */
-export const reportOf = (change: Partial<Report> = {}): Report => ({
+/** Returns the report of an idle, healthy node. */
+export const makeReport = (overrides: Partial<Report> = {}): Report => ({
   kind: 'report',
   applied: asIndex(1),
   ready: true,
@@ -72,11 +72,11 @@ export const reportOf = (change: Partial<Report> = {}): Report => ({
   vitals: null,
   clean: unknownPurgeStatus,
   committed: asIndex(0),
-  ...change,
+  ...overrides,
 });
 
-/** Entries that follow one another, the first after `previous`. */
-export function chain(
+/** Returns one hash-chained entry per payload, starting after `previous`. */
+export function chainPayloads(
   payloads: readonly Uint8Array[],
   previous = { index: 0, term: 1, hash: zeroHash },
   kind: EntryKind = 'block',
@@ -120,7 +120,7 @@ const append = fc
     type: 'append' as const,
     previousIndex: asIndex(previousIndex),
     previousTerm: asTerm(3),
-    entries: chain(payloads, { index: previousIndex, term: 4, hash: zeroHash }),
+    entries: chainPayloads(payloads, { index: previousIndex, term: 4, hash: zeroHash }),
   }));
 
 const base = fc.record({
@@ -135,22 +135,22 @@ const base = fc.record({
   configurationIndex: index,
   formatLevel: fc.constantFrom(1, 2),
 });
-const facts = fc.record({
+const metadata = fc.record({
   modeEpoch: number,
   early: fc.dictionary(fc.stringMatching(/^[0-9a-f]{16}$/), fc.record({ start: number, number, index }), {
     maxKeys: 3,
     noNullPrototype: true,
   }),
 });
-const baseWithFacts = fc.oneof(
+const baseWithMetadata = fc.oneof(
   base,
-  fc.tuple(base, facts).map(([one, known]) => ({ ...one, facts: known })),
+  fc.tuple(base, metadata).map(([plainBase, baseMetadata]) => ({ ...plainBase, facts: baseMetadata })),
 );
 const snapshot = fc.record({
   ...envelope,
   type: fc.constant('snapshot' as const),
   session: number,
-  base: baseWithFacts,
+  base: baseWithMetadata,
 });
 
 const raft = fc.oneof(
@@ -182,7 +182,7 @@ const raft = fc.oneof(
   fc.record({ ...envelope, type: fc.constant('read-index-reply' as const), requestId: text, index: fc.option(index) }),
 );
 
-/** Any message that a node could send, of a sender n1#aa. */
+/** Any peer message. Raft messages are always from n1#aa. */
 export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   { weight: 9, arbitrary: raft.map((message): PeerMessage => ({ kind: 'raft', message })) },
   fc.record({ kind: fc.constant('forward' as const), term, payload }),
@@ -268,10 +268,10 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     index,
     hash: fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => asHash(Buffer.from(bytes).toString('hex'))),
   }),
-  fc.record({ kind: fc.constant('trimmed' as const), base: baseWithFacts }),
-  fc.tuple(fc.nat(1e12), payload).map(([before, bytes]) => ({
+  fc.record({ kind: fc.constant('trimmed' as const), base: baseWithMetadata }),
+  fc.tuple(fc.nat(1e12), payload).map(([previousIndex, bytes]) => ({
     kind: 'fetched' as const,
-    entry: chain([bytes], { index: before, term: 2, hash: zeroHash })[0] as Entry,
+    entry: chainPayloads([bytes], { index: previousIndex, term: 2, hash: zeroHash })[0] as Entry,
   })),
   fc.record({
     kind: fc.constant('hand-over' as const),

@@ -1,4 +1,4 @@
-/** TcpTransport over real sockets and over the simulated network. */
+/** Test subjects that run `TcpTransport` over real sockets and over the simulated network. */
 import { type Address, formatAddress, type PipeNetwork } from '../../../src/platform/pipe.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 import { RealPipeNetwork } from '../../../src/platform/real/pipe.ts';
@@ -15,18 +15,18 @@ import { SimScheduler } from '../../sim/platform/scheduler.ts';
 import type { TransportSubject } from './contract.ts';
 import { n1, n2, n3 } from './samples.ts';
 
-/** Any port, written down where the others look it up. */
-class BookedTransport extends TcpTransport {
-  readonly #book: (address: Address) => void;
+/** Listens on an ephemeral port, and registers the address so that the other nodes can dial it. */
+class RegisteringTransport extends TcpTransport {
+  readonly #register: (address: Address) => void;
 
-  constructor(options: ConstructorParameters<typeof TcpTransport>[0], book: (address: Address) => void) {
+  constructor(options: ConstructorParameters<typeof TcpTransport>[0], register: (address: Address) => void) {
     super(options);
-    this.#book = book;
+    this.#register = register;
   }
 
   override async start(hello: () => Hello, handlers: TransportHandlers): Promise<void> {
     await super.start(hello, handlers);
-    if (this.address !== null) this.#book(this.address);
+    if (this.address !== null) this.#register(this.address);
   }
 }
 
@@ -37,13 +37,13 @@ export interface RealSubject extends TransportSubject {
   make(node: NodeId): TcpTransport;
 }
 
-/** @param networks that of each node; by default they share one without TLS */
+/** @param networks The network of each node. By default, all share one without TLS. */
 export function openReal(networks: ReadonlyMap<NodeId, PipeNetwork> = new Map()): RealSubject {
   const network = new RealPipeNetwork();
-  const nowhere = { host: '127.0.0.1', port: 1 };
-  const addresses = new Map<NodeId, Address>([n1, n2, n3].map((node) => [node, nowhere]));
+  const placeholderAddress = { host: '127.0.0.1', port: 1 };
+  const addresses = new Map<NodeId, Address>([n1, n2, n3].map((node) => [node, placeholderAddress]));
   const log: string[] = [];
-  const made: TcpTransport[] = [];
+  const transports: TcpTransport[] = [];
   return {
     drive: driveReal,
     clock: realClock,
@@ -51,7 +51,7 @@ export function openReal(networks: ReadonlyMap<NodeId, PipeNetwork> = new Map())
     addresses,
     log,
     make: (self) => {
-      const transport = new BookedTransport(
+      const transport = new RegisteringTransport(
         {
           self,
           listen: { host: '127.0.0.1', port: 0 },
@@ -62,23 +62,23 @@ export function openReal(networks: ReadonlyMap<NodeId, PipeNetwork> = new Map())
         },
         (address) => {
           addresses.set(self, address);
-          for (const each of made) each.setPeers(textsOf(addresses));
+          for (const existing of transports) existing.setPeers(toRoutes(addresses));
         },
       );
-      made.push(transport);
-      transport.setPeers(textsOf(addresses));
+      transports.push(transport);
+      transport.setPeers(toRoutes(addresses));
       return transport;
     },
   };
 }
 
-const textsOf = (addresses: ReadonlyMap<NodeId, Address>): ReadonlyMap<NodeId, readonly string[]> =>
+const toRoutes = (addresses: ReadonlyMap<NodeId, Address>): ReadonlyMap<NodeId, readonly string[]> =>
   new Map([...addresses].map(([node, address]) => [node, [formatAddress(address)]]));
 
 export interface SimSubject extends TransportSubject {
   readonly scheduler: SimScheduler;
   readonly pipes: SimPipeNetwork;
-  /** The last process of each node. */
+  /** The most recent process of each node. */
   readonly processes: Map<NodeId, SimProcess>;
   readonly log: string[];
   make(node: NodeId, peers?: ReadonlyMap<NodeId, Address>, join?: Address): TcpTransport;
@@ -92,7 +92,7 @@ export function openSim(seed: number | string = 1): SimSubject {
   const processes = new Map<NodeId, SimProcess>();
   const log: string[] = [];
   let boots = 0;
-  const drive: Drive = (story) => scheduler.complete(story());
+  const drive: Drive = (body) => scheduler.complete(body());
   return {
     drive,
     clock: new SimClock(new SimProcess(scheduler)),
@@ -112,7 +112,7 @@ export function openSim(seed: number | string = 1): SimSubject {
         random: random.fork(`${self} ${boots++}`),
         log: (line) => log.push(`${self}: ${line}`),
       });
-      transport.setPeers(textsOf(peers));
+      transport.setPeers(toRoutes(peers));
       return transport;
     },
   };

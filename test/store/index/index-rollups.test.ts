@@ -43,7 +43,7 @@ test('rollups match a full scan after any sequence of flushes, crashes and trims
         default:
           await node.append();
       }
-      expect(await node.counted(), `seed ${seed}, step ${step}`).toEqual(node.expectedCounts);
+      expect(await node.readCounts(), `seed ${seed}, step ${step}`).toEqual(node.expectedCounts);
     }
   }
 });
@@ -68,7 +68,7 @@ describe('cases that catch planted bugs', () => {
   test('open-window-forgotten: counts spans before their window is flushed', async () => {
     const node = await startNode(1, 1);
     expect(node.indexer.searchableAbove(node.base)).toHaveLength(1);
-    expect(await node.counted()).toEqual(node.expectedCounts);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
   });
 
   test('a result covers the log up to one applied entry, even if more are applied meanwhile (Q2)', async () => {
@@ -84,10 +84,10 @@ describe('cases that catch planted bugs', () => {
     for (let events = 0; events < 40; events += 2) {
       const node = await startNode(3, 8);
       void node.indexer.maybeFlush();
-      await node.machine.events(events);
+      await node.machine.runEvents(events);
       await node.crash();
       expect(node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)).toBe(true);
-      expect(await node.counted()).toEqual(node.expectedCounts);
+      expect(await node.readCounts()).toEqual(node.expectedCounts);
     }
   });
 
@@ -95,9 +95,9 @@ describe('cases that catch planted bugs', () => {
     const node = await startNode(4, 12);
     await flush(node);
     await deleteOldestRollups(node);
-    await expect(node.counted()).rejects.toMatchObject({ code: 'not-ready' });
+    await expect(node.readCounts()).rejects.toMatchObject({ code: 'not-ready' });
     await waitForRebuild(node);
-    expect(await node.counted()).toEqual(node.expectedCounts);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
   });
 
   test('expired-rows-kept: counts only the retained blocks of a partially trimmed window', async () => {
@@ -105,7 +105,7 @@ describe('cases that catch planted bugs', () => {
     await flush(node);
     for (let base = 1; base < 12; base += 1) {
       await node.trimTo(base);
-      expect(await node.counted(), `base ${base}`).toEqual(node.expectedCounts);
+      expect(await node.readCounts(), `base ${base}`).toEqual(node.expectedCounts);
     }
   });
 
@@ -115,14 +115,14 @@ describe('cases that catch planted bugs', () => {
     // The last window is in memory.
     await node.append([randomExport(node.random, 1, lowCardinality)]);
     for (const base of [3, 6]) {
-      expect(await node.counted()).toEqual(node.expectedCounts);
+      expect(await node.readCounts()).toEqual(node.expectedCounts);
       // After the rebuild, window numbers restart at zero and cover different entries.
       await node.trimTo(base);
       // Report a missing trace to trigger an online rebuild.
       expect(await node.machine.wait(node.indexer.verifyBlock(asIndex(12), [0 as Fingerprint]))).toBe(false);
       await waitForRebuild(node);
       await flush(node);
-      expect(await node.counted(), `base ${base}`).toEqual(node.expectedCounts);
+      expect(await node.readCounts(), `base ${base}`).toEqual(node.expectedCounts);
     }
   });
 
@@ -133,7 +133,7 @@ describe('cases that catch planted bugs', () => {
         [1, 2, 3].map(() => randomExport(node.random, 4, lowCardinality)),
         { isMerged: true },
       );
-    expect(await node.counted()).toEqual(node.expectedCounts);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
   });
 });
 
@@ -160,10 +160,10 @@ describe('blocks written by version 0.3', () => {
     await node.crash();
     for (let i = 0; i < 3; i += 1) await node.append(undefined, legacyFormat);
     await waitForBackfill(node);
-    expect(await node.counted()).toEqual(node.expectedCounts);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
     await node.crash();
     await waitForBackfill(node);
-    expect(await node.counted()).toEqual(node.expectedCounts);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
   });
 });
 

@@ -66,7 +66,7 @@ export class IndexedNode {
   #indexer: TraceIndexer | null = null;
   #sequence = 0;
   /** The time between consecutive entries. */
-  everyMs = 1_000;
+  entryIntervalMs = 1_000;
 
   constructor(seed: number, options: Partial<TraceIndexerOptions> = {}) {
     this.machine = new Machine(seed);
@@ -136,7 +136,10 @@ export class IndexedNode {
       ? new BlockMerger(codec).merge(requests.map((single) => buildBlock([single])))
       : buildBlock(requests);
     if (payload === null) throw new Error('the blocks are too large to be joined');
-    const entry = makeEntryAfter(this.log.last, { payload, timeMs: nowMs + this.everyMs * this.exports.length });
+    const entry = makeEntryAfter(this.log.last, {
+      payload,
+      timeMs: nowMs + this.entryIntervalMs * this.exports.length,
+    });
     this.exports.push(requests);
     this.#sequence += 1;
     this.log.stage({ sequence: this.#sequence, truncateFrom: null, entries: [entry] });
@@ -192,7 +195,7 @@ export class IndexedNode {
   }
 
   /** The index's counterpart to `expectedResentSpans`. */
-  get repeated(): Record<number, number> {
+  get indexedResentSpans(): Record<number, number> {
     const spansByEntry: Record<number, number> = {};
     for (const { resentSpans } of this.indexer.searchableAbove(this.base))
       for (const { block, spans } of resentSpans) spansByEntry[block] = (spansByEntry[block] ?? 0) + spans;
@@ -200,7 +203,7 @@ export class IndexedNode {
   }
 
   /** Reads the counts from the index's current windows. */
-  counted(): Promise<RollupCounts> {
+  readCounts(): Promise<RollupCounts> {
     return this.readWindowCounts(this.indexer.searchableAbove(this.base));
   }
 

@@ -36,14 +36,14 @@ test('counts resent spans correctly across merges, flushes, crashes and trims', 
       else if (action === 2 && base + 1 < exports.length)
         await node.trimTo(base + 1 + random.below(exports.length - base - 1));
       else await node.append([pickExport(), pickExport()], { isMerged: random.below(2) === 0 });
-      expect(node.repeated, `seed ${seed}, step ${step}`).toEqual(node.expectedResentSpans);
-      maxEntriesWithResends = Math.max(maxEntriesWithResends, Object.keys(node.repeated).length);
+      expect(node.indexedResentSpans, `seed ${seed}, step ${step}`).toEqual(node.expectedResentSpans);
+      maxEntriesWithResends = Math.max(maxEntriesWithResends, Object.keys(node.indexedResentSpans).length);
     }
     // A rebuild must produce the same counts, because they depend only on the log.
-    const { repeated } = node;
+    const { indexedResentSpans } = node;
     expect(await node.machine.wait(node.indexer.verifyBlock(node.log.last.index, [0 as Fingerprint]))).toBe(false);
     await node.machine.scheduler.run({ afterEvent: () => !node.indexer.rebuilding });
-    expect(node.repeated, `seed ${seed}, rebuilt`).toEqual(repeated);
+    expect(node.indexedResentSpans, `seed ${seed}, rebuilt`).toEqual(indexedResentSpans);
   }
   expect(maxEntriesWithResends).toBeGreaterThan(3);
 });

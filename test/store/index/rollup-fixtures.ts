@@ -76,8 +76,8 @@ export type RollupCounts = Record<string, { readonly longestUs: number; readonly
 function getRowKey(minute: number, labels: Omit<RollupSpan, 'startMs' | 'durationNs'> | null): string {
   if (labels === null || labels.service === null) return `${minute} any`;
   const { service, version, operation, to, kind, status, isRoot, isOverflow } = labels;
-  const internColumn = isOverflow ? 'others' : [version, operation, to];
-  return `${minute} ${JSON.stringify([service, internColumn, kind, status, isRoot])}`;
+  const detail = isOverflow ? 'others' : [version, operation, to];
+  return `${minute} ${JSON.stringify([service, detail, kind, status, isRoot])}`;
 }
 
 export function countByScan(spans: readonly RollupSpan[]): RollupCounts {

@@ -40,7 +40,7 @@ test('a failed read fails only the request that started it', async () => {
 /** Creates a reader over a disk that has every window. `readWindows` records the windows read from disk, in order. */
 function createCachingReader({ cachedWindows }: { readonly cachedWindows: number }): {
   readonly reader: SummaryReader;
-  readonly asked: number[];
+  readonly readWindows: number[];
 } {
   const record = new WindowSummary().encode(realCodec);
   const { memoryBytes } = WindowSummary.decode(record, realCodec);
@@ -53,11 +53,11 @@ function createCachingReader({ cachedWindows }: { readonly cachedWindows: number
       return [sealRecord(key, record)];
     },
   });
-  return { reader, asked: readWindows };
+  return { reader, readWindows };
 }
 
 test('a repeated scan that exceeds the cache still hits it for most windows', async () => {
-  const { reader, asked: readWindows } = createCachingReader({ cachedWindows: 3 });
+  const { reader, readWindows } = createCachingReader({ cachedWindows: 3 });
   const search = async (): Promise<void> => {
     for (const number of [4, 3, 2, 1]) await reader.summary({ number }, unlimited);
   };
@@ -68,7 +68,7 @@ test('a repeated scan that exceeds the cache still hits it for most windows', as
 });
 
 test('concurrent requests share one read, even if the summary is not cached', async () => {
-  const { reader, asked: readWindows } = createCachingReader({ cachedWindows: 1 });
+  const { reader, readWindows } = createCachingReader({ cachedWindows: 1 });
   await reader.summary({ number: 2 }, unlimited);
   await Promise.all([1, 1, 1].map((number) => reader.summary({ number }, unlimited)));
   expect(readWindows).toEqual([2, 1]);

@@ -107,7 +107,7 @@ describe('trace index', () => {
               expect(index.flushed?.applied ?? 0).toBe(index.applied);
               break;
             case 'events':
-              await machine.events(3);
+              await machine.runEvents(3);
               break;
             case 'lookup':
               await expectLookupsMatchScan(machine, index, blocks, index.applied);
@@ -152,7 +152,7 @@ describe('trace index', () => {
     while (flushing) {
       expect(await machine.wait(index.lookup(fingerprintTrace(24)))).toEqual(scanForTrace(sampleBlocks, 24));
       lookups += 1;
-      await machine.events(1);
+      await machine.runEvents(1);
     }
     await flushDone;
     expect(lookups).toBeGreaterThan(2);
@@ -171,10 +171,10 @@ describe('trace index', () => {
     let result: number[] | null = null;
     void index.lookup(fingerprintTrace(24), reads).then((entries) => (result = entries));
     expect(await machine.wait(index.lookup(fingerprintTrace(99), reads))).toEqual([21]);
-    await machine.events(50);
+    await machine.runEvents(50);
     expect(result).toBeNull();
     release();
-    await machine.events(50);
+    await machine.runEvents(50);
     expect(result).toEqual(scanForTrace(sampleBlocks, 24, 20));
   });
 
@@ -495,7 +495,7 @@ describe('trimmed trace index', () => {
               void index.maybeFlush().catch(() => undefined);
               break;
             case 'events':
-              await machine.events(5);
+              await machine.runEvents(5);
               break;
             case 'trim':
               if ('share' in step) trim(step.share);
@@ -576,7 +576,7 @@ describe('trimmed trace index', () => {
     index.trimTo(asIndex(20));
     expect(index.first).toBe(1);
     const flushed = index.maybeFlush();
-    await machine.events(1);
+    await machine.runEvents(1);
     expect(index.first).toBe(13);
     expect(await machine.wait(flushed)).toBe(true);
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 100 });
@@ -597,7 +597,7 @@ describe('trimmed trace index', () => {
       const { machine, index } = await createTenWindows();
       index.trimTo(asIndex(30));
       void index.maybeFlush();
-      await machine.events(events);
+      await machine.runEvents(events);
       machine.crash('power');
       const reopened = await open({ machine, options: createTrimOptions(machine) });
       expect([reopened.corruption, reopened.applied]).toEqual([null, 30]);
@@ -624,7 +624,7 @@ describe('trimmed trace index', () => {
       const { machine, index } = await createTenWindows();
       index.trimTo(asIndex(30));
       expect(await machine.wait(index.maybeFlush())).toBe(true);
-      await machine.events(events);
+      await machine.runEvents(events);
       await machine.wait(index.reset());
       applyBlocks(index, sampleBlocks);
       await machine.wait(index.flush());

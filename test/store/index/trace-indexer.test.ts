@@ -106,7 +106,7 @@ describe('corrupt index', () => {
       await rebuilt.promise;
       return record;
     });
-    await machine.events(50);
+    await machine.runEvents(50);
     corruptIndex(machine);
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
@@ -137,18 +137,18 @@ describe('log base (invariant X11)', () => {
   class TrimmedLog {
     readonly machine = new Machine(1);
     readonly entries: Entry[];
-    readonly told: string[] = [];
+    readonly messages: string[] = [];
     base: LogPosition = emptyLog;
     /** Whether the base has yet to reach the disk. */
     isBaseStaged = false;
     /** A range of entries that this node never received. */
-    lacking: readonly [from: number, to: number] = [0, 0];
+    missingRange: readonly [from: number, to: number] = [0, 0];
 
     constructor(count: number) {
       this.entries = buildEntries(this.machine, count);
     }
 
-    at(index: number): LogPosition {
+    positionAt(index: number): LogPosition {
       const entry = this.entries[index - 1];
       return entry === undefined ? emptyLog : getPosition(entry);
     }
@@ -175,13 +175,16 @@ describe('log base (invariant X11)', () => {
             get durableBase() {
               return isBaseStaged() ? emptyLog.index : getBase().index;
             },
-            positionAt: async (index) => (index < this.base.index ? null : this.at(index)),
-            getExpectedHash: async (index) => ({ hash: this.at(index).hash, sourceTerm: this.at(index).term }),
+            positionAt: async (index) => (index < this.base.index ? null : this.positionAt(index)),
+            getExpectedHash: async (index) => ({
+              hash: this.positionAt(index).hash,
+              sourceTerm: this.positionAt(index).term,
+            }),
           },
           entries: {
             readRange: async (first, last) => {
               await machine.platform.executor.nextTurn();
-              const [from, to] = this.lacking;
+              const [from, to] = this.missingRange;
               if (first <= this.base.index || (from <= first && first <= to))
                 throw new NotInLogError(`entry ${first} is trimmed`);
               return this.entries.slice(first - 1, Math.min(last, first + 3));
@@ -189,8 +192,8 @@ describe('log base (invariant X11)', () => {
           },
           logger: {
             ...silentLogger,
-            warn: (_fields, message) => this.told.push(`warn: ${message}`),
-            error: (_fields, message) => this.told.push(`error: ${message}`),
+            warn: (_fields, message) => this.messages.push(`warn: ${message}`),
+            error: (_fields, message) => this.messages.push(`error: ${message}`),
           },
           incarnation: 'i1',
           flushEntries: 4,
@@ -223,7 +226,7 @@ describe('log base (invariant X11)', () => {
       return Array.from({ length: to - this.base.index }, (_, i) => this.base.index + i + 1);
     }
 
-    async ready(indexer: TraceIndexer): Promise<void> {
+    async waitForRebuild(indexer: TraceIndexer): Promise<void> {
       await this.machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
       expect(indexer.rebuilding).toBe(false);
     }
@@ -234,10 +237,10 @@ describe('log base (invariant X11)', () => {
     const indexer = await log.open();
     log.apply(indexer, 12);
     await log.machine.wait(indexer.maybeFlush());
-    log.base = log.at(20);
+    log.base = log.positionAt(20);
     log.machine.crash('power');
     const reopened = await log.open();
-    expect([reopened.applied, reopened.rebuilding, log.told]).toEqual([20, false, []]);
+    expect([reopened.applied, reopened.rebuilding, log.messages]).toEqual([20, false, []]);
     log.apply(reopened, 30);
     expect(await log.lookUpAll(reopened)).toEqual(log.listEntriesUpTo(30));
   });
@@ -248,7 +251,7 @@ describe('log base (invariant X11)', () => {
     log.apply(indexer, 12);
     await log.machine.wait(indexer.maybeFlush());
     log.apply(indexer, 30);
-    log.base = log.at(20);
+    log.base = log.positionAt(20);
     log.isBaseStaged = true;
     await log.machine.wait(indexer.maybeFlush());
     await log.machine.wait(indexer.close());
@@ -260,9 +263,9 @@ describe('log base (invariant X11)', () => {
 
   test('an index that was never flushed starts at the base', async () => {
     const log = new TrimmedLog(30);
-    log.base = log.at(20);
+    log.base = log.positionAt(20);
     const indexer = await log.open();
-    expect([indexer.applied, log.told]).toEqual([20, []]);
+    expect([indexer.applied, log.messages]).toEqual([20, []]);
     log.apply(indexer, 30);
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
   });
@@ -272,15 +275,15 @@ describe('log base (invariant X11)', () => {
     const indexer = await log.open();
     log.apply(indexer, 30);
     await log.machine.wait(indexer.maybeFlush());
-    log.base = log.at(20);
+    log.base = log.positionAt(20);
     indexer.trimTo(log.base.index);
     await log.machine.wait(indexer.maybeFlush());
     expect(indexer.windows[0]?.first).toBe(19);
     log.machine.crash('power');
     // Corruption restored an older base record.
-    log.base = log.at(10);
+    log.base = log.positionAt(10);
     const reopened = await log.open();
-    expect(log.told).toEqual([
+    expect(log.messages).toEqual([
       'warn: the index is rebuilt from the log, because it begins with entry 19, the log with entry 11; no action is needed',
     ]);
     log.apply(reopened, 30);
@@ -291,7 +294,7 @@ describe('log base (invariant X11)', () => {
     const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 30);
-    log.base = log.at(20);
+    log.base = log.positionAt(20);
     indexer.trimTo(log.base.index);
     await log.machine.wait(indexer.maybeFlush());
     expect(indexer.rebuilding).toBe(false);
@@ -301,7 +304,7 @@ describe('log base (invariant X11)', () => {
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
     await expect(indexer.digest(asIndex(5), asIndex(30))).rejects.toMatchObject({ code: 'not-ready' });
     expect((await log.machine.wait(indexer.digest(asIndex(20), asIndex(30)))).count).toBe(10);
-    expect(log.told).toEqual([]);
+    expect(log.messages).toEqual([]);
   });
 
   test.each(['nothing', 'a flush', 'a lookup', 'a rebuild', 'a rebuild with pending entries'])(
@@ -322,9 +325,9 @@ describe('log base (invariant X11)', () => {
           });
           if (activity.endsWith('pending entries')) log.apply(indexer, 15);
         }
-        const messageCount = log.told.length;
-        await log.machine.events(events);
-        log.base = log.at(25);
+        const messageCount = log.messages.length;
+        await log.machine.runEvents(events);
+        log.base = log.positionAt(25);
         indexer.installBase(log.base);
         expect([indexer.rebuilding, indexer.applied, indexer.windows]).toEqual([true, 25, []]);
         await expect(indexer.lookup(fingerprintTrace(2))).rejects.toMatchObject({ code: 'not-ready' });
@@ -334,8 +337,8 @@ describe('log base (invariant X11)', () => {
           const result = await log.machine.wait(lookup);
           expect(Array.isArray(result) || (result instanceof QuorateError && result.code === 'not-ready')).toBe(true);
         }
-        await log.ready(indexer);
-        expect(log.told.slice(messageCount)).toEqual([]);
+        await log.waitForRebuild(indexer);
+        expect(log.messages.slice(messageCount)).toEqual([]);
         expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(33));
         log.apply(indexer, 40);
         expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(40));
@@ -350,11 +353,11 @@ describe('log base (invariant X11)', () => {
     const log = new TrimmedLog(40);
     const indexer = await log.open();
     log.apply(indexer, 12);
-    log.lacking = [13, 25];
-    indexer.installBase(log.at(25));
-    await log.ready(indexer);
-    expect(log.told).toEqual([]);
-    log.base = log.at(25);
+    log.missingRange = [13, 25];
+    indexer.installBase(log.positionAt(25));
+    await log.waitForRebuild(indexer);
+    expect(log.messages).toEqual([]);
+    log.base = log.positionAt(25);
     log.apply(indexer, 33);
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(33));
   });
@@ -363,7 +366,7 @@ describe('log base (invariant X11)', () => {
     const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 30);
-    log.base = log.at(20);
+    log.base = log.positionAt(20);
     indexer.installBase(log.base);
     expect([indexer.rebuilding, indexer.applied]).toEqual([false, 30]);
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
@@ -379,12 +382,12 @@ describe('log base (invariant X11)', () => {
         ({ count }) => count,
         (error: unknown) => (error instanceof QuorateError ? error.code : error),
       );
-      await log.machine.events(events);
-      log.base = log.at(25);
+      await log.machine.runEvents(events);
+      log.base = log.positionAt(25);
       indexer.installBase(log.base);
       expect([20, 'not-ready']).toContain(await log.machine.wait(digest));
-      await log.ready(indexer);
-      expect(log.told).toEqual([]);
+      await log.waitForRebuild(indexer);
+      expect(log.messages).toEqual([]);
     }
   });
 });

@@ -30,14 +30,13 @@ const formatHashes = (entries: readonly Entry[]): string => entries.map(({ hash 
 
 /** A log whose entries follow the position `start`. */
 interface Model {
-  readonly begin: LogPosition;
+  readonly start: LogPosition;
   readonly entries: readonly Entry[];
 }
-const emptyModel: Model = { begin: emptyLog, entries: [] };
-const formatModel = ({ begin: start, entries }: Model): string =>
+const emptyModel: Model = { start: emptyLog, entries: [] };
+const formatModel = ({ start, entries }: Model): string =>
   `${start.index} ${start.hash.slice(0, 8)}: ${formatHashes(entries)}`;
-const getEnd = ({ begin: start, entries }: Model): LogPosition =>
-  entries.length === 0 ? start : getLastPosition(entries);
+const getEnd = ({ start, entries }: Model): LogPosition => (entries.length === 0 ? start : getLastPosition(entries));
 
 const makeBase = (position: LogPosition): LogBase => ({
   position,
@@ -75,7 +74,7 @@ const anySteps = fc.array(
       weight: 6,
       arbitrary: fc.record({
         do: fc.constant('stage' as const),
-        cut: fc.nat(4),
+        truncateCount: fc.nat(4),
         count: fc.integer({ min: 1, max: 5 }),
       }),
     },
@@ -138,16 +137,16 @@ describe('block log model', () => {
               if (upTo === undefined) break;
               const start = getPosition(upTo);
               log.stage({ sequence: (sequence += 1), base: makeBase(start), replacesLog: false });
-              transitionTo({ begin: start, entries: staged.entries.slice(step.by + 1) });
+              transitionTo({ start, entries: staged.entries.slice(step.by + 1) });
               break;
             }
             case 'install': {
               // The new base is either past the end of the log, or conflicts with an existing entry.
-              const index = asIndex(Math.max(staged.begin.index + 1, getEnd(staged).index - 1 + step.by));
+              const index = asIndex(Math.max(staged.start.index + 1, getEnd(staged).index - 1 + step.by));
               term += 1;
               const start = { index, term: asTerm(term), hash: asHash(`${term}`.padStart(32, 'f')) };
               log.stage({ sequence: (sequence += 1), base: makeBase(start), replacesLog: true });
-              transitionTo({ begin: start, entries: [] });
+              transitionTo({ start, entries: [] });
               break;
             }
             case 'delete':
@@ -160,7 +159,7 @@ describe('block log model', () => {
               const before = states;
               flushing = flushed.then(({ position }) => {
                 const durableState = before.findIndex(
-                  (state) => getEnd(state).hash === position.hash && state.begin.index === log.durableBase,
+                  (state) => getEnd(state).hash === position.hash && state.start.index === log.durableBase,
                 );
                 expect(durableState).toBeGreaterThan(0);
                 states = states.slice(durableState);
@@ -170,7 +169,7 @@ describe('block log model', () => {
               break;
             }
             case 'events':
-              await machine.events(step.count);
+              await machine.runEvents(step.count);
               break;
             case 'read':
               expect(formatHashes(await readAllEntries(machine, log))).toBe(formatHashes(staged.entries));
@@ -180,7 +179,7 @@ describe('block log model', () => {
               flushing = null;
               log = await open(machine);
               expect([log.opened.reason, log.opened.dropped]).toEqual([null, 0]);
-              staged = { begin: log.base?.position ?? emptyLog, entries: await readAllEntries(machine, log) };
+              staged = { start: log.base?.position ?? emptyLog, entries: await readAllEntries(machine, log) };
               expect(states.map(formatModel)).toContain(formatModel(staged));
               states = [staged];
               break;
@@ -188,13 +187,13 @@ describe('block log model', () => {
             default:
               step satisfies never;
           }
-          expect([log.base?.position, log.last]).toEqual([staged.begin, getEnd(staged)]);
+          expect([log.base?.position, log.last]).toEqual([staged.start, getEnd(staged)]);
         }
         if (flushing !== null) await machine.wait(flushing);
         while (log.hasStaged) await machine.wait(log.flush());
         while ((await machine.wait(log.compactor.deleteTrimmed())) > 0);
         const onDisk = machine.disk.entries('log').flatMap(([key]) => parseEntryKey(key) ?? []);
-        expect(onDisk.filter((index) => index <= staged.begin.index)).toEqual([]);
+        expect(onDisk.filter((index) => index <= staged.start.index)).toEqual([]);
         machine.crash('power');
         expect(formatHashes(await readAllEntries(machine, await open(machine)))).toBe(formatHashes(staged.entries));
       }),

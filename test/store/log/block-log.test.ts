@@ -165,7 +165,7 @@ describe('block log', () => {
       const { log } = await createLog(machine, entries, { maxCacheBytes: 0 });
       const replacement = makeEntriesAfter(entries[1] as Entry, [2, 2]);
       const reads = [log.read(asIndex(3)), log.read(asIndex(5)), log.readRange(asIndex(1), asIndex(5), 1e6)] as const;
-      await machine.events(1);
+      await machine.runEvents(1);
       log.stage({ sequence: 2, truncateFrom: asIndex(3), entries: replacement });
       expect((await reads[0]).hash).toBe(replacement[0]?.hash);
       await expect(reads[1]).rejects.toThrow(NotInLogError);

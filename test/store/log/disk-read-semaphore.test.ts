@@ -5,18 +5,18 @@ import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts
 const deadlineMs = 5_000;
 
 class Fixture {
-  readonly reads: DiskReadSemaphore;
-  readonly begun: string[] = [];
+  readonly semaphore: DiskReadSemaphore;
+  readonly started: string[] = [];
   readonly #resolvers = new Map<string, () => void>();
   nowMs = 0;
 
   constructor(concurrency: number) {
-    this.reads = new DiskReadSemaphore({ ...realClock, monotonicMs: () => this.nowMs }, concurrency);
+    this.semaphore = new DiskReadSemaphore({ ...realClock, monotonicMs: () => this.nowMs }, concurrency);
   }
 
   startRead(name: string, failure?: Error): Promise<string> {
-    return this.reads.limiter(deadlineMs)(async () => {
-      this.begun.push(name);
+    return this.semaphore.limiter(deadlineMs)(async () => {
+      this.started.push(name);
       await new Promise<void>((resolve) => this.#resolvers.set(name, resolve));
       if (failure !== undefined) throw failure;
       return name;
@@ -32,21 +32,21 @@ describe('disk read semaphore', () => {
   test('limits concurrent reads, and starts the others in FIFO order', async () => {
     const fixture = new Fixture(2);
     const results = ['a', 'b', 'c', 'd'].map((name) => fixture.startRead(name));
-    expect(fixture.begun).toEqual(['a', 'b']);
+    expect(fixture.started).toEqual(['a', 'b']);
     fixture.finishRead('b');
     expect(await results[1]).toBe('b');
-    expect(fixture.begun).toEqual(['a', 'b', 'c']);
+    expect(fixture.started).toEqual(['a', 'b', 'c']);
     fixture.finishRead('a');
     fixture.finishRead('c');
     await Promise.all([results[0], results[2]]);
-    expect(fixture.begun).toEqual(['a', 'b', 'c', 'd']);
+    expect(fixture.started).toEqual(['a', 'b', 'c', 'd']);
     fixture.finishRead('d');
     await results[3];
     // The queue is empty, so both permits are free again.
     void fixture.startRead('e');
     void fixture.startRead('f');
     void fixture.startRead('g');
-    expect(fixture.begun).toEqual(['a', 'b', 'c', 'd', 'e', 'f']);
+    expect(fixture.started).toEqual(['a', 'b', 'c', 'd', 'e', 'f']);
   });
 
   test('a failed read releases its permit', async () => {
@@ -55,7 +55,7 @@ describe('disk read semaphore', () => {
     void fixture.startRead('b');
     fixture.finishRead('a');
     await expect(failed).rejects.toThrow('no such luck');
-    expect(fixture.begun).toEqual(['a', 'b']);
+    expect(fixture.started).toEqual(['a', 'b']);
   });
 
   test('rejects queued reads whose deadline has passed, without running them or blocking others', async () => {
@@ -69,6 +69,6 @@ describe('disk read semaphore', () => {
     await Promise.all(late);
     fixture.nowMs = deadlineMs - 1;
     void fixture.startRead('d');
-    expect(fixture.begun).toEqual(['a', 'd']);
+    expect(fixture.started).toEqual(['a', 'd']);
   });
 });

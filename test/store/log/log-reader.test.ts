@@ -30,7 +30,7 @@ class Fixture {
   readonly machine = new Machine(1);
   readonly entries: readonly Entry[];
   /** The fetches sent, as `PEER INDEX at N`, where N counts the retry intervals since the log was opened. */
-  readonly asked: string[] = [];
+  readonly fetches: string[] = [];
   readonly log: string[] = [];
   onLog: (line: string) => void = () => undefined;
   readonly connected = new Set<NodeId>([n2, n3]);
@@ -71,7 +71,7 @@ class Fixture {
       sendFetch: (peer, ref) => {
         if (!this.connected.has(peer)) return false;
         const retryIntervals = Math.round((machine.scheduler.nowMs - this.#startMs) / limits.repairRetryMs);
-        this.asked.push(`${peer} ${ref.index} at ${retryIntervals}`);
+        this.fetches.push(`${peer} ${ref.index} at ${retryIntervals}`);
         this.lastFetch = ref;
         return true;
       },
@@ -108,11 +108,11 @@ class Fixture {
   }
 
   /** Starts a read. `outcome` is null until the read settles. */
-  read(index: number, timeoutMs = Infinity, reads?: Limiter): { ended: Entry | Error | null } {
-    const pendingRead: { ended: Entry | Error | null } = { ended: null };
+  read(index: number, timeoutMs = Infinity, reads?: Limiter): { outcome: Entry | Error | null } {
+    const pendingRead: { outcome: Entry | Error | null } = { outcome: null };
     this.reader.read(asIndex(index), this.machine.platform.clock.monotonicMs() + timeoutMs, reads).then(
-      (entry) => (pendingRead.ended = entry),
-      (error: unknown) => (pendingRead.ended = error instanceof Error ? error : new Error(String(error))),
+      (entry) => (pendingRead.outcome = entry),
+      (error: unknown) => (pendingRead.outcome = error instanceof Error ? error : new Error(String(error))),
     );
     return pendingRead;
   }
@@ -132,7 +132,7 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(5);
     const pendingReads = [fixture.read(5), fixture.read(5)];
     await fixture.runFor(2 * limits.repairRetryMs + settleMs);
-    expect(fixture.asked).toEqual(['n3 5 at 0', 'n2 5 at 1', 'n3 5 at 2']);
+    expect(fixture.fetches).toEqual(['n3 5 at 0', 'n2 5 at 1', 'n3 5 at 2']);
     expect([fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0]);
     fixture.reader.receive(n2, fixture.entry(5));
     // The response is duplicated.
@@ -140,11 +140,11 @@ describe('fetching a corrupt entry', () => {
     await fixture.runFor(settleMs);
     fixture.reader.receive(n3, fixture.entry(5));
     await fixture.runFor(10 * limits.repairRetryMs);
-    expect(pendingReads.map(({ ended: outcome }) => outcome)).toMatchObject([
+    expect(pendingReads.map(({ outcome }) => outcome)).toMatchObject([
       { hash: fixture.entry(5).hash },
       { hash: fixture.entry(5).hash },
     ]);
-    expect([fixture.reader.corruptCount, fixture.reader.repairedCount, fixture.asked.length]).toEqual([0, 1, 3]);
+    expect([fixture.reader.corruptCount, fixture.reader.repairedCount, fixture.fetches.length]).toEqual([0, 1, 3]);
     expect(fixture.log).toEqual([
       'warn: a log entry is damaged on this node, which gets it from another node by itself',
       'info: a damaged log entry was repaired',
@@ -157,10 +157,10 @@ describe('fetching a corrupt entry', () => {
     const reads = new DiskReadSemaphore(fixture.machine.platform.clock, 1).limiter(Infinity);
     const [corruptRead, intactRead] = [fixture.read(5, Infinity, reads), fixture.read(7, Infinity, reads)];
     await fixture.runFor(settleMs);
-    expect([corruptRead.ended, intactRead.ended]).toMatchObject([null, { hash: fixture.entry(7).hash }]);
+    expect([corruptRead.outcome, intactRead.outcome]).toMatchObject([null, { hash: fixture.entry(7).hash }]);
     fixture.reader.receive(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
-    expect(corruptRead.ended).toMatchObject({ hash: fixture.entry(5).hash });
+    expect(corruptRead.outcome).toMatchObject({ hash: fixture.entry(5).hash });
   });
 
   test('tries the next peer immediately after a miss, and waits for the retry interval once all have missed', async () => {
@@ -175,16 +175,16 @@ describe('fetching a corrupt entry', () => {
     fixture.reader.handleFetchMiss(n3, { index: asIndex(5), hash: fixture.entry(6).hash });
     fixture.reader.handleFetchMiss(n3, { index: asIndex(6), hash: fixture.entry(5).hash });
     await fixture.runFor(settleMs);
-    expect(fixture.asked).toEqual(['n3 5 at 0']);
+    expect(fixture.fetches).toEqual(['n3 5 at 0']);
     reportMiss(n3);
     reportMiss(n3);
     await fixture.runFor(settleMs);
-    expect(fixture.asked).toEqual(['n3 5 at 0', 'n2 5 at 0']);
+    expect(fixture.fetches).toEqual(['n3 5 at 0', 'n2 5 at 0']);
     reportMiss(n2);
     await fixture.runFor(settleMs);
-    expect(fixture.asked.length).toBe(2);
+    expect(fixture.fetches.length).toBe(2);
     await fixture.runFor(limits.repairRetryMs);
-    expect(fixture.asked).toEqual(['n3 5 at 0', 'n2 5 at 0', 'n3 5 at 1']);
+    expect(fixture.fetches).toEqual(['n3 5 at 0', 'n2 5 at 0', 'n3 5 at 1']);
   });
 
   test('repairs a resurrected entry of another term, and never returns it', async () => {
@@ -193,10 +193,10 @@ describe('fetching a corrupt entry', () => {
     fixture.put(sealEntry(replaced));
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
-    expect([pendingRead.ended, fixture.asked]).toEqual([null, ['n3 5 at 0']]);
+    expect([pendingRead.outcome, fixture.fetches]).toEqual([null, ['n3 5 at 0']]);
     fixture.reader.receive(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
-    expect(pendingRead.ended).toMatchObject({ hash: fixture.entry(5).hash });
+    expect(pendingRead.outcome).toMatchObject({ hash: fixture.entry(5).hash });
   });
 
   test('skips disconnected peers until they reconnect', async () => {
@@ -205,10 +205,10 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(5);
     fixture.read(5);
     await fixture.runFor(3 * limits.repairRetryMs + settleMs);
-    expect(fixture.asked).toEqual([]);
+    expect(fixture.fetches).toEqual([]);
     fixture.connected.add(n2);
     await fixture.runFor(2 * limits.repairRetryMs);
-    expect(fixture.asked).toEqual(['n2 5 at 4', 'n2 5 at 5']);
+    expect(fixture.fetches).toEqual(['n2 5 at 4', 'n2 5 at 5']);
   });
 
   test.each([0, 1, 2, 3, 4, 5, 6, 7, 8])(
@@ -227,7 +227,7 @@ describe('fetching a corrupt entry', () => {
       };
       fixture.reader.receive(n3, fixture.entry(5));
       await fixture.runFor(settleMs);
-      expect(fixture.asked.at(-1)).toBe('n3 9 at 0');
+      expect(fixture.fetches.at(-1)).toBe('n3 9 at 0');
     },
   );
 
@@ -236,7 +236,7 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(5);
     fixture.read(5);
     await fixture.runFor(40 * limits.repairRetryMs);
-    expect(fixture.asked.length).toBeGreaterThan(35);
+    expect(fixture.fetches.length).toBeGreaterThan(35);
     expect(fixture.log.filter((line) => line.startsWith('error'))).toEqual([
       'error: no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
     ]);
@@ -249,15 +249,15 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(...corruptIndexes);
     const pendingReads = corruptIndexes.map((index) => fixture.read(index));
     await fixture.runFor(settleMs);
-    expect(fixture.asked.length).toBe(limits.repairsAtOnce);
+    expect(fixture.fetches.length).toBe(limits.repairsAtOnce);
     fixture.reader.receive(n2, fixture.entry(3));
     await fixture.runFor(settleMs);
-    expect(fixture.asked.slice(limits.repairsAtOnce)).toEqual([expect.stringMatching(/^n[23] (?!3)\d+ at 0$/)]);
+    expect(fixture.fetches.slice(limits.repairsAtOnce)).toEqual([expect.stringMatching(/^n[23] (?!3)\d+ at 0$/)]);
     for (let round = 0; round < 3; round += 1) {
       for (const index of corruptIndexes) fixture.reader.receive(n2, fixture.entry(index));
       await fixture.runFor(settleMs);
     }
-    expect(pendingReads.every(({ ended: outcome }) => outcome !== null && 'hash' in outcome)).toBe(true);
+    expect(pendingReads.every(({ outcome }) => outcome !== null && 'hash' in outcome)).toBe(true);
     expect(fixture.reader.repairedCount).toBe(6);
   });
 
@@ -266,13 +266,13 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(4, 5, 6);
     const pendingRead = fixture.read(4);
     await fixture.runFor(settleMs);
-    expect(fixture.asked).toEqual(['n2 6 at 0']);
+    expect(fixture.fetches).toEqual(['n2 6 at 0']);
     for (const index of [6, 5, 4]) {
       fixture.reader.receive(n2, fixture.entry(index));
       await fixture.runFor(settleMs);
     }
-    expect(fixture.asked).toEqual(['n2 6 at 0', 'n3 5 at 0', 'n2 4 at 0']);
-    expect(pendingRead.ended).toMatchObject({ hash: fixture.entry(4).hash });
+    expect(fixture.fetches).toEqual(['n2 6 at 0', 'n3 5 at 0', 'n2 4 at 0']);
+    expect(pendingRead.outcome).toMatchObject({ hash: fixture.entry(4).hash });
   });
 
   test('repairs the successor first if it became corrupt during the fetch', async () => {
@@ -283,13 +283,13 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(6);
     fixture.reader.receive(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
-    expect([fixture.failure, fixture.reader.corruptCount, pendingRead.ended]).toEqual([null, 2, null]);
+    expect([fixture.failure, fixture.reader.corruptCount, pendingRead.outcome]).toEqual([null, 2, null]);
     fixture.reader.receive(n3, fixture.entry(6));
     await fixture.runFor(settleMs);
     fixture.reader.receive(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
-    expect(fixture.asked.map((line) => line.split(' ')[1])).toEqual(['5', '6', '5']);
-    expect([pendingRead.ended, fixture.reader.repairedCount]).toMatchObject([{ hash: fixture.entry(5).hash }, 2]);
+    expect(fixture.fetches.map((line) => line.split(' ')[1])).toEqual(['5', '6', '5']);
+    expect([pendingRead.outcome, fixture.reader.repairedCount]).toMatchObject([{ hash: fixture.entry(5).hash }, 2]);
   });
 
   test('fails the read of an uncommitted entry without fetching it, because it may be replaced', async () => {
@@ -298,8 +298,8 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(5);
     const pendingRead = fixture.read(5);
     await fixture.runFor(limits.repairRetryMs);
-    expect(pendingRead.ended).toMatchObject({ name: 'DamagedError', index: 5 });
-    expect([fixture.asked, fixture.reader.corruptCount]).toEqual([[], 0]);
+    expect(pendingRead.outcome).toMatchObject({ name: 'DamagedError', index: 5 });
+    expect([fixture.fetches, fixture.reader.corruptCount]).toEqual([[], 0]);
   });
 
   test('stops fetching an entry that is intact when it is reread', async () => {
@@ -308,12 +308,12 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(6);
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
-    expect(fixture.asked).toEqual(['n2 6 at 0']);
+    expect(fixture.fetches).toEqual(['n2 6 at 0']);
     fixture.put(fixture.entry(5));
     fixture.put(fixture.entry(6));
     await fixture.runFor(2 * limits.repairRetryMs);
-    expect(pendingRead.ended).toMatchObject({ hash: fixture.entry(5).hash });
-    expect([fixture.asked.length, fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0, 0]);
+    expect(pendingRead.outcome).toMatchObject({ hash: fixture.entry(5).hash });
+    expect([fixture.fetches.length, fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0, 0]);
   });
 });
 
@@ -364,14 +364,14 @@ describe('validating a copy', () => {
     fixture.corrupt(5);
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
-    expect(fixture.asked).toEqual(['n2 6 at 0']);
+    expect(fixture.fetches).toEqual(['n2 6 at 0']);
     expect(fixture.lastFetch?.hash).toBe(current[1]?.hash);
     fixture.reader.receive(n2, fixture.entry(6));
     await fixture.runFor(settleMs);
     expect(fixture.lastFetch).toEqual({ index: 5, hash: current[0]?.hash });
     fixture.reader.receive(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
-    expect(pendingRead.ended).toMatchObject({ hash: current[0]?.hash });
+    expect(pendingRead.outcome).toMatchObject({ hash: current[0]?.hash });
   });
 });
 
@@ -381,16 +381,16 @@ describe('a waiting read', () => {
     fixture.corrupt(5);
     const [short, long] = [fixture.read(5, 700), fixture.read(5)];
     await fixture.runFor(699);
-    expect(short.ended).toBeNull();
+    expect(short.outcome).toBeNull();
     await fixture.runFor(settleMs);
-    expect(short.ended).toMatchObject({
+    expect(short.outcome).toMatchObject({
       code: 'unavailable',
       message:
         'log entry 5 is damaged on this node, which is getting it from another node: ask another node, or retry later',
     });
     fixture.reader.receive(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
-    expect(long.ended).toMatchObject({ hash: fixture.entry(5).hash });
+    expect(long.outcome).toMatchObject({ hash: fixture.entry(5).hash });
     expect(fixture.reader.getRepairError(asIndex(5))).toBeNull();
   });
 
@@ -403,8 +403,8 @@ describe('a waiting read', () => {
     fixture.reader.receive(n2, fixture.entry(5));
     await fixture.machine.wait(fixture.reader.idle());
     await fixture.runFor(5 * limits.repairRetryMs);
-    expect(pendingRead.ended).toMatchObject({ message: 'the log is closed' });
-    expect([fixture.asked.length, fixture.reader.repairedCount, fixture.machine.scheduler.pendingCount]).toEqual([
+    expect(pendingRead.outcome).toMatchObject({ message: 'the log is closed' });
+    expect([fixture.fetches.length, fixture.reader.repairedCount, fixture.machine.scheduler.pendingCount]).toEqual([
       1, 0, 0,
     ]);
   });
@@ -418,7 +418,7 @@ describe('a waiting read', () => {
     fixture.reader.receive(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(fixture.failure?.message).toContain('the log could not be written');
-    expect(pendingRead.ended).toMatchObject({ message: 'the log is closed' });
+    expect(pendingRead.outcome).toMatchObject({ message: 'the log is closed' });
   });
 });
 

@@ -1,4 +1,4 @@
-/** In mode ap, a crash can come between the deletion of a copied block from the own log and its compaction. */
+/** In AP mode, a crash can occur after a replicated block is deleted from the local log but before it is compacted. */
 import { expect, test } from 'vitest';
 import { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -8,9 +8,9 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 import { createKeywordExport } from '../../support/keyword-export.ts';
 
-const word = 'Ada-Lovelace-4711';
+const secret = 'Ada-Lovelace-4711';
 
-async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }): Promise<LocalLog> {
+async function openLocalLog(dataDir: string, { compacts }: { compacts: boolean }): Promise<LocalLog> {
   const platform = await openRealPlatform({ dataDir });
   const openKeyValue = platform.disk.openKeyValue.bind(platform.disk);
   if (!compacts)
@@ -23,22 +23,22 @@ async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }):
   });
 }
 
-test('a block that was deleted but not compacted before a restart leaves the files', async () => {
-  const dataDir = createTestDirectory('own-log-compaction');
-  const crashing = await openOwnLog(dataDir, { compacts: false });
-  const number = await crashing.append(buildBlock(createKeywordExport('1'.repeat(32), word)));
-  await crashing.trimTo(number);
+test('compacts a block that was deleted before a restart', async () => {
+  const dataDir = createTestDirectory('local-log-compaction');
+  const crashing = await openLocalLog(dataDir, { compacts: false });
+  const blockIndex = await crashing.append(buildBlock(createKeywordExport('1'.repeat(32), secret)));
+  await crashing.trimTo(blockIndex);
   const isDeleted = (log: LocalLog) => (): boolean => {
     log.poll();
-    return log.isPurgedTo(number);
+    return log.isPurgedTo(blockIndex);
   };
   await expect.poll(isDeleted(crashing)).toBe(true);
   await crashing.close();
 
-  const restarted = await openOwnLog(dataDir, { compacts: true });
+  const restarted = await openLocalLog(dataDir, { compacts: true });
   await expect.poll(isDeleted(restarted)).toBe(true);
-  expect(await findStoredKeywords(dataDir, [word], { openDatabases: false })).toEqual([word]);
+  expect(await findStoredKeywords(dataDir, [secret], { openDatabases: false })).toEqual([secret]);
   await expect.poll(() => restarted.compactTrimmed()).toBe(true);
   await restarted.close();
-  expect(await findStoredKeywords(dataDir, [word])).toEqual([]);
+  expect(await findStoredKeywords(dataDir, [secret])).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** What one node makes of members, without the others. */
+/** The membership components of a single node, tested without a cluster. */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -11,12 +11,12 @@ import { Peers } from '../../../src/replication/membership/peers.ts';
 import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
 import { noUnreplicatedSpans } from '../../../src/replication/transport/transport.ts';
 import { Machine } from '../../store/machine.ts';
-import { helloOf } from '../transport/samples.ts';
+import { makeHello } from '../transport/samples.ts';
 
 const machine = new Machine(1);
 const { clock, random } = machine.platform;
 
-const addressesOf = (configured: readonly string[]): MemberAddresses =>
+const createAddresses = (configured: readonly string[]): MemberAddresses =>
   new MemberAddresses({
     node: asNodeId('n4'),
     address: 'n4:1',
@@ -25,43 +25,44 @@ const addressesOf = (configured: readonly string[]): MemberAddresses =>
     hardState: { state: null },
   });
 
-test('a disk that was lost, or a node that joins, learns of the members from those that are', () => {
-  const addresses = addressesOf(['n1', 'n4']);
-  addresses.recordHello(helloOf('n1', { members: { n1: 'elsewhere:1', n5: 'n5:1' } as Record<NodeId, string> }));
-  addresses.recordHello(helloOf('n9', { clusterId: null, members: { n9: 'n9:1' } as Record<NodeId, string> }));
+test('an empty or joining node learns member addresses from existing members', () => {
+  const addresses = createAddresses(['n1', 'n4']);
+  addresses.recordHello(makeHello('n1', { members: { n1: 'elsewhere:1', n5: 'n5:1' } as Record<NodeId, string> }));
+  addresses.recordHello(makeHello('n9', { clusterId: null, members: { n9: 'n9:1' } as Record<NodeId, string> }));
   expect(Object.fromEntries(addresses.best)).toEqual({ n1: 'n1:4319', n4: 'n4:1', n5: 'n5:1' });
-  // What n1 says itself counts most, then what the operator says. Whoever belongs to no cluster has nothing to say of others.
+  // The address that n1 advertises comes first, then the configured one. Nodes outside the cluster cannot vouch for
+  // others.
   expect(addresses.routes.get(asNodeId('n1'))).toEqual(['n1:4319', 'n1:1', 'elsewhere:1']);
 });
 
-test('whoever of the cluster comes by itself is answered: this log may not have come so far that it lists him', () => {
+test('keeps the address of a cluster node that connects, even if the local log does not list it yet', () => {
   const members = createVoterConfiguration([asReplicaId('n1#a'), asReplicaId('n4#a')]);
   const logged = { n1: 'n1:1', n4: 'n4:1' } as Record<NodeId, string>;
   const replica = { configuration: { index: asIndex(3), configuration: { ...members, addresses: logged } } };
-  const addresses = addressesOf([]);
+  const addresses = createAddresses([]);
   addresses.start(replica);
-  addresses.recordHello(helloOf('n5', { peer: 'n5:1', members: { n6: 'n6:1' } as Record<NodeId, string> }));
-  addresses.recordHello(helloOf('n7', { peer: 'n7:1', founded: false }));
+  addresses.recordHello(makeHello('n5', { peer: 'n5:1', members: { n6: 'n6:1' } as Record<NodeId, string> }));
+  addresses.recordHello(makeHello('n7', { peer: 'n7:1', founded: false }));
   expect([...addresses.best.keys()].toSorted()).toEqual(['n1', 'n4', 'n5']);
-  // It is gone, and another configuration does not list it either.
+  // n5 has disconnected, and no configuration lists it.
   addresses.pruneAbsent([]);
   expect([...addresses.best.keys()].toSorted()).toEqual(['n1', 'n4']);
 });
 
-test('a change whose place another one took was not made', async () => {
-  const other: IndexedConfiguration = {
+test('fails a change whose entry was superseded by another configuration', async () => {
+  const winningConfiguration: IndexedConfiguration = {
     index: asIndex(9),
     configuration: createVoterConfiguration([asReplicaId('n4#a')]),
   };
-  const began: Pick<Replica, 'status' | 'configuration' | 'changeConfiguration'> = {
+  const fakeReplica: Pick<Replica, 'status' | 'configuration' | 'changeConfiguration'> = {
     status: { role: 'leader', leader: asReplicaId('n4#a'), commit: asIndex(9) } as Replica['status'],
-    configuration: other,
+    configuration: winningConfiguration,
     changeConfiguration: () => ({ outcome: 'appended', index: asIndex(8) }),
   };
   const self = asReplicaId('n4#a');
-  const addresses = addressesOf([]);
+  const addresses = createAddresses([]);
   const link = new PeerLink({ send: () => false });
-  const replica = began as Replica;
+  const replica = fakeReplica as Replica;
   const membership = new Membership({
     self,
     clock,
@@ -81,33 +82,36 @@ test('a change whose place another one took was not made', async () => {
   });
 });
 
-test('an empty node talks to a member that it was not told of, and to nobody else whom it does not know', () => {
+test('an empty node admits an unknown cluster member, but not an unknown empty node', () => {
   const peers = new Peers({
     node: asNodeId('n4'),
     clock,
     logger: silentLogger,
     addresses: { best: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },
   });
-  expect(peers.admit(helloOf('n5'), null)).toBeNull();
-  expect(peers.admit(helloOf('n5', { clusterId: null, founded: false }), null)).toEqual({
+  expect(peers.admit(makeHello('n5'), null)).toBeNull();
+  expect(peers.admit(makeHello('n5', { clusterId: null, founded: false }), null)).toEqual({
     code: 'stranger',
     sentence: 'n5 is not in --cluster of n4: give the same --cluster to all nodes',
   });
 });
 
-test('a member lets at most eight nodes wait to be added', () => {
+test('a member admits at most eight nodes that are waiting to be added', () => {
   const peers = new Peers({
     node: asNodeId('n4'),
     clock,
     logger: silentLogger,
     addresses: { best: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },
   });
-  const waiting = Array.from({ length: 9 }, (_, at) => helloOf(`new${at}`, { clusterId: null, founded: false }));
-  const answers = waiting.map((hello) => {
-    const answer = peers.admit(hello, 'cluster-a');
-    if (answer === null) peers.onConnect(hello);
-    return answer;
+  const waiting = Array.from({ length: 9 }, (_, i) => makeHello(`new${i}`, { clusterId: null, founded: false }));
+  const rejections = waiting.map((hello) => {
+    const rejection = peers.admit(hello, 'cluster-a');
+    if (rejection === null) peers.onConnect(hello);
+    return rejection;
   });
-  const crowd = { code: 'busy', sentence: '8 nodes wait to be added already: add or stop one of them first' };
-  expect(answers).toEqual([...Array.from({ length: 8 }, () => null), crowd]);
+  const tooManyApplicants = {
+    code: 'busy',
+    sentence: '8 nodes wait to be added already: add or stop one of them first',
+  };
+  expect(rejections).toEqual([...Array.from({ length: 8 }, () => null), tooManyApplicants]);
 });
