@@ -72,7 +72,7 @@ test('a listener misses no events of a cell that is temporarily down', async () 
   expect(received.traceIds).toEqual([beforeOutage]);
   cells.downCells.add(2);
   const missed = await send(2);
-  const after = streamEvents(url, { after: received.place, signal: controller.signal });
+  const after = streamEvents(url, { after: received.cursor, signal: controller.signal });
   const duringOutage = await send(1);
   expect((await nextEvent(after)).traceIds).toEqual([duringOutage]);
   cells.downCells.clear();
@@ -87,10 +87,10 @@ test('a listener misses no events of a cell that is temporarily down', async () 
 
 async function nextEvent(
   messages: AsyncIterator<StreamMessage, void>,
-): Promise<{ readonly place: string; readonly traceIds: readonly string[] }> {
+): Promise<{ readonly cursor: string; readonly traceIds: readonly string[] }> {
   for (;;) {
     const { cursor, event } = (await messages.next()).value as StreamMessage;
-    if (event !== null) return { place: cursor, traceIds: event.data.traceIds };
+    if (event !== null) return { cursor, traceIds: event.data.traceIds };
   }
 }
 
