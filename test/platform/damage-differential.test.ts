@@ -22,8 +22,8 @@ import { listWrittenKeys, reproduceFaults, isSameOutcome } from './damage/reprod
 import { buildStores, type RealStore } from './damage/stores.ts';
 
 /**
- * In addition to deleting the file. Raise it to find rare outcomes; `DAMAGE_TABLE=1` prints the frequency of each
- * outcome.
+ * The number of cases per file, besides deleting it. Raise it to find rare outcomes; `DAMAGE_TABLE=1` prints the
+ * frequency of each outcome.
  */
 const damagesPerFile = Number(process.env['DAMAGES'] ?? (isDeep ? 9 : 2));
 const setupTimeoutMs = 600_000 + damagesPerFile * 10_000;
@@ -36,7 +36,7 @@ const verifyBytes = { all: limits.logVerifyBytes, end: 8 * 1024 };
 interface Case {
   readonly name: string;
   readonly kind: FileKind;
-  readonly how: FileDamage['method'];
+  readonly method: FileDamage['method'];
   /** Null if no combination of faults explains the outcome. */
   readonly faults: Fault[] | null;
   /** Whether the simulated store returns the same results after these faults. */
@@ -96,7 +96,7 @@ beforeAll(async () => {
       const isReproduced = faults !== null && isSameOutcome(outcome, await reproduceFaults(store.history, faults));
       const { file, kind, method, offset, extent } = damage;
       const name = `${store.name}/${file}: ${method} at ${offset}, ${extent}`;
-      cases.push({ name, kind, how: method, faults, isReproduced, log: await inspectLogCopy(store, change) });
+      cases.push({ name, kind, method, faults, isReproduced, log: await inspectLogCopy(store, change) });
     }
   }
 }, setupTimeoutMs);
@@ -110,20 +110,20 @@ afterAll(() => {
 /** Formats one line for each kind of damage, with the frequency of each outcome in the store and in the block log. */
 function formatOutcomeCounts(allCases: readonly Case[]): string {
   const counts = new Map<string, Map<string, number>>();
-  for (const { kind, how, faults, log } of allCases) {
-    const row = counts.get(`${kind} ${how}`) ?? new Map<string, number>();
-    counts.set(`${kind} ${how}`, row);
+  for (const { kind, method, faults, log } of allCases) {
+    const row = counts.get(`${kind} ${method}`) ?? new Map<string, number>();
+    counts.set(`${kind} ${method}`, row);
     const storeOutcomes =
       faults === null ? ['unexplained'] : faults.length === 0 ? ['whole'] : faults.map(({ fault }) => fault);
-    const wrongEntry =
+    const wrongEntryLabels =
       log?.wrongEntry === null || log === null
         ? []
         : [log.wrongEntry.wasReplaced ? 'log: replaced entry' : 'log: WRONG'];
     const openOutcomes = log === null ? [] : [`log: ${log.outcome.kind}`];
-    for (const label of new Set(['damages', ...storeOutcomes, ...openOutcomes, ...wrongEntry]))
+    for (const label of new Set(['damages', ...storeOutcomes, ...openOutcomes, ...wrongEntryLabels]))
       row.set(label, (row.get(label) ?? 0) + 1);
   }
-  const lines = [...counts].map(([damage, row]) => `${damage}: ${[...row].map((label) => label.join(' ')).join(', ')}`);
+  const lines = [...counts].map(([damage, row]) => `${damage}: ${[...row].map((entry) => entry.join(' ')).join(', ')}`);
   return lines.sort().join('\n');
 }
 
@@ -140,7 +140,7 @@ function countCasesWithFault(fault: FaultName): number {
 }
 
 describe(`damaged LevelDB files, seed ${seed}`, () => {
-  it('an undamaged store shows no faults', async () => {
+  it('show no faults in the undamaged control case', async () => {
     for (const store of stores) {
       const outcome = await inspectStoreCopy(store, () => undefined);
       expect([store.name, explainOutcome(store.history, outcome)]).toEqual([store.name, []]);
@@ -254,7 +254,7 @@ describe('the block log on damaged files', () => {
     ).toEqual([]);
   });
 
-  // The log can still return such an entry before its verified tail, or if a damaged table makes get and scans
+  // The log can still return a replaced entry before its verified tail, or if a damaged table makes get and scans
   // disagree. Raft detects that from the entry's term: see test/store/log/replaced-entry.test.ts.
   it('never returns an entry that a conflict replaced, if the log was fully verified and no table is damaged', () => {
     const verified = listOpenedLogs().filter(({ kind, log }) => kind !== 'table' && log.verified === 'all');

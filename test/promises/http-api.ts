@@ -31,7 +31,7 @@ export async function listHttpContract(
   recordRoutes(lines, () => serverPrefix);
   const cluster = new InProcessCluster();
   const [peer, otherPeer] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
-  const first = await cluster.addNode('n1', { cluster: `n1=${peer}` });
+  const firstUrl = await cluster.addNode('n1', { cluster: `n1=${peer}` });
 
   const record = async (route: string, url: string, request: RequestInit = {}): Promise<void> => {
     // A busy node may reject the first attempts.
@@ -43,19 +43,19 @@ export async function listHttpContract(
   };
   const send = (path: string, body: object, method = 'POST', route = path): Promise<void> => {
     const headers = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
-    return record(route, first + path, { method, headers, body: JSON.stringify(body) });
+    return record(route, firstUrl + path, { method, headers, body: JSON.stringify(body) });
   };
-  const statusUrl = `${first}/api/v1/cluster`;
+  const statusUrl = `${firstUrl}/api/v1/cluster`;
   const waitForText = (text: string, url = statusUrl): Promise<boolean> =>
     eventually(text, async () => (await (await fetch(url)).text()).includes(text));
 
   await waitForText('"ready":true');
-  const second = await cluster.addNode('n2', { join: peer, peer: otherPeer });
+  const secondUrl = await cluster.addNode('n2', { join: peer, peer: otherPeer });
   await waitForText('"applicants":[{');
   await record('/api/v1/cluster', statusUrl);
   await send('/api/v1/cluster/members', { id: 'n2' });
   await waitForText('"voterSets":[["n1","n2"]]');
-  const shop = new Shop(() => new OTLPTraceExporter({ url: `${first}/v1/traces` }));
+  const shop = new Shop(() => new OTLPTraceExporter({ url: `${firstUrl}/v1/traces` }));
   const orders = Array.from({ length: 24 }, () => shop.placeOrder());
   // One trace has errors, and the other has links.
   const ids = [true, false].map((failed) => orders.find((order) => order.failed === failed)?.traceId ?? '');
@@ -82,25 +82,25 @@ export async function listHttpContract(
   await waitForText('"from":"cp"', `${statusUrl}/history`);
   await send('/api/v1/cluster/mode', { mode: 'cp' });
   for (const route of ['/api/v1/cluster/archive', '/api/v1/cluster/holds'])
-    await record(route, first + route, {
+    await record(route, firstUrl + route, {
       ...{ method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' },
     });
-  await record('/api/v1/cluster/checkpoint', `${first}/api/v1/cluster/checkpoint`);
-  await record('/api/v1/cluster/proofs/:traceId', `${first}/api/v1/cluster/proofs/${ids[0]}`);
-  await record('/api/v1/cluster/holds/:traceId', `${first}/api/v1/cluster/holds/1`, { method: 'DELETE' });
+  await record('/api/v1/cluster/checkpoint', `${firstUrl}/api/v1/cluster/checkpoint`);
+  await record('/api/v1/cluster/proofs/:traceId', `${firstUrl}/api/v1/cluster/proofs/${ids[0]}`);
+  await record('/api/v1/cluster/holds/:traceId', `${firstUrl}/api/v1/cluster/holds/1`, { method: 'DELETE' });
   await send('/api/v1/cluster/leader', { to: 'n2' });
   await send('/api/v1/cluster/ok-to-stop', {});
   await send('/api/v1/cluster/members/n2', {}, 'DELETE', '/api/v1/cluster/members/:id');
 
   serverPrefix = 'gateway ';
-  const gateway = await cluster.addGateway({ members: first });
+  const gateway = await cluster.addGateway({ members: firstUrl });
   for (const line of await describeMetrics(gateway)) lines.add(serverPrefix + line);
   serverPrefix = 'gateway --cells ';
-  const cells = [{ name: 'a', state: 'write', urls: [first, second] }];
+  const cells = [{ name: 'a', state: 'write', urls: [firstUrl, secondUrl] }];
   await cluster.addGateway({ cells: cluster.writeJsonFile('cells.json', { cells }) });
 
   const mcpClient = new Client({ name: 'test', version: '1' });
-  await mcpClient.connect(new StreamableHTTPClientTransport(new URL(`${first}/mcp`)));
+  await mcpClient.connect(new StreamableHTTPClientTransport(new URL(`${firstUrl}/mcp`)));
   for (const { name, inputSchema } of (await mcpClient.listTools()).tools) {
     lines.add(`MCP ${name} needs only ${inputSchema.required?.join(' ') ?? 'its name'}`);
     for (const [argument, schema] of Object.entries(inputSchema.properties ?? {}))
@@ -116,10 +116,10 @@ export async function listHttpContract(
         const values: Readonly<Record<string, string>> = { ...pathParameters, traceId };
         const path = route.replaceAll(/:(\w+)|\*/g, (match, name: string | undefined) => values[name ?? match] ?? '');
         for (const query of queries[route] ?? [''])
-          await record(route, `${first}${path}?${query.replace('IDS', ids.join(','))}`, { headers });
+          await record(route, `${firstUrl}${path}?${query.replace('IDS', ids.join(','))}`, { headers });
       }
     }
-    for (const line of await describeMetrics(first)) lines.add(line);
+    for (const line of await describeMetrics(firstUrl)) lines.add(line);
     for (const field of describeFields(cluster.readAuditLog())) lines.add(`--audit ${field}`);
   };
   const endMs = performance.now() + hangTimeoutMs;

@@ -38,8 +38,8 @@ interface TrafficTrace {
 
 export interface TrafficOptions {
   /**
-   * The retention period of the nodes. If set, traces are longer, and half of the reads target a trace that is about to
-   * expire or expiring. Missing spans must be older than this, and the response must report the expiry.
+   * The retention period of the nodes. If set, traces are longer, and half of the reads target a trace that is
+   * currently expiring. Missing spans must be older than this period, and the response must report the expiry.
    */
   readonly retentionMs?: number;
 }

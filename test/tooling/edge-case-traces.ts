@@ -94,7 +94,13 @@ export const edgeCaseTraces = {
   'half-an-hour': [
     { service: 'nightly', name: 'import all orders', durationMs: 1_800_000 },
     ...Array.from({ length: 12 }, (_, index) => ({
-      ...{ service: 'nightly', name: `import file ${index}`, below: 0, fromMs: index * 150_000, tookMs: 140_000 },
+      ...{
+        service: 'nightly',
+        name: `import file ${index}`,
+        parentIndex: 0,
+        offsetMs: index * 150_000,
+        durationMs: 140_000,
+      },
     })),
   ],
   values: [

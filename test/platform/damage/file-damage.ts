@@ -17,7 +17,7 @@ export interface FileDamage {
   readonly extent: number;
 }
 
-/** For each file of the store at `path`, generates one deletion and `perFile` random damages of other kinds. */
+/** For each file of the store at `path`, generates one deletion and `perFile` other random corruptions. */
 export function generateDamages(path: string, perFile: number, random: SeededRandom): FileDamage[] {
   return readdirSync(path).flatMap((file): FileDamage[] => {
     const kind = classifyFile(file);

@@ -196,10 +196,7 @@ function countMissedWrites(history: History, key: ByteKey, value: ByteKey | unde
   return index < 0 ? null : written.length - 1 - index;
 }
 
-/**
- * Returns the Hamming distance, or Infinity if the lengths differ. Stops counting early once the distance is at least
- * 2.
- */
+/** Returns the Hamming distance, or Infinity if the lengths differ. Stops early once it reaches 2. */
 function countDifferingBits(a: ByteKey | undefined, b: ByteKey): number {
   if (a?.length !== b.length) return Infinity;
   let bits = 0;

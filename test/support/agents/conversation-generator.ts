@@ -116,10 +116,10 @@ class TraceWriter {
     conversation: Pick<AgentRun, 'session' | 'turn'>,
   ): string {
     const id = randomHex(this.#random, 8);
-    const fromMs = this.#nowMs;
+    const spanStartMs = this.#nowMs;
     const total: TokenUsage = { input: 0, output: 0, cacheRead: 0 };
     const question = messages.at(-1) as AgentMessage;
-    const runAgent: AgentRun = {
+    const run: AgentRun = {
       ...conversation,
       name,
       user: 'customer-4',
@@ -132,7 +132,7 @@ class TraceWriter {
       const thought: Part[] =
         thinking !== undefined && this.#expectedUsage.tools === 0 ? [{ kind: 'thinking', text: thinking }] : [];
       const call: Part = { kind: 'call', id: callId, name: toolName, args };
-      this.#callModel(id, runAgent, messages, { role: 'assistant', parts: [...thought, call] });
+      this.#callModel(id, run, messages, { role: 'assistant', parts: [...thought, call] });
       const toolSpanId = randomHex(this.#random, 8);
       const toolStartMs = this.#nowMs;
       const { result = null, error } = execute(toolSpanId);
@@ -146,7 +146,7 @@ class TraceWriter {
       this.#expectedUsage.tools += 1;
       messages.push({ role: 'tool', parts: [{ kind: 'result', id: callId, name: toolName, value: error ?? result }] });
     };
-    if (firstCallError !== undefined) this.#recordRejectedCall(id, runAgent, messages, firstCallError);
+    if (firstCallError !== undefined) this.#recordRejectedCall(id, run, messages, firstCallError);
     for (const { name: toolName, args, durationMs, result, error } of calls)
       callTool(toolName, args, (toolSpanId) => {
         const requestStartMs = this.#nowMs + 5;
@@ -168,36 +168,36 @@ class TraceWriter {
         return { result: this.runAgent(toolSpanId, agent, subagentMessages, conversation) };
       });
     const reply = createMessage('assistant', replyText);
-    this.#callModel(id, runAgent, messages, reply);
-    this.#addSpan(parent, id, this.#format.agent({ ...runAgent, reply: { ...reply, finishReason: 'stop' } }), fromMs);
+    this.#callModel(id, run, messages, reply);
+    this.#addSpan(parent, id, this.#format.agent({ ...run, reply: { ...reply, finishReason: 'stop' } }), spanStartMs);
     return replyText;
   }
 
-  #callModel(parent: string, runAgent: AgentRun, messages: AgentMessage[], reply: AgentMessage): void {
-    const previousInput = this.#previousInputs.get(runAgent.name) ?? [];
+  #callModel(parent: string, run: AgentRun, messages: AgentMessage[], reply: AgentMessage): void {
+    const previousInput = this.#previousInputs.get(run.name) ?? [];
     const firstChangedIndex = previousInput.findIndex((message, index) => message !== messages[index]);
     const cachedPrefix = firstChangedIndex < 0 ? previousInput : previousInput.slice(0, firstChangedIndex);
     const cacheRead = cachedPrefix.length === 0 ? 0 : estimateTokens(cachedPrefix);
     const usage: TokenUsage = { input: estimateTokens(messages), output: estimateTokens(reply), cacheRead };
     usage.cost = Number(((usage.input - cacheRead) * 3e-6 + cacheRead * 3e-7 + usage.output * 15e-6).toFixed(6));
-    const fromMs = this.#nowMs;
+    const spanStartMs = this.#nowMs;
     this.#nowMs += 700 + usage.output * 12;
-    const description = this.#format.chat(messages, { ...reply, finishReason: 'stop' }, usage, runAgent);
-    this.#addSpan(parent, randomHex(this.#random, 8), description, fromMs);
-    for (const field of ['input', 'output', 'cacheRead'] as const) runAgent.total[field] += usage[field];
+    const description = this.#format.chat(messages, { ...reply, finishReason: 'stop' }, usage, run);
+    this.#addSpan(parent, randomHex(this.#random, 8), description, spanStartMs);
+    for (const field of ['input', 'output', 'cacheRead'] as const) run.total[field] += usage[field];
     this.#expectedUsage.input += usage.input;
     this.#expectedUsage.output += usage.output;
     this.#expectedUsage.cached += cacheRead;
     this.#expectedUsage.calls += 1;
-    this.#previousInputs.set(runAgent.name, [...messages]);
+    this.#previousInputs.set(run.name, [...messages]);
     messages.push(reply);
   }
 
-  #recordRejectedCall(parent: string, runAgent: AgentRun, messages: readonly AgentMessage[], error: string): void {
-    const fromMs = this.#nowMs;
+  #recordRejectedCall(parent: string, run: AgentRun, messages: readonly AgentMessage[], error: string): void {
+    const spanStartMs = this.#nowMs;
     this.#nowMs += 90;
-    const description = this.#format.chat(messages, null, { input: 0, output: 0, cacheRead: 0 }, runAgent);
-    this.#addSpan(parent, randomHex(this.#random, 8), description, fromMs, error);
+    const description = this.#format.chat(messages, null, { input: 0, output: 0, cacheRead: 0 }, run);
+    this.#addSpan(parent, randomHex(this.#random, 8), description, spanStartMs, error);
     this.#expectedUsage.calls += 1;
   }
 
@@ -206,7 +206,7 @@ class TraceWriter {
     parentSpanId: string | null,
     spanId: string,
     { name, kind = 1, attributes, events = [] }: ReturnType<SdkFormat['tool']>,
-    fromMs: number,
+    spanStartMs: number,
     error?: string,
   ): void {
     const exception = { 'exception.type': 'Error', 'exception.message': error };
@@ -214,7 +214,7 @@ class TraceWriter {
     this.#spans.push({
       ...{ traceId: this.#traceId, spanId, parentSpanId: parentSpanId ?? undefined, name, kind },
       ...{
-        startTimeUnixNano: toNsString(fromMs),
+        startTimeUnixNano: toNsString(spanStartMs),
         endTimeUnixNano: toNsString(this.#nowMs),
         attributes: toAttributes(attributes),
       },
