@@ -199,7 +199,7 @@ describe('series limits', () => {
     expect(expectMatchesScan(buildBlock(requests), requests).map(({ service }) => service)).toEqual(['one', 'two']);
   });
 
-  test('an oversized service name goes to the wildcard series', () => {
+  test('an oversized service name goes to the catch-all series', () => {
     const { labels, rows } = readRollups(
       buildBlock([encodeServiceExport('s'.repeat(129), '1', encodeCall('GET', 'host'))]),
     );

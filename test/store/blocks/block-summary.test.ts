@@ -293,7 +293,7 @@ describe('random blocks', () => {
 });
 
 describe('edge cases', () => {
-  test('operations beyond the limit go to the wildcard series', () => {
+  test('operations beyond the limit go to the catch-all series', () => {
     const { labels } = getDecodedColumns(
       summarizeSpans(generate(1_100, (number) => bytesField(5, `operation ${number}`))),
     );
@@ -320,7 +320,7 @@ describe('edge cases', () => {
     expect(columns.hasMoreNames).toBe(true);
   });
 
-  test('an oversized service name goes to the wildcard series', () => {
+  test('an oversized service name goes to the catch-all series', () => {
     const span = bytesField(2, spanFields());
     const resource = messageField(1, [encodeAttribute(1, 'service.name', 's'.repeat(129))]);
     const columns = getDecodedColumns(expectComplete([messageField(1, [resource, messageField(2, [span])])]));

@@ -28,6 +28,6 @@ test("caps the series for operation names that contain IDs, and keeps each servi
   );
   const rollups = accumulator.snapshot()();
   expect(toRollupCounts(rollups)).toEqual(expected);
-  // The wildcard series, the shop's 4,096 series and its overflow series, and the desk's 50 series.
+  // The catch-all series, the shop's 4,096 series and its overflow series, and the desk's 50 series.
   expect(rollups.labels).toHaveLength(1 + 4_096 + 1 + 50);
 });

@@ -8,7 +8,7 @@ import type { Rollups } from '../../../src/store/blocks/rollups.ts';
 import { ByteWriter, VarintReader } from '../../../src/store/varint.ts';
 
 export interface RollupSpan {
-  /** Null for a service whose name is too long to store. Such spans belong to the wildcard series. */
+  /** Null for a service whose name is too long to store. Such spans belong to the catch-all series. */
   readonly service: string | null;
   readonly version: string;
   readonly operation: string;
