@@ -26,8 +26,8 @@ interface GcJob extends GcRequest {
 
 export class IndexGarbageCollector {
   readonly #executor: Executor;
-  /** Called after a failed write, from which point the store rejects writes. */
-  readonly #onWriteFailure: () => void;
+  /** Called when a collection fails. No other one starts until `stop` has been called. */
+  readonly #onFailure: (error: unknown) => void;
   /** All windows below this one are deleted. */
   #collectedBelow = 0;
   #job: GcJob | null = null;
@@ -35,9 +35,9 @@ export class IndexGarbageCollector {
   #next: GcRequest | null = null;
   #running: Promise<void> = Promise.resolve();
 
-  constructor(executor: Executor, onWriteFailure: () => void) {
+  constructor(executor: Executor, onFailure: (error: unknown) => void) {
     this.#executor = executor;
-    this.#onWriteFailure = onWriteFailure;
+    this.#onFailure = onFailure;
   }
 
   /** Whether all windows below `firstWindow` are deleted from the store. */
@@ -62,8 +62,8 @@ export class IndexGarbageCollector {
   async #run(job: GcJob): Promise<void> {
     try {
       await this.#collect(job);
-    } catch {
-      this.#onWriteFailure();
+    } catch (error) {
+      this.#onFailure(error);
       return;
     }
     if (job.stopped) return;

@@ -23,12 +23,17 @@ export interface IndexStoreOptions {
   readonly codec: Codec;
 }
 
+const toCorruptionError = (cause: DiskError): CorruptionError =>
+  new CorruptionError('the index', `its store cannot be read: ${cause.message}`, { cause });
+
 export class IndexStore {
   readonly gc: IndexGarbageCollector;
   readonly signatures = new SignatureReader((keys) => this.read((store) => store.getMany(keys)));
   /** The reason why the index must be rebuilt from the log, or null. */
   corruption: string | null = null;
   writeFailed = false;
+  /** Set if dropped windows are unreadable. Lookups still work, but only a rebuild can delete those windows. */
+  gcError: CorruptionError | null = null;
   readonly #options: IndexStoreOptions;
   #keyValue: Promise<KeyValueStore>;
   #summaries: SummaryReader;
@@ -39,8 +44,9 @@ export class IndexStore {
     this.#options = options;
     this.#keyValue = Promise.resolve(keyValue);
     this.#summaries = this.#createSummaryReader();
-    this.gc = new IndexGarbageCollector(options.executor, () => {
+    this.gc = new IndexGarbageCollector(options.executor, (error) => {
       this.writeFailed = true;
+      if (error instanceof DiskError && error.code === 'damaged') this.gcError = toCorruptionError(error);
     });
   }
 
@@ -62,7 +68,7 @@ export class IndexStore {
       return await operation(await this.#keyValue);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      throw new CorruptionError('the index', `its store cannot be read: ${error.message}`, { cause: error });
+      throw toCorruptionError(error);
     }
   }
 
@@ -109,6 +115,7 @@ export class IndexStore {
     this.#keyValue = this.close().then(destroyStore).then(openStore);
     await this.#keyValue;
     this.writeFailed = false;
+    this.gcError = null;
     this.corruption = null;
   }
 

@@ -327,10 +327,11 @@ export class TraceIndex {
   /**
    * Flushes after `flushEntries` entries or `flushWindows` full windows, when a full window has waited for `flushMs`,
    * or when windows must be dropped. Resolves with whether it flushed. Rejects if the write fails; no data is lost, and
-   * a later call retries.
+   * a later call retries. Rejects with `CorruptionError` if the index must be rebuilt.
    */
   async maybeFlush(): Promise<boolean> {
     if (this.#flushing !== null || this.#store.corruption !== null) return false;
+    if (this.#store.gcError !== null) throw this.#store.gcError;
     const { clock, flushEntries, flushMs, flushWindows } = this.#options;
     const isFlushDue = clock.monotonicMs() - this.#lastFlushAttemptMs >= flushMs;
     if (this.#store.writeFailed && !isFlushDue) return false;
@@ -339,6 +340,8 @@ export class TraceIndex {
     else if (
       this.#windows.full.length >= flushWindows ||
       (isFlushDue && this.#windows.full.length > 0) ||
+      // Even with nothing to write, a flush reopens the store and resumes garbage collection.
+      this.#store.writeFailed ||
       this.#mustTrim
     )
       await this.#flushFull();

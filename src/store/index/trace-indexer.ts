@@ -405,6 +405,7 @@ export class TraceIndexer {
     try {
       await this.#index.maybeFlush();
     } catch (error) {
+      if (error instanceof CorruptionError) return this.#startRebuild(error.message);
       this.#options.logger.error(
         { error: toError(error).message },
         'the index could not be written to disk. It stays in memory, and this node tries again by itself; check its disk',
