@@ -54,9 +54,8 @@ const change = { ...adminRead, method: 'POST', maxBodyBytes: limits.adminBodyByt
 const holds = {
   gateway: 'fan-out',
   requiresAllServices: scopeReasons.wholeTraces,
-  isScopeCheckedByGateway: true,
 } as const;
-const backup = { ...adminRead, requiresAllServices: scopeReasons.log, isScopeCheckedByGateway: true } as const;
+const backup = { ...adminRead, requiresAllServices: scopeReasons.log } as const;
 const deletions = { role: 'admin', gateway: 'merge', requiresAllServices: scopeReasons.deletion } as const;
 
 export const adminRoutes = {
@@ -252,7 +251,6 @@ export const adminRoutes = {
     summary: 'Get a Merkle proof that a trace is in the archive',
     requiresAllServices: scopeReasons.proof,
     gateway: 'fan-out',
-    isScopeCheckedByGateway: true,
     audit: { readsSpans: true },
     params: { traceId },
     skipsParameterCheck: true,

@@ -70,8 +70,6 @@ export interface Route {
    * - `local`: it contacts no cell.
    */
   readonly gateway: 'merge' | 'forward' | 'fan-out' | 'local';
-  /** A gateway enforces `requiresAllServices` before it contacts the cells, which do so only if they run with `--auth`. */
-  readonly isScopeCheckedByGateway?: true;
   /** Overrides of how the audit log and `--self-traces` treat the route. See `FastifyContextConfig`. */
   readonly audit?: { readonly isAudited?: false; readonly isTraced?: false; readonly readsSpans?: true };
   readonly params?: Fields;

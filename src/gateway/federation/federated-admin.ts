@@ -9,7 +9,6 @@ import { createCheckpoint, proveTrace } from './federated-proofs.ts';
 import { bindRequest, checkServiceScope, type ResponseBody, type Route, type RouteInput } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { scopeReasons } from '../../api/v1/admin-routes.ts';
 
 type Handler = (admin: CellAdmin, request: FastifyRequest, reply: FastifyReply, nowMs: number) => Promise<object>;
 
@@ -42,7 +41,8 @@ export function createAdminOverrides(cells: CellDirectory, token: string | null,
   return (request, reply) => {
     const { principal, query, routeOptions } = request;
     const route = routeOptions.config.declaration;
-    if (route?.isScopeCheckedByGateway === true) checkServiceScope(principal, scopeReasons.wholeTraces);
+    // The cells check this only if they run with `--auth` themselves.
+    checkServiceScope(principal, route?.requiresAllServices);
     const handler = route && handlers.get(route);
     if (handler === undefined || Object.hasOwn(query as object, 'cell')) return null;
     return handler(new CellAdmin(cells, getUpstreamCredentials(principal, token)), request, reply, clock.nowMs());
