@@ -19,8 +19,8 @@ import {
   filterKey,
   firstKey,
   keysEnd,
-  openRecord,
-  sealRecord,
+  verifyRecord,
+  addRecordChecksum,
   type SpanTimes,
   StoredWindow,
   summaryKey,
@@ -169,7 +169,7 @@ async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
     // The last window may contain no blocks, only the entry that a new leader appends.
     if (sealedRecords.some((record) => record === undefined || record.length <= checksumBytes)) continue;
     const [times, summary, filterShard] = sealedRecords.map((bytes, position) =>
-      openRecord(keys[position + 1] as Uint8Array, bytes as Uint8Array, `window ${number}`),
+      verifyRecord(keys[position + 1] as Uint8Array, bytes as Uint8Array, `window ${number}`),
     );
     windows.push({
       stored: StoredWindow.decode(number, window as Uint8Array),
@@ -241,7 +241,7 @@ async function copyWindows(
       [summaryKey(number), original.summary],
       [filterKey(number, shard), original.filterShard],
     ] as const;
-    const puts = records.map(([key, bytes]) => ({ type: 'put', key, value: sealRecord(key, bytes) }) as const);
+    const puts = records.map(([key, bytes]) => ({ type: 'put', key, value: addRecordChecksum(key, bytes) }) as const);
     await store.batch(puts, { sync: number % recordsPerBatch === 0 });
   }
   return {

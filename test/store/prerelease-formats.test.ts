@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, emptyLog } from '../../src/raft/types.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { legacyTimesKey, sealRecord, timesKey, windowKey } from '../../src/store/index/index-records.ts';
+import { legacyTimesKey, addRecordChecksum, timesKey, windowKey } from '../../src/store/index/index-records.ts';
 import { RollupAccumulator } from '../../src/store/index/rollup-accumulator.ts';
 import { TraceIndex } from '../../src/store/index/trace-index.ts';
 import { WindowSummary } from '../../src/store/index/window-summary.ts';
@@ -117,7 +117,7 @@ test('loads prerelease index windows with their sizes, and backfills their summa
     ] as const;
     // The legacy key stays unused, so that version 0.3 builds its own summaries after a downgrade.
     expect(await machine.wait(store.get(legacyTimesKey(number)))).toBeUndefined();
-    const batch = puts.map(([key, bytes]) => ({ type: 'put', key, value: sealRecord(key, bytes) }) as const);
+    const batch = puts.map(([key, bytes]) => ({ type: 'put', key, value: addRecordChecksum(key, bytes) }) as const);
     await machine.wait(store.batch([...batch, { type: 'del', key: timesKey(number) }], { sync: true }));
   }
   await machine.wait(store.close());

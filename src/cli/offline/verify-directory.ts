@@ -100,7 +100,8 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
     const node = { keyValue: log, log: logCheck, state };
     const { deleted, lacksDeletions } = await checkDeletions(node, onFinding);
     // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
-    const comparableIndex = indexCheck !== null && (await isIndexAhead(node, indexCheck.flush)) ? null : indexCheck;
+    const comparableIndex =
+      indexCheck !== null && (await isIndexAhead(node, indexCheck.flushRecord)) ? null : indexCheck;
     return {
       ...(await checkEntries(logCheck, comparableIndex, { node, deleted, ...options })),
       ownBlocks,
@@ -177,7 +178,7 @@ async function checkEntries(
   const { state } = node;
   const isPurging = await isPurgePending(node, deleted.newest);
   const positions = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
-  const neededIndexes = new Set([state?.promised.index, index?.flush.applied]);
+  const neededIndexes = new Set([state?.promised.index, index?.flushRecord.applied]);
   let [entries, blocks, bytes, uncleanBlocks] = [0, 0, 0, 0];
   for await (const { index: entryIndex, checked } of log.entries()) {
     const entry = checked?.entry ?? null;
@@ -204,7 +205,7 @@ async function checkEntries(
     entries,
     blocks,
     bytes,
-    indexedTo: index?.flush.applied ?? base.position.index,
+    indexedTo: index?.flushRecord.applied ?? base.position.index,
     deletedTraces: deleted.size,
     uncleanBlocks,
   };
@@ -238,19 +239,20 @@ function checkDurableTail(
 }
 
 function checkFlush(
-  { flush }: IndexVerifier,
+  { flushRecord }: IndexVerifier,
   log: LogVerifier,
   state: HardState | null,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   onFinding: VerifyOptions['onFinding'],
 ): void {
   const report = (what: string): void => onFinding({ part: 'index', where: 'the flush record', what });
-  if (flush.clusterId !== log.base.clusterId)
-    report(`the index belongs to cluster ${flush.clusterId}, but the log to ${log.base.clusterId}`);
-  else if (state !== null && flush.incarnation !== state.incarnation)
+  if (flushRecord.clusterId !== log.base.clusterId)
+    report(`the index belongs to cluster ${flushRecord.clusterId}, but the log to ${log.base.clusterId}`);
+  else if (state !== null && flushRecord.incarnation !== state.incarnation)
     report('the index belongs to another data directory');
-  const applied = positions.get(flush.applied);
-  if (flush.applied > log.last) report(`the index goes up to entry ${flush.applied}, but the log ends at ${log.last}`);
-  else if (applied != null && applied.hash !== flush.hash)
-    report(`the index was made from another entry ${flush.applied} than the log has`);
+  const applied = positions.get(flushRecord.applied);
+  if (flushRecord.applied > log.last)
+    report(`the index goes up to entry ${flushRecord.applied}, but the log ends at ${log.last}`);
+  else if (applied != null && applied.hash !== flushRecord.hash)
+    report(`the index was made from another entry ${flushRecord.applied} than the log has`);
 }

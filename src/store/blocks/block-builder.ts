@@ -16,7 +16,7 @@ import { FrameWriter } from './frame-writer.ts';
 import { encodeSummary, type SummaryFormat } from './block-summary.ts';
 import { Summarizer } from './summarizer.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { none, type Scope, ScopeTable } from './scope-table.ts';
+import { noId, type Scope, ScopeTable } from './scope-table.ts';
 import { toDataView } from '../record.ts';
 
 /** The subset of `WalkedExport` that the builder needs. Each column has one value per span. */
@@ -75,8 +75,8 @@ export class BlockBuilder {
   readonly #traces = new FingerprintTable();
   // Per trace: the first and last row of its linked list, plus one so that zero means empty, and an upper bound on its
   // size.
-  #head = new Int32Array(64);
-  #tail = new Int32Array(64);
+  #firstRow = new Int32Array(64);
+  #lastRow = new Int32Array(64);
   #traceBytes = new Int32Array(64);
   // Per span.
   #source = new Int32Array(256);
@@ -110,8 +110,8 @@ export class BlockBuilder {
     this.#sources = [];
     this.#exports = [];
     this.#traces.clear();
-    this.#head.fill(0);
-    this.#tail.fill(0);
+    this.#firstRow.fill(0);
+    this.#lastRow.fill(0);
     this.#traceBytes.fill(0);
     this.#spanCount = 0;
     this.#rawBytes = 0;
@@ -136,18 +136,18 @@ export class BlockBuilder {
    * Returns the index of the first span that did not fit, or `walked.spanCount` if all did. In the first case, seal the
    * block and add the remaining spans to the next one. `request` must not change until the block is sealed.
    */
-  add(request: Uint8Array, walked: WalkedSpans, from = 0, origin: ExportOrigin = {}): number {
+  add(request: Uint8Array, walked: WalkedSpans, firstSpan = 0, origin: ExportOrigin = {}): number {
     const { scope, start, end, traceIdOffset } = walked.spans;
     const buffer = Buffer.from(request.buffer, request.byteOffset, request.length);
     const view = toDataView(request);
-    let walkedScope = none;
-    let span = from;
+    let walkedScope = noId;
+    let span = firstSpan;
     for (; span < walked.spanCount; span += 1) {
       const newScope = scope[span] !== walkedScope ? walked.scopes[scope[span] as number] : undefined;
       const bytes = (end[span] as number) - (start[span] as number) + maxSpanOverheadBytes;
-      const existingScope = newScope === undefined ? none : this.#scopes.find(newScope);
+      const existingScope = newScope === undefined ? noId : this.#scopes.find(newScope);
       const scopeBytes =
-        newScope === undefined || existingScope !== none
+        newScope === undefined || existingScope !== noId
           ? 0
           : newScope.resourceBytes.length + newScope.scopeBytes.length + maxSpanOverheadBytes;
       if (this.#rawBytes + bytes + scopeBytes > this.#rawBytesTarget && this.#spanCount > 0) break;
@@ -155,7 +155,7 @@ export class BlockBuilder {
         walkedScope = scope[span] as number;
         this.#sources.push({
           request: buffer,
-          scope: existingScope === none ? this.#scopes.add(newScope) : existingScope,
+          scope: existingScope === noId ? this.#scopes.add(newScope) : existingScope,
         });
         this.#rawBytes += scopeBytes;
       }
@@ -167,7 +167,7 @@ export class BlockBuilder {
       this.#rawBytes += bytes;
       this.#updateTimeRange(walked.spans, span);
     }
-    this.#exports.push(...listExports(request, walked, { ...origin, from, to: span }));
+    this.#exports.push(...listExports(request, walked, { ...origin, from: firstSpan, to: span }));
     return span;
   }
 
@@ -184,16 +184,16 @@ export class BlockBuilder {
   }
 
   #appendToTrace(trace: number, row: number, bytes: number): void {
-    if (trace === this.#head.length) {
-      this.#head = growArray(this.#head);
-      this.#tail = growArray(this.#tail);
+    if (trace === this.#firstRow.length) {
+      this.#firstRow = growArray(this.#firstRow);
+      this.#lastRow = growArray(this.#lastRow);
       this.#traceBytes = growArray(this.#traceBytes);
     }
-    const last = (this.#tail[trace] as number) - 1;
-    this.#next[row] = none;
-    if (last === none) this.#head[trace] = row + 1;
+    const last = (this.#lastRow[trace] as number) - 1;
+    this.#next[row] = noId;
+    if (last === noId) this.#firstRow[trace] = row + 1;
     else this.#next[last] = row;
-    this.#tail[trace] = row + 1;
+    this.#lastRow[trace] = row + 1;
     this.#traceBytes[trace] = (this.#traceBytes[trace] as number) + bytes;
   }
 
@@ -234,7 +234,7 @@ export class BlockBuilder {
       summarizer?.add(raw, end, this.#scopes.scopes),
     );
     for (let trace = 0; trace < this.#traces.size; trace += 1) {
-      if (frames.closeIfFull(this.#traceBytes[trace] as number)) yield;
+      if (frames.closeFrameIfFull(this.#traceBytes[trace] as number)) yield;
       yield* this.#writeTrace(trace, frames);
     }
     frames.finish(this.#scopes.scopes);
@@ -261,12 +261,12 @@ export class BlockBuilder {
 
   /** Writes the trace as one slice, or as several if it is larger than a frame. */
   *#writeTrace(trace: number, frames: FrameWriter): Generator<void, void, void> {
-    for (let row = (this.#head[trace] as number) - 1; row !== none; row = this.#next[row] as number) {
+    for (let row = (this.#firstRow[trace] as number) - 1; row !== noId; row = this.#next[row] as number) {
       const start = this.#start[row] as number;
       const end = this.#end[row] as number;
       if (frames.sliceBytes > 0 && frames.wouldExceed(end - start + maxSpanOverheadBytes)) {
         frames.endSlice(trace);
-        frames.close();
+        frames.closeFrame();
         yield;
       }
       const source = this.#sources[this.#source[row] as number];

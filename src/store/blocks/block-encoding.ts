@@ -5,7 +5,7 @@ import {
   blockMagic,
   frameRecordBytes,
   headerOffsets,
-  sectionHeadBytes,
+  sectionHeaderBytes,
   sectionTags,
 } from './block-format.ts';
 import { fingerprintBytes, type FingerprintTable, writeFingerprint } from './fingerprint.ts';
@@ -27,7 +27,7 @@ export interface BlockContent {
   readonly minStart: Uint64;
   readonly maxEnd: Uint64;
   readonly traces: FingerprintTable;
-  readonly frames: Pick<FrameWriter, 'closed' | 'sliceTraces' | 'sliceLengths'>;
+  readonly frames: Pick<FrameWriter, 'closedFrames' | 'sliceTraces' | 'sliceLengths'>;
   /** The header's flags byte. Defaults to 0. */
   readonly flags?: number;
   /** Optional sections, such as the summary or the IDs of merged blocks. */
@@ -38,26 +38,28 @@ export type Section = readonly [tag: number, bytes: Uint8Array];
 
 export function encodeBlock(content: BlockContent): Uint8Array {
   const { frames, traces } = content;
-  const { closed } = frames;
+  const { closedFrames } = frames;
   const sections: readonly Section[] = [
-    [sectionTags.frames, encodeFrames(closed)],
+    [sectionTags.frames, encodeFrames(closedFrames)],
     [sectionTags.fingerprints, encodeFingerprints(frames.sliceTraces, traces)],
     [sectionTags.lengths, encodeLengths(frames.sliceLengths)],
     ...content.extraSections,
   ];
-  const directoryBytes = sections.reduce((sum, [, bytes]) => sum + sectionHeadBytes + bytes.length, 0);
-  const headBytes = headerOffsets.end + directoryBytes;
-  const payload = new Uint8Array(headBytes + closed.reduce((sum, { compressed }) => sum + compressed.length, 0));
+  const directoryBytes = sections.reduce((sum, [, bytes]) => sum + sectionHeaderBytes + bytes.length, 0);
+  const firstFrameOffset = headerOffsets.end + directoryBytes;
+  const payload = new Uint8Array(
+    firstFrameOffset + closedFrames.reduce((sum, { compressed }) => sum + compressed.length, 0),
+  );
   writeHeader(payload, content, directoryBytes);
   let offset: number = headerOffsets.end;
   for (const [tag, bytes] of sections) {
     payload[offset] = tag;
     toDataView(payload).setUint32(offset + 1, bytes.length);
-    payload.set(bytes, offset + sectionHeadBytes);
-    offset += sectionHeadBytes + bytes.length;
+    payload.set(bytes, offset + sectionHeaderBytes);
+    offset += sectionHeaderBytes + bytes.length;
   }
-  writeChecksum(payload.subarray(0, headBytes));
-  for (const { compressed } of closed) {
+  writeChecksum(payload.subarray(0, firstFrameOffset));
+  for (const { compressed } of closedFrames) {
     payload.set(compressed, offset);
     offset += compressed.length;
   }
@@ -83,8 +85,8 @@ function writeHeader(payload: Uint8Array, content: BlockContent, directoryBytes:
 function encodeFrames(frames: readonly ClosedFrame[]): Uint8Array {
   const section = new Uint8Array(frames.length * frameRecordBytes);
   const view = toDataView(section);
-  for (const [position, { rawBytes, compressed, slices }] of frames.entries()) {
-    for (const [field, value] of [rawBytes, compressed.length, crc32(compressed), slices].entries()) {
+  for (const [position, { rawBytes, compressed, sliceCount }] of frames.entries()) {
+    for (const [field, value] of [rawBytes, compressed.length, crc32(compressed), sliceCount].entries()) {
       view.setUint32(position * frameRecordBytes + 4 * field, value);
     }
   }

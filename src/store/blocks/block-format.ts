@@ -1,5 +1,6 @@
 /**
- * The block format. A block holds the spans of one or more exports, grouped by trace (rules C1, C5). It is the unit of
+ * The block format. A block holds the spans of one or more exports, grouped by trace (rules C1 and C5 in
+ * docs/protocol.md). It is the unit of
  * the log, of replication and of the index.
  *
  *   CRC-32 of header and directory | header | directory | frames
@@ -88,7 +89,7 @@ export const sectionTags = {
 } as const;
 export const frameRecordBytes = 16;
 /** The size of the tag and length that precede a section. */
-export const sectionHeadBytes = 5;
+export const sectionHeaderBytes = 5;
 
 const location = 'a block';
 
@@ -103,8 +104,8 @@ export interface BlockHeader {
   /** The earliest start and latest end of the block's spans. */
   readonly minStartUnixNano: bigint;
   readonly maxEndUnixNano: bigint;
-  /** The combined size of the checksum, header and directory, which is also the offset of the first frame. */
-  readonly headBytes: number;
+  /** The combined size of the checksum, header and directory. */
+  readonly firstFrameOffset: number;
 }
 
 /** Reads the block's ID, checking only the magic number. Throws `CorruptionError` if the payload is not a block. */
@@ -160,9 +161,9 @@ export const readSpanCount = (payload: Uint8Array): number => toDataView(payload
 export function readBlockHeader(payload: Uint8Array): BlockHeader {
   const id = readBlockId(payload);
   const view = toDataView(payload);
-  const headBytes = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
-  if (headBytes > payload.length) throw new CorruptionError(location, 'its directory reaches behind its end');
-  verifyChecksum(payload.subarray(0, headBytes), `block ${id}`);
+  const firstFrameOffset = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
+  if (firstFrameOffset > payload.length) throw new CorruptionError(location, 'its directory reaches behind its end');
+  verifyChecksum(payload.subarray(0, firstFrameOffset), `block ${id}`);
   const version = view.getUint8(headerOffsets.version);
   if (version > blockFormatVersion) throw new UnsupportedFormatError(`block ${id}`, `block format ${version}`);
   return {
@@ -171,6 +172,6 @@ export function readBlockHeader(payload: Uint8Array): BlockHeader {
     traceCount: view.getUint32(headerOffsets.traceCount),
     minStartUnixNano: view.getBigUint64(headerOffsets.minStart),
     maxEndUnixNano: view.getBigUint64(headerOffsets.maxEnd),
-    headBytes,
+    firstFrameOffset,
   };
 }

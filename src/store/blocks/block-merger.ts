@@ -1,6 +1,7 @@
 /**
  * Merges small blocks from several nodes into one, so that every node stores and indexes fewer blocks. The merged block
- * keeps all the original IDs, so the node that built each one can still find it in its log (rule C2).
+ * keeps all the original IDs, so the node that built each one can still find it in its log (rule C2 in
+ * docs/protocol.md).
  */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -8,11 +9,11 @@ import { digestBytes } from '../../platform/digest.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { getUint64, toHex, setUint64, toDataView } from '../record.ts';
 import { encodeBlock, type Uint64 } from './block-encoding.ts';
-import { formatBlockId, readBlockId, headerOffsets, sectionHeadBytes, sectionTags } from './block-format.ts';
+import { formatBlockId, readBlockId, headerOffsets, sectionHeaderBytes, sectionTags } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
 import { FingerprintTable } from './fingerprint.ts';
 import { FrameWriter } from './frame-writer.ts';
-import { none, ScopeTable } from './scope-table.ts';
+import { noId, ScopeTable } from './scope-table.ts';
 import { SpanCursor } from './span-cursor.ts';
 
 /** The size of a boot ID and a counter. */
@@ -56,7 +57,7 @@ export class BlockMerger {
     for (const reader of readers) {
       const scopeIds = reader.scopes.map((scope) => {
         const existing = scopes.find(scope);
-        return existing === none ? scopes.add(scope) : existing;
+        return existing === noId ? scopes.add(scope) : existing;
       });
       for (const slice of reader.slices()) (slices[traces.add(slice.fingerprint)] ??= []).push({ ...slice, scopeIds });
     }
@@ -97,11 +98,11 @@ function copySpans({ raw, start, end, scopeIds }: RemappedSlice, frames: FrameWr
 function findExtreme(
   headers: readonly DataView[],
   offset: number,
-  isBetter: (a: bigint, b: bigint) => boolean,
+  isMoreExtreme: (a: bigint, b: bigint) => boolean,
 ): Uint64 {
   const values = headers.map((header) => header.getBigUint64(offset));
-  const best = values.reduce((current, value) => (isBetter(value, current) ? value : current));
-  return { high: Number(best >> 32n), low: Number(best & 0xffff_ffffn) };
+  const extreme = values.reduce((current, value) => (isMoreExtreme(value, current) ? value : current));
+  return { high: Number(extreme >> 32n), low: Number(extreme & 0xffff_ffffn) };
 }
 
 function encodeIds(payloads: readonly Uint8Array[]): Uint8Array {
@@ -122,8 +123,8 @@ export function readAllBlockIds(payload: Uint8Array): string[] {
   const view = toDataView(payload);
   const directoryEnd = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
   let offset: number = headerOffsets.end;
-  while (offset + sectionHeadBytes <= directoryEnd) {
-    const start = offset + sectionHeadBytes;
+  while (offset + sectionHeaderBytes <= directoryEnd) {
+    const start = offset + sectionHeaderBytes;
     const end = start + view.getUint32(offset + 1);
     if (view.getUint8(offset) === sectionTags.mergedIds) {
       for (let idOffset = start; idOffset + idBytes <= end; idOffset += idBytes)

@@ -8,7 +8,7 @@ import {
   frameRecordBytes,
   headerOffsets,
   readBlockHeader,
-  sectionHeadBytes,
+  sectionHeaderBytes,
   sectionTags,
 } from './block-format.ts';
 import { type BlockSummary, decodeSummary, latestSummaryFormat, type SummaryFormat } from './block-summary.ts';
@@ -71,7 +71,7 @@ export class BlockReader {
   /** The sections that do not depend on the block's frames or spans. */
   readonly otherSections: readonly Section[];
   /** The last frame, cached after decompression. It holds the scopes, and may also hold slices. */
-  #lastRaw: Uint8Array | null = null;
+  #lastRawFrame: Uint8Array | null = null;
   #scopes: readonly Scope[] | null = null;
 
   /** Verifies the header and directory. Throws like `readBlockHeader`. */
@@ -138,7 +138,7 @@ export class BlockReader {
     if (this.#scopes !== null) return this.#scopes;
     const frame = this.#frames.at(-1);
     if (frame === undefined) return [];
-    const reader = new VarintReader(this.#open(frame), frame.sliceBytes);
+    const reader = new VarintReader(this.#getRawFrame(frame), frame.sliceBytes);
     const scopes = [];
     while (!reader.atEnd) {
       scopes.push({ resourceBytes: reader.take(reader.next()), scopeBytes: reader.take(reader.next()) });
@@ -155,7 +155,7 @@ export class BlockReader {
   frame(frameIndex: number, scratch?: Uint8Array): { readonly raw: Uint8Array; readonly end: number } {
     const frame = this.#frames[frameIndex];
     if (frame === undefined) throw new RangeError(`block ${this.header.id} has no frame ${frameIndex}`);
-    const raw = scratch === undefined ? this.#open(frame) : this.#decompress(frame, scratch);
+    const raw = scratch === undefined ? this.#getRawFrame(frame) : this.#decompress(frame, scratch);
     return { raw, end: frame.sliceBytes };
   }
 
@@ -164,7 +164,7 @@ export class BlockReader {
     const frame = this.#frames[frameIndex];
     if (frame === undefined) throw new RangeError(`block ${this.header.id} has no frame ${frameIndex}`);
     const { rawBytes, firstSlice, sliceEnd } = frame;
-    return { rawBytes, compressed: this.#getCompressed(frame), slices: sliceEnd - firstSlice };
+    return { rawBytes, compressed: this.#getCompressed(frame), sliceCount: sliceEnd - firstSlice };
   }
 
   /** Yields the slices of one frame. */
@@ -177,7 +177,7 @@ export class BlockReader {
   *frames(scratch?: Uint8Array): Generator<SliceRange, void, void> {
     const { scopes } = this;
     for (const frame of this.#frames)
-      yield { raw: this.#open(frame, scratch), start: 0, end: frame.sliceBytes, scopes };
+      yield { raw: this.#getRawFrame(frame, scratch), start: 0, end: frame.sliceBytes, scopes };
   }
 
   /** Yields every slice. If `scratch` is given, it may be reused for each frame. */
@@ -187,7 +187,7 @@ export class BlockReader {
 
   *#frameSlices(frame: Frame, scratch?: Uint8Array): Generator<Slice, void, void> {
     const { scopes } = this;
-    const raw = this.#open(frame, scratch);
+    const raw = this.#getRawFrame(frame, scratch);
     let start = 0;
     for (let slice = frame.firstSlice; slice < frame.sliceEnd; slice += 1) {
       const end = start + (this.#lengths[slice] as number);
@@ -258,10 +258,10 @@ export class BlockReader {
     return readFingerprint(this.#fingerprints, slice * fingerprintBytes);
   }
 
-  #open(frame: Frame, scratch?: Uint8Array): Uint8Array {
+  #getRawFrame(frame: Frame, scratch?: Uint8Array): Uint8Array {
     if (frame !== this.#frames.at(-1)) return this.#decompress(frame, scratch);
-    this.#lastRaw ??= this.#decompress(frame);
-    return this.#lastRaw;
+    this.#lastRawFrame ??= this.#decompress(frame);
+    return this.#lastRawFrame;
   }
 
   #decompress(frame: Frame, scratch?: Uint8Array): Uint8Array {
@@ -281,13 +281,13 @@ export class BlockReader {
 
   #readSections(): Map<number, Uint8Array> {
     const sections = new Map<number, Uint8Array>();
-    const { headBytes } = this.header;
+    const { firstFrameOffset } = this.header;
     const view = toDataView(this.#payload);
     let offset: number = headerOffsets.end;
-    while (offset < headBytes) {
-      const start = offset + sectionHeadBytes;
-      const end = start > headBytes ? Infinity : start + view.getUint32(offset + 1);
-      if (end > headBytes) this.#throwCorrupt('a section reaches behind its directory');
+    while (offset < firstFrameOffset) {
+      const start = offset + sectionHeaderBytes;
+      const end = start > firstFrameOffset ? Infinity : start + view.getUint32(offset + 1);
+      if (end > firstFrameOffset) this.#throwCorrupt('a section reaches behind its directory');
       sections.set(view.getUint8(offset), this.#payload.subarray(start, end));
       offset = end;
     }
@@ -305,13 +305,13 @@ export class BlockReader {
 
   #readFrames(section: Uint8Array): void {
     const view = toDataView(section);
-    let offset = this.header.headBytes;
+    let offset = this.header.firstFrameOffset;
     let firstSlice = 0;
-    for (let record = 0; record + frameRecordBytes <= section.length; record += frameRecordBytes) {
-      const bytes = view.getUint32(record + 4);
-      const sliceEnd = firstSlice + view.getUint32(record + 12);
-      const rawBytes = view.getUint32(record);
-      const isLast = record + frameRecordBytes === section.length;
+    for (let recordOffset = 0; recordOffset + frameRecordBytes <= section.length; recordOffset += frameRecordBytes) {
+      const bytes = view.getUint32(recordOffset + 4);
+      const sliceEnd = firstSlice + view.getUint32(recordOffset + 12);
+      const rawBytes = view.getUint32(recordOffset);
+      const isLast = recordOffset + frameRecordBytes === section.length;
       let sliceBytes = 0;
       for (let slice = firstSlice; slice < sliceEnd; slice += 1) sliceBytes += this.#lengths[slice] ?? Infinity;
       if (isLast ? sliceBytes > rawBytes : sliceBytes !== rawBytes)
@@ -320,7 +320,7 @@ export class BlockReader {
         offset,
         rawBytes,
         bytes,
-        checksum: view.getUint32(record + 8),
+        checksum: view.getUint32(recordOffset + 8),
         firstSlice,
         sliceEnd,
         sliceBytes,

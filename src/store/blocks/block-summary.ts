@@ -1,6 +1,7 @@
 /**
- * A block summary lets a search skip the block (rule S1). It lists the block's services, operations and attribute
- * names, the durations and start times of its spans, and a Bloom filter over its attributes. It has no false negatives:
+ * A block summary lets a search skip the block (rule S1 in docs/protocol.md). It lists the block's services, operations
+ * and attribute names, the durations and start times of its spans, and a Bloom filter over its attributes. It has no
+ * false negatives:
  *
  *   if any span in the block matches a predicate, the summary evaluates it to "maybe"
  *
@@ -136,7 +137,7 @@ export interface FilterBytes {
 }
 
 export const latestSummaryFormat: SummaryFormat = 2;
-const headBytes = 1 + 4;
+const summaryHeaderBytes = 1 + 4;
 const location = 'the summary of a block';
 
 /** The input of `writeTable`. */
@@ -164,11 +165,11 @@ interface StringTable {
  */
 export function writeTable(source: TableSource): Uint8Array {
   const table = new ByteWriter();
-  const times = Buffer.allocUnsafe(5 * 8);
+  const timestampBytes = Buffer.allocUnsafe(5 * 8);
   const timestamps = [source.blockTimeMs, ...toStoredRange(source.near), ...toStoredRange(source.far)];
-  const view = toDataView(times);
+  const view = toDataView(timestampBytes);
   for (const [i, ms] of timestamps.entries()) setUint64(view, 8 * i, ms);
-  table.put(times);
+  table.put(timestampBytes);
   source.writeSeries(table);
   source.strings.writeTo(table);
   source.names.writeTo(table);
@@ -179,18 +180,18 @@ export function writeTable(source: TableSource): Uint8Array {
 
 function readTable(table: Uint8Array, format: SummaryFormat): ParsedTable {
   const reader = new VarintReader(table);
-  const times = toDataView(reader.take(5 * 8));
-  const time = (i: number): number => (reader.ok ? getUint64(times, 8 * i) : 0);
+  const timestampView = toDataView(reader.take(5 * 8));
+  const readTimeMs = (i: number): number => (reader.ok ? getUint64(timestampView, 8 * i) : 0);
   const stored =
     format === 1
       ? { series: readSeries(reader), rollups: null }
-      : { series: null, rollups: readRollupColumns(reader, time(0)) };
+      : { series: null, rollups: readRollupColumns(reader, readTimeMs(0)) };
   const strings = reader.stringColumn();
   const names = reader.stringColumn();
   const nameFlags = reader.take(names.length);
   const hasMoreNames = reader.byte() !== 0;
   if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'its columns do not fill it');
-  const [near, far] = [fromStoredRange(time(1), time(2)), fromStoredRange(time(3), time(4))];
+  const [near, far] = [fromStoredRange(readTimeMs(1), readTimeMs(2)), fromStoredRange(readTimeMs(3), readTimeMs(4))];
   if (stored.rollups !== null) validateRollupColumns(stored.rollups, strings.length, location);
   const { series, countSpans } = stored.rollups === null ? stored.series : toSearchSeries(stored.rollups);
   const { service, operation } = series;
@@ -207,10 +208,10 @@ export function encodeSummary(
   codec: Codec,
 ): [tag: number, bytes: Uint8Array][] {
   const frame = codec.compress(table);
-  const tableSection = new Uint8Array(headBytes + frame.length);
+  const tableSection = new Uint8Array(summaryHeaderBytes + frame.length);
   tableSection[0] = format;
   toDataView(tableSection).setUint32(1, table.length);
-  tableSection.set(frame, headBytes);
+  tableSection.set(frame, summaryHeaderBytes);
   const filterSection = new Uint8Array(4 + filter.bytes.length);
   toDataView(filterSection).setUint32(0, filter.salt);
   filterSection.set(filter.bytes, 4);
@@ -228,11 +229,11 @@ export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Code
   const version = table[0];
   if (version !== undefined && version > latestSummaryFormat)
     throw new UnsupportedFormatError(location, `format ${version}`);
-  if (table.length <= headBytes || filter.length <= 4 || (filter.length - 4) % filterShards !== 0)
+  if (table.length <= summaryHeaderBytes || filter.length <= 4 || (filter.length - 4) % filterShards !== 0)
     throw new CorruptionError(location, 'it is cut');
   let raw: Uint8Array;
   try {
-    raw = codec.decompress(table.subarray(headBytes), toDataView(table).getUint32(1));
+    raw = codec.decompress(table.subarray(summaryHeaderBytes), toDataView(table).getUint32(1));
   } catch (error) {
     throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
   }
@@ -269,13 +270,13 @@ function countSeriesSpans(
   searchIds: Uint32Array,
   count: number,
 ): Uint32Array {
-  const spans = new Uint32Array(count);
+  const spanCounts = new Uint32Array(count);
   for (let row = 0, i = 0; row < series.length; row += 1) {
     const searchId = searchIds[series[row] as number] as number;
     for (; i < (bucketsEnd[row] as number); i += 1)
-      spans[searchId] = (spans[searchId] as number) + (counts[i] as number);
+      spanCounts[searchId] = (spanCounts[searchId] as number) + (counts[i] as number);
   }
-  return spans;
+  return spanCounts;
 }
 
 const searchLabelMask = (1 << labelBits.overflow) - 1;

@@ -38,19 +38,19 @@ export function getCanonicalType(bytes: Uint8Array, start: number, end: number):
   const valueOffset = start + 2 + keyLength;
   if (keyLength >= 0x80 || valueOffset + 4 > end || bytes[valueOffset] !== valueTag) return 0;
   if (valueOffset + 2 + (bytes[valueOffset + 1] as number) !== end || end - valueOffset >= 0x82) return 0;
-  const first = bytes[valueOffset + 3] as number;
-  const last = bytes[end - 1] as number;
+  const firstByte = bytes[valueOffset + 3] as number;
+  const lastByte = bytes[end - 1] as number;
   switch (bytes[valueOffset + 2]) {
     case textTag:
-      return first < 0x80 && valueOffset + 4 + first === end ? valueTypes.text : 0;
+      return firstByte < 0x80 && valueOffset + 4 + firstByte === end ? valueTypes.text : 0;
     case integerTag:
-      if (valueOffset + 4 === end) return first < 0x80 ? valueTypes.integer : 0;
+      if (valueOffset + 4 === end) return firstByte < 0x80 ? valueTypes.integer : 0;
       // A varint that ends with a zero byte is not minimal.
-      if (last === 0 || last >= 0x80 || end - valueOffset > 13) return 0;
+      if (lastByte === 0 || lastByte >= 0x80 || end - valueOffset > 13) return 0;
       for (let offset = valueOffset + 3; offset < end - 1; offset += 1) if ((bytes[offset] as number) < 0x80) return 0;
       return valueTypes.integer;
     case boolTag:
-      return valueOffset + 4 === end && first <= 1 ? valueTypes.bool : 0;
+      return valueOffset + 4 === end && firstByte <= 1 ? valueTypes.bool : 0;
     case doubleTag:
       return valueOffset + 11 === end ? valueTypes.double : 0;
     default:

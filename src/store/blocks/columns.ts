@@ -2,7 +2,7 @@
 export function growArray<
   Column extends Int32Array<ArrayBuffer> | Uint32Array<ArrayBuffer> | Float64Array<ArrayBuffer>,
 >(column: Column, length = column.length * 2): Column {
-  const larger = new (column.constructor as new (length: number) => Column)(length);
-  larger.set(column);
-  return larger;
+  const newColumn = new (column.constructor as new (length: number) => Column)(length);
+  newColumn.set(column);
+  return newColumn;
 }

@@ -26,7 +26,7 @@ export interface ListedExport {
 
 const listedExportBytes = 8;
 /** An export with more spans in one block is split into several list items. */
-const maxSpans = 2 ** 17 - 1;
+const maxSpansPerItem = 2 ** 17 - 1;
 const continuationBit = 2 ** 17;
 const secondTryBit = 2 ** 18;
 const spansAndFlagsRange = 2 ** 19;
@@ -60,36 +60,36 @@ export function* listExports(
     isSecondTry = false,
   }: { readonly from: number; readonly to: number } & ExportOrigin,
 ): Generator<ListedExport, void, void> {
-  for (let first = 0; first < to;) {
-    const end = isFromGateway ? findResourceEnd(walked, first) : walked.spanCount;
-    const start = Math.max(first, from);
+  for (let exportStart = 0; exportStart < to;) {
+    const end = isFromGateway ? findResourceEnd(walked, exportStart) : walked.spanCount;
+    const start = Math.max(exportStart, from);
     const spans = Math.min(end, to) - start;
     if (spans > 0)
       yield {
-        fingerprint: fingerprintExport(request, walked, first, end),
+        fingerprint: fingerprintExport(request, walked, exportStart, end),
         spans,
-        isContinuation: start > first,
+        isContinuation: start > exportStart,
         isSecondTry,
       };
-    first = end;
+    exportStart = end;
   }
 }
 
-function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedIds, first: number): number {
+function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedIds, firstSpan: number): number {
   const getResource = (span: number): Uint8Array | undefined => scopes[scope[span] as number]?.resourceBytes;
-  let end = first + 1;
-  while (end < spanCount && (scope[end] === scope[first] || getResource(end) === getResource(first))) end += 1;
+  let end = firstSpan + 1;
+  while (end < spanCount && (scope[end] === scope[firstSpan] || getResource(end) === getResource(firstSpan))) end += 1;
   return end;
 }
 
-function fingerprintExport(request: Uint8Array, { spans }: WalkedIds, first: number, end: number): Fingerprint {
+function fingerprintExport(request: Uint8Array, { spans }: WalkedIds, firstSpan: number, end: number): Fingerprint {
   const view = toDataView(request);
-  let [high, low] = [mix32(end - first), mix32(first - end)];
+  let [high, low] = [mix32(end - firstSpan), mix32(firstSpan - end)];
   const absorb = (word: number): void => {
     high = mix32(high ^ word);
     low = mix32(Math.imul(low, 0x9e3779b1) ^ word);
   };
-  for (const span of [first, end - 1]) {
+  for (const span of [firstSpan, end - 1]) {
     const trace = computeFingerprintAt(view, spans.traceIdOffset[span] as number);
     const spanIdOffset = spans.spanIdOffset[span] as number;
     for (const word of [trace, trace / 2 ** 32, view.getUint32(spanIdOffset), view.getUint32(spanIdOffset + 4)])
@@ -99,10 +99,10 @@ function fingerprintExport(request: Uint8Array, { spans }: WalkedIds, first: num
 }
 
 export function encodeExports(exports: readonly ListedExport[]): Uint8Array {
-  const pieces = exports.flatMap((listed) => [...splitExport(listed)]);
-  const list = new Uint8Array(pieces.length * listedExportBytes);
+  const items = exports.flatMap((listed) => [...splitExport(listed)]);
+  const list = new Uint8Array(items.length * listedExportBytes);
   const view = toDataView(list);
-  for (const [i, { fingerprint, spans, isContinuation, isSecondTry }] of pieces.entries()) {
+  for (const [i, { fingerprint, spans, isContinuation, isSecondTry }] of items.entries()) {
     view.setUint32(i * listedExportBytes, Math.floor(fingerprint / fingerprintLowRange));
     const low =
       (fingerprint % fingerprintLowRange) * spansAndFlagsRange +
@@ -115,10 +115,10 @@ export function encodeExports(exports: readonly ListedExport[]): Uint8Array {
 }
 
 function* splitExport(listed: ListedExport): Generator<ListedExport, void, void> {
-  for (let from = 0; from < listed.spans; from += maxSpans)
+  for (let from = 0; from < listed.spans; from += maxSpansPerItem)
     yield {
       ...listed,
-      spans: Math.min(maxSpans, listed.spans - from),
+      spans: Math.min(maxSpansPerItem, listed.spans - from),
       isContinuation: listed.isContinuation || from > 0,
     };
 }
@@ -130,7 +130,7 @@ export function decodeExports(list: Uint8Array): ListedExport[] {
     const [high, low] = [view.getUint32(i * listedExportBytes), view.getUint32(i * listedExportBytes + 4)];
     return {
       fingerprint: (high * fingerprintLowRange + Math.floor(low / spansAndFlagsRange)) as Fingerprint,
-      spans: low & maxSpans,
+      spans: low & maxSpansPerItem,
       isContinuation: (low & continuationBit) !== 0,
       isSecondTry: (low & secondTryBit) !== 0,
     };

@@ -1,7 +1,7 @@
 /**
- * 48-bit fingerprints of trace IDs, used in block directories and postings (rules C5, F2). Two traces can share a
- * fingerprint. A collision only costs a reader an extra slice, because it then compares the full IDs in the spans. All
- * 16 bytes of an ID are hashed, because 64-bit IDs are padded with zeros.
+ * 48-bit fingerprints of trace IDs, used in block directories and postings (rules C5 and F2 in docs/protocol.md). Two
+ * traces can share a fingerprint. A collision only costs a reader an extra slice, because it then compares the full IDs
+ * in the spans. All 16 bytes of an ID are hashed, because 64-bit IDs are padded with zeros.
  *
  * A fingerprint is a plain number: it is exact as a double, fast as a map key, and well mixed in its low bits.
  */

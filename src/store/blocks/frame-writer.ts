@@ -14,11 +14,11 @@ import type { Scope } from './scope-table.ts';
 export interface ClosedFrame {
   readonly rawBytes: number;
   readonly compressed: Uint8Array;
-  readonly slices: number;
+  readonly sliceCount: number;
 }
 
 export class FrameWriter {
-  readonly closed: ClosedFrame[] = [];
+  readonly closedFrames: ClosedFrame[] = [];
   /** Per slice, in frame order: the ID of its trace in the block's `FingerprintTable`, and its raw size. */
   readonly sliceTraces: number[] = [];
   readonly sliceLengths: number[] = [];
@@ -28,7 +28,7 @@ export class FrameWriter {
   #raw: Buffer;
   #offset = 0;
   #sliceStart = 0;
-  #slices = 0;
+  #sliceCount = 0;
 
   /**
    * `buffer` holds the current frame, and must not be used elsewhere until the last frame is closed. `onFrame` receives
@@ -42,7 +42,7 @@ export class FrameWriter {
   }
 
   get closedRawBytes(): number {
-    return this.closed.reduce((sum, { rawBytes }) => sum + rawBytes, 0);
+    return this.closedFrames.reduce((sum, { rawBytes }) => sum + rawBytes, 0);
   }
   /** The size of the current slice so far. */
   get sliceBytes(): number {
@@ -54,9 +54,9 @@ export class FrameWriter {
   }
 
   /** Closes the current frame if a slice of this size does not fit. Returns whether the frame was closed. */
-  closeIfFull(bytes: number): boolean {
+  closeFrameIfFull(bytes: number): boolean {
     if (this.#offset === 0 || !this.wouldExceed(bytes)) return false;
-    this.close();
+    this.closeFrame();
     return true;
   }
 
@@ -72,19 +72,23 @@ export class FrameWriter {
     invariant(this.sliceBytes > 0, 'a slice has spans');
     this.sliceTraces.push(trace);
     this.sliceLengths.push(this.sliceBytes);
-    this.#slices += 1;
+    this.#sliceCount += 1;
     this.#sliceStart = this.#offset;
   }
 
   /** Compresses the current frame, whose slices end at `slicesEnd`, and starts a new one. */
-  close(slicesEnd = this.#offset): void {
+  closeFrame(slicesEnd = this.#offset): void {
     invariant(this.sliceBytes === 0, 'a slice lies in one frame');
     this.#onFrame?.(this.#raw, slicesEnd);
     const raw = this.#raw.subarray(0, this.#offset);
-    this.closed.push({ rawBytes: raw.length, compressed: this.#codec.compress(raw), slices: this.#slices });
+    this.closedFrames.push({
+      rawBytes: raw.length,
+      compressed: this.#codec.compress(raw),
+      sliceCount: this.#sliceCount,
+    });
     this.#offset = 0;
     this.#sliceStart = 0;
-    this.#slices = 0;
+    this.#sliceCount = 0;
   }
 
   /** Appends the scopes and closes the last frame. */
@@ -93,22 +97,22 @@ export class FrameWriter {
       (sum, { resourceBytes, scopeBytes }) => sum + resourceBytes.length + scopeBytes.length,
       0,
     );
-    if (this.#offset > 0 && this.closed.length > 0 && this.#offset + totalScopeBytes > this.#bytesTarget / 2)
-      this.close();
+    if (this.#offset > 0 && this.closedFrames.length > 0 && this.#offset + totalScopeBytes > this.#bytesTarget / 2)
+      this.closeFrame();
     const slicesEnd = this.#offset;
     const encodedScopes = encodeScopes(scopes);
     this.#reserve(encodedScopes.length);
     this.#raw.set(encodedScopes, this.#offset);
     this.#offset += encodedScopes.length;
     this.#sliceStart = this.#offset;
-    this.close(slicesEnd);
+    this.closeFrame(slicesEnd);
   }
 
   #reserve(bytes: number): void {
     if (this.#offset + bytes <= this.#raw.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.max(this.#offset + bytes, 2 * this.#raw.length));
-    this.#raw.copy(larger, 0, 0, this.#offset);
-    this.#raw = larger;
+    const newBuffer = Buffer.allocUnsafeSlow(Math.max(this.#offset + bytes, 2 * this.#raw.length));
+    this.#raw.copy(newBuffer, 0, 0, this.#offset);
+    this.#raw = newBuffer;
   }
 }
 

@@ -6,7 +6,7 @@
 import type { ByteWriter } from '../varint.ts';
 import { toDataView } from '../record.ts';
 import { growArray } from './columns.ts';
-import { none } from './scope-table.ts';
+import { noId } from './scope-table.ts';
 
 export class NameTable {
   readonly #maxSize: number;
@@ -43,23 +43,23 @@ export class NameTable {
   }
 
   /**
-   * Returns the ID of the name in [start, end) of `view`. A new name gets the next ID, or `none` if the table is full.
+   * Returns the ID of the name in [start, end) of `view`. A new name gets the next ID, or `noId` if the table is full.
    */
   add(view: DataView, start: number, end: number, label = 0): number {
-    const first = hashBytes(view, start, end);
-    const second = secondHalf.value;
+    const hashLow = hashBytes(view, start, end);
+    const hashHigh = lastHashHigh.value;
     const slots = this.#slots;
-    let slot = this.#getHomeSlot(first, label);
+    let slot = this.#getHomeSlot(hashLow, label);
     while (slots[slot] !== 0) {
-      if (slots[slot + 1] === first && slots[slot + 2] === second && slots[slot + 3] === label)
+      if (slots[slot + 1] === hashLow && slots[slot + 2] === hashHigh && slots[slot + 3] === label)
         return (slots[slot] as number) - 1;
       slot = (slot + 4) & (slots.length - 1);
     }
-    if (this.#size >= this.#maxSize) return none;
+    if (this.#size >= this.#maxSize) return noId;
     const id = this.#insert(view, start, end, label);
     slots[slot] = id + 1;
-    slots[slot + 1] = first;
-    slots[slot + 2] = second;
+    slots[slot + 1] = hashLow;
+    slots[slot + 2] = hashHigh;
     slots[slot + 3] = label;
     if (this.#size + 1 === this.#offsets.length) this.#grow();
     return id;
@@ -88,12 +88,13 @@ export class NameTable {
     const offset = this.#offsets[id] as number;
     const nameEnd = offset + end - start;
     if (nameEnd > this.#bytes.length) {
-      const larger = new Uint8Array(2 * nameEnd);
-      larger.set(this.#bytes);
-      this.#bytes = larger;
+      const newBytes = new Uint8Array(2 * nameEnd);
+      newBytes.set(this.#bytes);
+      this.#bytes = newBytes;
     }
     const bytes = this.#bytes;
-    for (let to = offset, from = start; from < end; to += 1, from += 1) bytes[to] = view.getUint8(from);
+    for (let targetOffset = offset, sourceOffset = start; sourceOffset < end; targetOffset += 1, sourceOffset += 1)
+      bytes[targetOffset] = view.getUint8(sourceOffset);
     this.#offsets[id + 1] = nameEnd;
     this.#label[id] = label;
     this.#size = id + 1;
@@ -106,41 +107,42 @@ export class NameTable {
     const oldSlots = this.#slots;
     const slots = new Int32Array(2 * oldSlots.length);
     this.#slots = slots;
-    for (let from = 0; from < oldSlots.length; from += 4) {
-      if (oldSlots[from] === 0) continue;
-      let slot = this.#getHomeSlot(oldSlots[from + 1] as number, oldSlots[from + 3] as number);
+    for (let oldSlot = 0; oldSlot < oldSlots.length; oldSlot += 4) {
+      if (oldSlots[oldSlot] === 0) continue;
+      let slot = this.#getHomeSlot(oldSlots[oldSlot + 1] as number, oldSlots[oldSlot + 3] as number);
       while (slots[slot] !== 0) slot = (slot + 4) & (slots.length - 1);
-      slots.set(oldSlots.subarray(from, from + 4), slot);
+      slots.set(oldSlots.subarray(oldSlot, oldSlot + 4), slot);
     }
   }
 }
 
-/** The second half of the most recent `hashBytes` result, as a signed 32-bit integer. */
-const secondHalf = { value: 0 };
+/** The high half of the most recent `hashBytes` result, as a signed 32-bit integer. */
+const lastHashHigh = { value: 0 };
 
-/** Returns the first half of a 64-bit hash as a signed 32-bit integer, and stores the other half in `secondHalf`. */
+/** Returns the low half of a 64-bit hash as a signed 32-bit integer, and stores the high half in `lastHashHigh`. */
 function hashBytes(view: DataView, start: number, end: number): number {
-  const last = end - 8;
-  let first = 0x3c6ef372 ^ (end - start);
-  let second = 0x1b873593;
-  for (let offset = start; offset < last; offset += 8) {
-    first = Math.imul(first ^ view.getInt32(offset, true), 0x9e3779b1);
-    second = Math.imul(second ^ view.getInt32(offset + 4, true), 0x85ebca6b);
-    first ^= second >>> 15;
-    second ^= first >>> 13;
+  const lastWordOffset = end - 8;
+  let hashLow = 0x3c6ef372 ^ (end - start);
+  let hashHigh = 0x1b873593;
+  for (let offset = start; offset < lastWordOffset; offset += 8) {
+    hashLow = Math.imul(hashLow ^ view.getInt32(offset, true), 0x9e3779b1);
+    hashHigh = Math.imul(hashHigh ^ view.getInt32(offset + 4, true), 0x85ebca6b);
+    hashLow ^= hashHigh >>> 15;
+    hashHigh ^= hashLow >>> 13;
   }
   // Mix in the last eight bytes, which may overlap the previous ones.
-  if (last >= start) {
-    first ^= view.getInt32(last, true);
-    second ^= view.getInt32(last + 4, true);
+  if (lastWordOffset >= start) {
+    hashLow ^= view.getInt32(lastWordOffset, true);
+    hashHigh ^= view.getInt32(lastWordOffset + 4, true);
   } else if (end - start >= 4) {
-    first ^= view.getInt32(start, true);
-    second ^= view.getInt32(end - 4, true);
+    hashLow ^= view.getInt32(start, true);
+    hashHigh ^= view.getInt32(end - 4, true);
   } else
-    for (let offset = start; offset < end; offset += 1) first = (first << 8) ^ (first >>> 24) ^ view.getUint8(offset);
-  first = Math.imul(first, 0x9e3779b1);
-  second = Math.imul(second ^ (first >>> 15), 0x85ebca6b);
-  first = Math.imul(first ^ (second >>> 13), 0xc2b2ae35);
-  secondHalf.value = second ^ (first >>> 16);
-  return first ^ (first >>> 15);
+    for (let offset = start; offset < end; offset += 1)
+      hashLow = (hashLow << 8) ^ (hashLow >>> 24) ^ view.getUint8(offset);
+  hashLow = Math.imul(hashLow, 0x9e3779b1);
+  hashHigh = Math.imul(hashHigh ^ (hashLow >>> 15), 0x85ebca6b);
+  hashLow = Math.imul(hashLow ^ (hashHigh >>> 13), 0xc2b2ae35);
+  lastHashHigh.value = hashHigh ^ (hashLow >>> 16);
+  return hashLow ^ (hashLow >>> 15);
 }

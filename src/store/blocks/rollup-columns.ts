@@ -32,16 +32,16 @@ export interface SummaryRollupColumns {
   readonly counts: Uint32Array;
 }
 
-/** The columns that rollups need. Only searches use the other two. */
+/** The columns that rollups need. Only searches use `longest` and `frames`. */
 export type RollupColumns = Omit<SummaryRollupColumns, 'longest' | 'frames'>;
 
 const minuteMs = 60_000;
 /** An exclusive upper bound on the minute of any span timestamp. */
-const minutesEnd = 2 ** 29;
+const minuteUpperBound = 2 ** 29;
 const twoPow32 = 2 ** 32;
 
 /** Minutes are stored relative to this one. */
-const getBaseMinute = (blockTimeMs: number): number => Math.min(minutesEnd, Math.floor(blockTimeMs / minuteMs));
+const getBaseMinute = (blockTimeMs: number): number => Math.min(minuteUpperBound, Math.floor(blockTimeMs / minuteMs));
 
 export function writeRollupColumns(table: ByteWriter, columns: SummaryRollupColumns, blockTimeMs: number): void {
   const { deployment, deploymentService, series, minute, longestUs, bucketsEnd, bucket } = columns;
@@ -129,7 +129,7 @@ export function readRollupColumns(reader: VarintReader, blockTimeMs: number): Su
 }
 
 /** Whether every row has at least one bucket, and its buckets are valid and strictly ascending. */
-function areAscending(bucketsEnd: Uint32Array, bucket: Uint16Array): boolean {
+function hasValidBuckets(bucketsEnd: Uint32Array, bucket: Uint16Array): boolean {
   let i = 0;
   for (let row = 0; row < bucketsEnd.length; row += 1) {
     const end = bucketsEnd[row] as number;
@@ -152,7 +152,7 @@ export function validateRollupColumns(columns: RollupColumns, stringCount: numbe
     // The catch-all series has no deployment.
     areBelow(deployment.subarray(1), deploymentService.length) &&
     areBelow(series, deployment.length) &&
-    areBelow(minute, minutesEnd) &&
-    areAscending(bucketsEnd, bucket);
+    areBelow(minute, minuteUpperBound) &&
+    hasValidBuckets(bucketsEnd, bucket);
   if (!isValid) throw new CorruptionError(location, 'its rows make no sense');
 }

@@ -16,7 +16,7 @@ export interface Scope {
 }
 
 /** The sentinel for a missing ID. */
-export const none = -1;
+export const noId = -1;
 
 interface Resource {
   readonly checksum: number;
@@ -29,18 +29,18 @@ export class ScopeTable {
   readonly scopes: Scope[] = [];
   readonly #idsByChecksum = new Map<number, number>();
   readonly #resources = new Map<number, Resource>();
-  readonly #last: { input: Uint8Array | null; resource: Resource } = {
+  readonly #lastLookup: { input: Uint8Array | null; resource: Resource } = {
     input: null,
     resource: { checksum: 0, bytes: new Uint8Array(0) },
   };
 
-  /** Returns the ID of the scope with these bytes, or `none`. */
+  /** Returns the ID of the scope with these bytes, or `noId`. */
   find({ resourceBytes, scopeBytes }: Scope): number {
     const { checksum, bytes } = this.#internResource(resourceBytes);
     const id = this.#idsByChecksum.get(crc32(scopeBytes, checksum));
     const candidate = id === undefined ? undefined : this.scopes[id];
     const isEqual = candidate?.resourceBytes === bytes && Buffer.compare(candidate.scopeBytes, scopeBytes) === 0;
-    return id !== undefined && isEqual ? id : none;
+    return id !== undefined && isEqual ? id : noId;
   }
 
   /** Adds a scope that `find` did not find, and returns its ID. */
@@ -52,14 +52,14 @@ export class ScopeTable {
   }
 
   #internResource(input: Uint8Array): Resource {
-    if (this.#last.input === input) return this.#last.resource;
+    if (this.#lastLookup.input === input) return this.#lastLookup.resource;
     const checksum = crc32(input);
     const existing = this.#resources.get(checksum);
     const resource =
       existing !== undefined && Buffer.compare(existing.bytes, input) === 0 ? existing : { checksum, bytes: input };
     if (existing === undefined) this.#resources.set(checksum, resource);
-    this.#last.input = input;
-    this.#last.resource = resource;
+    this.#lastLookup.input = input;
+    this.#lastLookup.resource = resource;
     return resource;
   }
 }

@@ -55,7 +55,7 @@ export interface SeriesSource {
   readonly frames: Uint8Array;
   readonly firstBucket: Uint8Array;
   readonly endBucket: Uint8Array;
-  /** `durationBuckets` counts per series. */
+  /** The duration histograms: `durationBucketCount` consecutive counts per series. */
   readonly counts: Uint32Array;
 }
 
@@ -83,9 +83,9 @@ export function readSeries(reader: VarintReader): SeriesWithCounts {
   const [bits, longest, frames] = [reader.take(seriesCount), reader.take(seriesCount), reader.take(seriesCount)];
   const [firstBucket, endBucket] = [reader.take(seriesCount), reader.take(seriesCount)];
   // Only version 0.3 uses the individual buckets, so sum them. Format 2 has its histograms in the rollups.
-  const spans = new Uint32Array(endBucket.length);
+  const spanCounts = new Uint32Array(endBucket.length);
   for (let series = 0; series < endBucket.length && reader.ok; series += 1)
     for (let bucket = firstBucket[series] as number; bucket < (endBucket[series] as number); bucket += 1)
-      spans[series] = (spans[series] as number) + reader.next();
-  return { series: { service, operation, bits, longest, frames }, countSpans: () => spans };
+      spanCounts[series] = (spanCounts[series] as number) + reader.next();
+  return { series: { service, operation, bits, longest, frames }, countSpans: () => spanCounts };
 }

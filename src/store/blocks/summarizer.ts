@@ -81,7 +81,7 @@ export class Summarizer {
     if (this.#scopeCount < scopes.length) this.#addScopes(scopes.slice(this.#scopeCount));
     this.#scopeCount = scopes.length;
     this.#rawBytes += end;
-    const start = instance.put(end === raw.length ? raw : raw.subarray(0, end));
+    const start = instance.writeInput(end === raw.length ? raw : raw.subarray(0, end));
     instance.wasm.addFrame(start, start + end);
     this.#addNonCanonical(raw, start);
   }
@@ -91,7 +91,7 @@ export class Summarizer {
     const instance = this.#activeInstance;
     const { wasm } = instance;
     const bytes = Buffer.concat(scopes.flatMap(({ resourceBytes, scopeBytes }) => [resourceBytes, scopeBytes]));
-    let address = instance.put(bytes);
+    let address = instance.writeInput(bytes);
     const start = address;
     for (const { resourceBytes, scopeBytes } of scopes) {
       const scopeAddress = address + resourceBytes.length;
@@ -115,10 +115,13 @@ export class Summarizer {
     const service = this.#internService(view, wasm.serviceStart.value, wasm.serviceEnd.value);
     if (this.#services.getLength(service) > maxNameBytes) return { service, deployment: anyDeployment };
     if (this.#format === 1) return { service, deployment: service };
-    const [from, to] = [wasm.versionStart.value, wasm.versionEnd.value];
+    const [versionStart, versionEnd] = [wasm.versionStart.value, wasm.versionEnd.value];
     return {
       service,
-      deployment: to - from > maxNameBytes ? overflowDeployment : this.#deployments.add(view, from, to, service),
+      deployment:
+        versionEnd - versionStart > maxNameBytes
+          ? overflowDeployment
+          : this.#deployments.add(view, versionStart, versionEnd, service),
     };
   }
 
@@ -131,8 +134,8 @@ export class Summarizer {
   }
 
   /**
-   * Adds each value of the attributes that WebAssembly deferred because they are arrays or not canonical. `bytes` had
-   * been copied to the address `start`.
+   * Adds each value of the attributes that WebAssembly deferred (its `rare` list) because they are arrays or not
+   * canonical. `start` is the address to which `bytes` was copied.
    */
   #addNonCanonical(bytes: Uint8Array, start: number): void {
     const instance = this.#activeInstance;
@@ -146,10 +149,10 @@ export class Summarizer {
     rareSize.value = 0;
     for (const { from, to, service } of attributes) {
       const { key, types, messages } = canonicalizeAttribute(bytes, from, to);
-      const keyAddress = instance.put(key);
+      const keyAddress = instance.writeInput(key);
       instance.wasm.addName(keyAddress, keyAddress + key.length, types);
       for (const { message } of messages) {
-        const address = instance.put(message);
+        const address = instance.writeInput(message);
         instance.wasm.addAttribute(address, address + message.length, service);
       }
     }
@@ -166,10 +169,12 @@ export class Summarizer {
     );
     const series = this.#readSeries(instance);
     const nameCount = wasm.namesSize.value;
-    const pairsOfName = new Int32Array(view.buffer, wasm.pairsOfName.value, nameCount);
+    const pairCounts = new Int32Array(view.buffer, wasm.pairsOfName.value, nameCount);
     const nameFlags = instance
       .bytes(wasm.types.value, nameCount)
-      .map((types, name) => types | ((pairsOfName[name] as number) > maxLowCardinalityPairs ? highCardinalityFlag : 0));
+      .map(
+        (types, nameId) => types | ((pairCounts[nameId] as number) > maxLowCardinalityPairs ? highCardinalityFlag : 0),
+      );
     const table = writeTable({
       blockTimeMs: this.#blockTimeMs,
       near: toTimeRange(wasm.nearMin, wasm.nearMax),
@@ -199,12 +204,16 @@ export class Summarizer {
 
   /** Reads the series from the WebAssembly table, and adds their operations to the string table. */
   #readSeries({ wasm, view }: WasmSummarizer): WasmSeries {
-    const count = wasm.seriesSize.value + 1;
-    const [deployment, operation, address] = [new Uint32Array(count), new Uint32Array(count), new Uint32Array(count)];
-    const bits = new Uint8Array(count);
+    const seriesCount = wasm.seriesSize.value + 1;
+    const [deployment, operation, address] = [
+      new Uint32Array(seriesCount),
+      new Uint32Array(seriesCount),
+      new Uint32Array(seriesCount),
+    ];
+    const bits = new Uint8Array(seriesCount);
     // Hoisted, because reading a WebAssembly global is a function call.
     const [firstEntry, firstString] = [wasm.seriesNames.value, wasm.seriesTexts.value];
-    for (let series = 1; series < count; series += 1) {
+    for (let series = 1; series < seriesCount; series += 1) {
       const entry = firstEntry + (series - 1) * nameEntryBytes;
       const label = view.getUint32(entry + 8, true);
       const length = view.getInt32(entry + 16, true);
@@ -227,13 +236,13 @@ export class Summarizer {
     const hashCount = wasm.pairsSize.value + wasm.countFew() / Math.min(2, this.#services.size);
     const shardBytes = computeShardBytes(hashCount, this.#rawBytes * maxFilterRatio);
     const salt = mix32(wasm.spans.value ^ Math.floor(this.#blockTimeMs)) | 0;
-    const hashBytes = 4 * this.#serviceHashes.length;
+    const serviceHashBytes = 4 * this.#serviceHashes.length;
     const filterBytes = shardBytes * filterShards;
-    const buffer = Buffer.allocUnsafe(hashBytes + filterBytes).fill(0);
+    const buffer = Buffer.allocUnsafe(serviceHashBytes + filterBytes).fill(0);
     for (const [service, hash] of this.#serviceHashes.entries()) buffer.writeUInt32LE(hash >>> 0, 4 * service);
-    const address = instance.put(buffer);
-    wasm.fillFilter(address + hashBytes, shardBytes, salt, address);
-    return { salt, bytes: instance.bytes(address + hashBytes, filterBytes).slice() };
+    const address = instance.writeInput(buffer);
+    wasm.fillFilter(address + serviceHashBytes, shardBytes, salt, address);
+    return { salt, bytes: instance.bytes(address + serviceHashBytes, filterBytes).slice() };
   }
 }
 
@@ -274,13 +283,14 @@ function writeNames(writer: ByteWriter, instance: WasmSummarizer): void {
   const { wasm, view } = instance;
   const entries = wasm.attributeNames.value;
   const nameBytes = instance.bytes(wasm.attributeTexts.value, wasm.namesSize.value * maxNameBytes);
-  const count = nameBytes.length / maxNameBytes;
-  const lengths = new Uint32Array(count);
-  for (let name = 0; name < count; name += 1) lengths[name] = view.getInt32(entries + name * nameEntryBytes + 16, true);
-  writer.varint(count);
+  const nameCount = nameBytes.length / maxNameBytes;
+  const lengths = new Uint32Array(nameCount);
+  for (let nameId = 0; nameId < nameCount; nameId += 1)
+    lengths[nameId] = view.getInt32(entries + nameId * nameEntryBytes + 16, true);
+  writer.varint(nameCount);
   writer.varints(lengths);
-  for (let name = 0; name < count; name += 1)
-    writer.put(nameBytes.subarray(name * maxNameBytes, name * maxNameBytes + (lengths[name] as number)));
+  for (let nameId = 0; nameId < nameCount; nameId += 1)
+    writer.put(nameBytes.subarray(nameId * maxNameBytes, nameId * maxNameBytes + (lengths[nameId] as number)));
 }
 
 /** `min` and `max` are unsigned nanoseconds, which WebAssembly exposes as signed 64-bit integers. */
@@ -292,7 +302,7 @@ function toTimeRange(min: { readonly value: bigint }, max: { readonly value: big
 /** Returns the 32-bit hash that block filters store for a canonical KeyValue message. */
 export function computeFilterHash(message: Uint8Array): number {
   const instance = WasmSummarizer.acquire();
-  const address = instance.put(message);
+  const address = instance.writeInput(message);
   const hash = instance.wasm.filterHash(address, address + message.length);
   instance.release();
   return hash;
@@ -305,7 +315,7 @@ export function hashServiceName(name: Uint8Array): number {
   return mix32(hash) || 1;
 }
 
-/** Returns the power-of-two bucket of a duration (see `durationBuckets`). */
+/** Returns the power-of-two bucket of a duration (see `durationBucketCount`). */
 export function getDurationBucket(ns: number): number {
   if (ns <= 1) return 0;
   const high = Math.floor((ns - 1) / 0x1_0000_0000);

@@ -57,22 +57,22 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
   if (!mayContainTraces(payload, traces, codec)) return payload;
   const reader = new BlockReader(payload, codec);
   const usedScopes = new Set<number>();
-  const filtered: FilteredFrame[] = [];
+  const filteredFrames: FilteredFrame[] = [];
   for (let frame = 0; frame < reader.frameCount; frame += 1) {
-    filtered.push(filterFrame(reader.frameSlices(frame), traces, usedScopes));
+    filteredFrames.push(filterFrame(reader.frameSlices(frame), traces, usedScopes));
     yield;
   }
-  if (!filtered.some(({ isChanged }) => isChanged)) return payload;
+  if (!filteredFrames.some(({ isChanged }) => isChanged)) return payload;
 
   const scopes = reader.scopes.map((scope, id) => (usedScopes.has(id) ? scope : emptyScope));
   const summary = reader.storedSummary;
   const summarizer = summary === null ? null : new Summarizer();
   if (summary !== null) summarizer?.begin(summary.blockTimeMs, summary.format);
-  const closed: ClosedFrame[] = [];
+  const closedFrames: ClosedFrame[] = [];
   const fingerprints = new FingerprintTable();
   const sliceTraces: number[] = [];
   const sliceLengths: number[] = [];
-  for (const [frame, { slices, isChanged }] of filtered.entries()) {
+  for (const [frame, { slices, isChanged }] of filteredFrames.entries()) {
     const isLast = frame === reader.frameCount - 1;
     if (slices.length === 0 && !isLast) continue;
     for (const { fingerprint, bytes } of slices) {
@@ -84,8 +84,12 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
     // The last frame ends with the scopes.
     if (isLast || isChanged) {
       const frameBytes = isLast ? Buffer.concat([raw, encodeScopes(scopes)]) : raw;
-      closed.push({ rawBytes: frameBytes.length, compressed: codec.compress(frameBytes), slices: slices.length });
-    } else closed.push(reader.closedFrame(frame));
+      closedFrames.push({
+        rawBytes: frameBytes.length,
+        compressed: codec.compress(frameBytes),
+        sliceCount: slices.length,
+      });
+    } else closedFrames.push(reader.closedFrame(frame));
     yield;
   }
   const view = toDataView(payload);
@@ -93,41 +97,41 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
     bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes)),
     counter: getUint64(view, headerOffsets.counter),
     flags: view.getUint8(headerOffsets.flags),
-    spanCount: filtered.reduce((sum, { spans }) => sum + spans, 0),
+    spanCount: filteredFrames.reduce((sum, { spans: spanCount }) => sum + spanCount, 0),
     minStart: readUint64(view, headerOffsets.minStart),
     maxEnd: readUint64(view, headerOffsets.maxEnd),
     traces: fingerprints,
-    frames: { closed, sliceTraces, sliceLengths },
+    frames: { closedFrames, sliceTraces, sliceLengths },
     extraSections: [...(summarizer === null ? [] : encodeSummary(summarizer.finish(), codec)), ...reader.otherSections],
   });
 }
 
 function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<number>): FilteredFrame {
   const fields = new SpanFields();
-  const retained: FilteredFrame['slices'][number][] = [];
-  let spans = 0;
+  const retainedSlices: FilteredFrame['slices'][number][] = [];
+  let spanCount = 0;
   let isChanged = false;
   for (const { fingerprint, raw, start, end, scopes } of slices) {
     const isCandidate = traces.hasFingerprint(fingerprint);
-    const pieces: Uint8Array[] = [];
-    let from = start;
-    for (const cursor = new SpanCursor(raw, start, end); cursor.next(); from = cursor.end) {
+    const retainedSpans: Uint8Array[] = [];
+    let recordStart = start;
+    for (const cursor = new SpanCursor(raw, start, end); cursor.next(); recordStart = cursor.end) {
       if (isCandidate) {
         fields.read(raw, cursor.start, cursor.end);
         if (traces.has(raw, fields.traceIdOffset)) {
           isChanged = true;
           continue;
         }
-        pieces.push(raw.subarray(from, cursor.end));
+        retainedSpans.push(raw.subarray(recordStart, cursor.end));
       }
       getScope(scopes, cursor.scope);
       usedScopes.add(cursor.scope);
-      spans += 1;
+      spanCount += 1;
     }
-    const bytes = isCandidate ? Buffer.concat(pieces) : raw.subarray(start, end);
-    if (bytes.length > 0) retained.push({ fingerprint, bytes });
+    const bytes = isCandidate ? Buffer.concat(retainedSpans) : raw.subarray(start, end);
+    if (bytes.length > 0) retainedSlices.push({ fingerprint, bytes });
   }
-  return { slices: retained, spans, isChanged };
+  return { slices: retainedSlices, spans: spanCount, isChanged };
 }
 
 const readUint64 = (view: DataView, offset: number): Uint64 => ({

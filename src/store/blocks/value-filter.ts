@@ -7,7 +7,7 @@ import { mix32 } from './fingerprint.ts';
 
 export const filterShards = 16;
 const bitsPerHash = 9;
-const probes = 5;
+const probeCount = 5;
 /** A shard has at most 2^16 bits. */
 const maxShardBytes = 8_192;
 /** A smaller shard would saturate after a few hashes. */
@@ -34,24 +34,24 @@ export class ValueFilter {
   }
 
   /**
-   * Adds `hash` to the shard at `shardOffset`. If `service`, the hash of a service name, is given, the pair of
-   * attribute and service is added instead.
+   * Adds `hash` to the shard at `shardOffset`. If `serviceHash` is given, the pair of attribute and service is added
+   * instead.
    */
-  add(shardOffset: number, hash: number, service = 0): void {
+  add(shardOffset: number, hash: number, serviceHash = 0): void {
     const bytes = this.#bytes;
     const shardBits = this.#shardBytes * 8;
-    const mixedHash = mix32(hash ^ service ^ this.#salt);
-    for (let probe = 0; probe < probes; probe += 1) {
+    const mixedHash = mix32(hash ^ serviceHash ^ this.#salt);
+    for (let probe = 0; probe < probeCount; probe += 1) {
       const bit = getProbeBit(mixedHash, probe, shardBits);
       bytes[shardOffset + (bit >>> 3)] = (bytes[shardOffset + (bit >>> 3)] as number) | (1 << (bit & 7));
     }
   }
 
   /** Tests the shard at `shardOffset`. There are no false negatives. */
-  mayContain(shardOffset: number, hash: number, service = 0): boolean {
+  mayContain(shardOffset: number, hash: number, serviceHash = 0): boolean {
     const shardBits = this.#shardBytes * 8;
-    const mixedHash = mix32(hash ^ service ^ this.#salt);
-    for (let probe = 0; probe < probes; probe += 1) {
+    const mixedHash = mix32(hash ^ serviceHash ^ this.#salt);
+    for (let probe = 0; probe < probeCount; probe += 1) {
       const bit = getProbeBit(mixedHash, probe, shardBits);
       if (((this.#bytes[shardOffset + (bit >>> 3)] as number) & (1 << (bit & 7))) === 0) return false;
     }

@@ -41,7 +41,7 @@ export function readWasmRollups(
 ): SummaryRollupColumns {
   const { wasm, view } = instance;
   const [firstRow, rowCount, codeCount] = [wasm.rows.value, wasm.rowsSize.value, wasm.codesSize.value];
-  const overflow = new OverflowSeries(wasmSeries.deployment.length);
+  const overflowSeries = new OverflowSeries(wasmSeries.deployment.length);
   const [series, minute, longestUs] = [
     new Uint32Array(rowCount),
     new Uint32Array(rowCount),
@@ -50,12 +50,12 @@ export function readWasmRollups(
   for (let row = 0; row < rowCount; row += 1) {
     const offset = firstRow + row * rowEntryBytes;
     const id = view.getInt32(offset + 16, true);
-    series[row] = id < 0 ? overflow.getId(-1 - id) : id;
+    series[row] = id < 0 ? overflowSeries.getId(-1 - id) : id;
     minute[row] = view.getInt32(offset + 20, true);
     longestUs[row] = view.getFloat64(offset + 8, true);
   }
   // Aggregate the per-series columns that searches use.
-  const [longest, frames] = [new Uint8Array(overflow.end), new Uint8Array(overflow.end)];
+  const [longest, frames] = [new Uint8Array(overflowSeries.endId), new Uint8Array(overflowSeries.endId)];
   for (let row = 0; row < rowCount; row += 1) {
     const offset = firstRow + row * rowEntryBytes;
     const id = series[row] as number;
@@ -72,7 +72,7 @@ export function readWasmRollups(
   }
   const counts = new Uint32Array(view.buffer, wasm.codeCounts.value, codeCount);
   return {
-    ...buildSeriesColumns(instance, wasmSeries, overflow, names),
+    ...buildSeriesColumns(instance, wasmSeries, overflowSeries, names),
     longest,
     frames,
     series,
@@ -88,22 +88,22 @@ export function readWasmRollups(
  * Assigns IDs to the overflow series, one per combination of service and label bits, after those of all regular series.
  */
 class OverflowSeries {
-  readonly #first: number;
+  readonly #firstId: number;
   /** Keyed by label: service ID * `labelsPerDeployment` + `labelBits`. */
   readonly #ids = new Map<number, number>();
 
-  constructor(first: number) {
-    this.#first = first;
+  constructor(firstId: number) {
+    this.#firstId = firstId;
   }
 
   getId(label: number): number {
-    const id = this.#ids.get(label) ?? this.end;
+    const id = this.#ids.get(label) ?? this.endId;
     this.#ids.set(label, id);
     return id;
   }
 
-  get end(): number {
-    return this.#first + this.#ids.size;
+  get endId(): number {
+    return this.#firstId + this.#ids.size;
   }
 
   [Symbol.iterator](): Iterator<[label: number, number: number]> {
@@ -119,7 +119,7 @@ type SeriesNames = Pick<
 function buildSeriesColumns(
   instance: WasmSummarizer,
   wasmSeries: WasmSeries,
-  overflow: OverflowSeries,
+  overflowSeries: OverflowSeries,
   { serviceStringIds, deployments, strings }: SummaryNameTables,
 ): SeriesNames {
   const { view, wasm } = instance;
@@ -128,15 +128,15 @@ function buildSeriesColumns(
     target.set(column);
     return target;
   };
-  const deployment = copyInto(wasmSeries.deployment, new Uint32Array(overflow.end));
-  const operation = copyInto(wasmSeries.operation, new Uint32Array(overflow.end));
-  const bits = copyInto(wasmSeries.bits, new Uint8Array(overflow.end));
-  for (const [label, series] of overflow) {
+  const deployment = copyInto(wasmSeries.deployment, new Uint32Array(overflowSeries.endId));
+  const operation = copyInto(wasmSeries.operation, new Uint32Array(overflowSeries.endId));
+  const bits = copyInto(wasmSeries.bits, new Uint8Array(overflowSeries.endId));
+  for (const [label, series] of overflowSeries) {
     deployment[series] = deployments.add(view, 0, 0, Math.floor(label / labelsPerDeployment));
     operation[series] = emptyStringId;
     bits[series] = (label % labelsPerDeployment) | (1 << labelBits.truncated) | (1 << labelBits.overflow);
   }
-  const address = new Uint32Array(overflow.end).fill(emptyStringId);
+  const address = new Uint32Array(overflowSeries.endId).fill(emptyStringId);
   const [firstEntry, firstString] = [wasm.addressNames.value, wasm.addressTexts.value];
   for (const [series, id] of wasmSeries.address.entries()) {
     if (id === overflowAddress) bits[series] = (bits[series] as number) | (1 << labelBits.overflow);

@@ -50,8 +50,8 @@ export class WasmSummarizer {
     return new Uint8Array(this.wasm.memory.buffer, start, length);
   }
 
-  /** Copies bytes into the input buffer and returns their address. The next `put` overwrites them. */
-  put(bytes: Uint8Array): Address {
+  /** Copies bytes into the input buffer and returns their address. The next call overwrites them. */
+  writeInput(bytes: Uint8Array): Address {
     const start = this.wasm.roomFor(bytes.length);
     this.bytes(start, bytes.length).set(bytes);
     return start;

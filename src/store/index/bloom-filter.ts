@@ -3,29 +3,29 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { mix32 } from '../blocks/fingerprint.ts';
 
 const bitsPerTrace = 10;
-const probes = 7;
+const probeCount = 7;
 
 export class BloomFilter {
   readonly bytes: Uint8Array;
-  readonly #bits: number;
+  readonly #bitCount: number;
 
   /** Wraps existing filter bits. */
   constructor(bytes: Uint8Array) {
     if (bytes.length === 0) throw new RangeError('a filter has bits');
     this.bytes = bytes;
-    this.#bits = bytes.length * 8;
+    this.#bitCount = bytes.length * 8;
   }
 
   /** Creates an empty filter sized for this many traces. */
-  static withCapacity(traces: number): BloomFilter {
-    return new BloomFilter(new Uint8Array(Math.ceil((Math.max(1, traces) * bitsPerTrace) / 8)));
+  static withCapacity(traceCount: number): BloomFilter {
+    return new BloomFilter(new Uint8Array(Math.ceil((Math.max(1, traceCount) * bitsPerTrace) / 8)));
   }
 
   add(fingerprint: Fingerprint): void {
     const stride = getProbeStride(fingerprint);
     let hash = fingerprint >>> 0;
-    for (let probe = 0; probe < probes; probe += 1) {
-      const position = hash % this.#bits;
+    for (let probe = 0; probe < probeCount; probe += 1) {
+      const position = hash % this.#bitCount;
       this.bytes[position >>> 3] = (this.bytes[position >>> 3] as number) | (1 << (position & 7));
       hash = (hash + stride) >>> 0;
     }
@@ -34,8 +34,8 @@ export class BloomFilter {
   mayContain(fingerprint: Fingerprint): boolean {
     const stride = getProbeStride(fingerprint);
     let hash = fingerprint >>> 0;
-    for (let probe = 0; probe < probes; probe += 1) {
-      const position = hash % this.#bits;
+    for (let probe = 0; probe < probeCount; probe += 1) {
+      const position = hash % this.#bitCount;
       if (((this.bytes[position >>> 3] as number) & (1 << (position & 7))) === 0) return false;
       hash = (hash + stride) >>> 0;
     }

@@ -34,25 +34,25 @@ export interface BlockExports {
   readonly exportList: Uint8Array;
 }
 
-const blockExportsHeadBytes = 20;
+const blockExportsHeaderBytes = 20;
 
 /** The record at `exportsKey`. Per block: index u64, time u64, list length u32, export list. */
 export function encodeBlockExports(blocks: readonly BlockExports[]): Uint8Array {
   return Buffer.concat(
     blocks.flatMap(({ block, timeMs, exportList }) => {
-      const head = Buffer.allocUnsafe(blockExportsHeadBytes);
-      setUint64(toDataView(head), 0, block);
-      setUint64(toDataView(head), 8, timeMs);
-      toDataView(head).setUint32(16, exportList.length);
-      return [head, exportList];
+      const header = Buffer.allocUnsafe(blockExportsHeaderBytes);
+      setUint64(toDataView(header), 0, block);
+      setUint64(toDataView(header), 8, timeMs);
+      toDataView(header).setUint32(16, exportList.length);
+      return [header, exportList];
     }),
   );
 }
 
 export function* decodeBlockExports(bytes: Uint8Array): Generator<BlockExports, void, void> {
   const view = toDataView(bytes);
-  for (let offset = 0; offset + blockExportsHeadBytes <= bytes.length;) {
-    const start = offset + blockExportsHeadBytes;
+  for (let offset = 0; offset + blockExportsHeaderBytes <= bytes.length;) {
+    const start = offset + blockExportsHeaderBytes;
     const end = start + view.getUint32(offset + 16);
     yield {
       block: asIndex(getUint64(view, offset)),

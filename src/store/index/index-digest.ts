@@ -20,32 +20,32 @@ export class IndexDigest {
   readonly #references = new HashSum();
   readonly #rollups = new HashSum();
   #hasAllRollups = true;
-  #count = 0;
+  #pairCount = 0;
 
   /** The number of (trace, block) pairs added. */
   get count(): number {
-    return this.#count;
+    return this.#pairCount;
   }
 
   add(fingerprint: Fingerprint, block: LogIndex): void {
     const blockHash = mix32(block ^ 0x2545f491);
     const low = mix32((fingerprint % 0x1_0000_0000) ^ blockHash);
     this.#references.add(low, mix32(low ^ mix32(fingerprint / 0x1_0000_0000)));
-    this.#count += 1;
+    this.#pairCount += 1;
   }
 
   /** Adds the span counts. The longest duration of a row is not additive, so it is omitted. Yields periodically. */
-  *addRollups({ labels, rows: rollupDigest }: Rollups): Generator<void, void, void> {
+  *addRollups({ labels, rows }: Rollups): Generator<void, void, void> {
     const hashes = labels.map(hashLabels);
-    let added = 0;
-    for (const { minute, series, buckets, counts } of rollupDigest) {
+    let rowCount = 0;
+    for (const { minute, series, buckets, counts } of rows) {
       const [low, high] = hashes[series] as LabelHash;
       for (const [i, bucket] of buckets.entries()) {
         const hash = mix32(low ^ mix32(minute ^ mix32(bucket + 1)));
         this.#rollups.add(hash, mix32(hash ^ high), counts[i]);
       }
-      added += 1;
-      if (added % rowsPerStep === 0) yield;
+      rowCount += 1;
+      if (rowCount % rowsPerStep === 0) yield;
     }
   }
 
@@ -69,9 +69,9 @@ class HashSum {
   #low = 0;
   #high = 0;
 
-  add(low: number, high: number, times = 1): void {
-    this.#low = (this.#low + Math.imul(low, times)) | 0;
-    this.#high = (this.#high + Math.imul(high, times)) | 0;
+  add(low: number, high: number, multiplicity = 1): void {
+    this.#low = (this.#low + Math.imul(low, multiplicity)) | 0;
+    this.#high = (this.#high + Math.imul(high, multiplicity)) | 0;
   }
 
   toString(): string {

@@ -1,7 +1,7 @@
 /**
- * Deletes dropped windows from the index store and reclaims their space (rules E2, F2). It works in small unsynced
- * steps and does not block flushes. After a crash, the remaining keys are garbage that no lookup reads, and are deleted
- * after the next trim or restart. A window's keys are deleted only when:
+ * Deletes dropped windows from the index store and reclaims their space (rules E2 and F2 in docs/protocol.md). It works
+ * in small unsynced steps and does not block flushes. After a crash, the remaining keys are garbage that no lookup
+ * reads, and are deleted after the next trim or restart. A window's keys are deleted only when:
  *
  * - a synced flush record has a later first window, and
  * - every lookup that started while the window existed has finished its reads.
@@ -32,7 +32,7 @@ export class IndexGarbageCollector {
   #collectedBelow = 0;
   #job: GcJob | null = null;
   /** The request to run after the current one. */
-  #next: GcRequest | null = null;
+  #queuedRequest: GcRequest | null = null;
   #running: Promise<void> = Promise.resolve();
 
   constructor(executor: Executor, onFailure: (error: unknown) => void) {
@@ -49,7 +49,7 @@ export class IndexGarbageCollector {
   start(request: GcRequest): void {
     if (request.firstWindow <= this.#collectedBelow) return;
     if (this.#job !== null) {
-      this.#next = request;
+      this.#queuedRequest = request;
       return;
     }
     const job = { ...request, stopped: false };
@@ -69,8 +69,8 @@ export class IndexGarbageCollector {
     if (job.stopped) return;
     this.#collectedBelow = job.firstWindow;
     this.#job = null;
-    const next = this.#next;
-    this.#next = null;
+    const next = this.#queuedRequest;
+    this.#queuedRequest = null;
     if (next !== null) this.start(next);
   }
 
@@ -78,34 +78,34 @@ export class IndexGarbageCollector {
   async stop(): Promise<void> {
     if (this.#job !== null) this.#job.stopped = true;
     this.#job = null;
-    this.#next = null;
+    this.#queuedRequest = null;
     this.#collectedBelow = 0;
     await this.#running;
   }
 
   async #collect(job: GcJob): Promise<void> {
     const { store, firstWindow } = job;
-    for (let from = firstKey; !job.stopped;) {
-      const [key] = await store.keys({ gte: from, lt: windowKey(firstWindow), limit: 1 });
+    for (let startKey = firstKey; !job.stopped;) {
+      const [key] = await store.keys({ gte: startKey, lt: windowKey(firstWindow), limit: 1 });
       if (key === undefined) return;
       const end = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexCleanWindows));
-      await this.#delete(job, key, end);
+      await this.#deleteRange(job, key, end);
       if (!job.stopped) await store.compact({ gte: key, lt: end });
-      from = end;
+      startKey = end;
     }
   }
 
-  async #delete(job: GcJob, first: Uint8Array, end: Uint8Array): Promise<void> {
-    for (let from = first; !job.stopped;) {
-      const keys = await job.store.keys({ gte: from, lt: end, limit: limits.indexCleanKeys });
-      const last = keys.at(-1);
-      if (last === undefined) return;
+  async #deleteRange(job: GcJob, rangeStart: Uint8Array, end: Uint8Array): Promise<void> {
+    for (let startKey = rangeStart; !job.stopped;) {
+      const keys = await job.store.keys({ gte: startKey, lt: end, limit: limits.indexCleanKeys });
+      const lastKey = keys.at(-1);
+      if (lastKey === undefined) return;
       await job.store.batch(
         keys.map((key) => ({ type: 'del', key })),
         { sync: false },
       );
-      // The smallest key after `last`.
-      from = Uint8Array.of(...last, 0);
+      // The smallest key after `lastKey`.
+      startKey = Uint8Array.of(...lastKey, 0);
       await this.#executor.nextTurn();
     }
   }

@@ -5,7 +5,7 @@
 import { limits } from '../../common/limits.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import {
-  openRecord,
+  verifyRecord,
   legacyTimesKey,
   exportsKey,
   hasResentSpans,
@@ -25,23 +25,23 @@ const windowsPerRead = 64;
 /** Loads the windows numbered `first` to `last`. */
 export async function loadWindows(store: IndexStore, first: number, last: number): Promise<StoredWindow[]> {
   const windows: StoredWindow[] = [];
-  let group = { last: -1, hasSignatures: false };
+  let signatureGroup = { last: -1, hasSignatures: false };
   while (first + windows.length <= last) {
-    const from = first + windows.length;
-    const count = Math.min(windowsPerRead, last - from + 1);
-    const numbers = Array.from({ length: count }, (_, offset) => from + offset);
-    const keys = [windowKey, timesKey, legacyTimesKey].flatMap((toKey) => numbers.map(toKey));
+    const batchStart = first + windows.length;
+    const count = Math.min(windowsPerRead, last - batchStart + 1);
+    const windowNumbers = Array.from({ length: count }, (_, offset) => batchStart + offset);
+    const keys = [windowKey, timesKey, legacyTimesKey].flatMap((toKey) => windowNumbers.map(toKey));
     const records = await store.read((keyValue) => keyValue.getMany(keys));
-    for (const [offset, number] of numbers.entries()) {
+    for (const [offset, number] of windowNumbers.entries()) {
       const record = records[offset];
       if (record === undefined) throw new CorruptionError(`window ${number} of the index`, 'it is missing');
       const window = StoredWindow.decode(number, record, records[count + offset], records[2 * count + offset]);
       if (hasResentSpans(record)) window.resentSpans = await loadResentSpans(store, number);
       const groupEnd = getLastWindowInGroup(number);
-      if (groupEnd !== group.last)
-        group = { last: groupEnd, hasSignatures: await store.has(signaturesKey(groupEnd, 0)) };
+      if (groupEnd !== signatureGroup.last)
+        signatureGroup = { last: groupEnd, hasSignatures: await store.has(signaturesKey(groupEnd, 0)) };
       // Drop the filter immediately, because the filters of all windows may not fit into memory.
-      if (group.hasSignatures) window.dropFilter();
+      if (signatureGroup.hasSignatures) window.dropFilter();
       const previous = windows.at(-1);
       if (previous !== undefined && window.first !== previous.last + 1) {
         throw new CorruptionError(`window ${window.number} of the index`, 'it does not follow the one before');
@@ -56,14 +56,14 @@ async function loadResentSpans(store: IndexStore, number: number): Promise<Resen
   const [key, location] = [resentSpansKey(number), `the repeated spans of window ${number} of the index`];
   const record = await store.read((keyValue) => keyValue.get(key));
   if (record === undefined) throw new CorruptionError(location, 'they are missing');
-  return decodeResentSpans(openRecord(key, record, location));
+  return decodeResentSpans(verifyRecord(key, record, location));
 }
 
 /** Loads the recent exports, so that resends are still detected after a restart. */
 export async function loadExports(
   store: IndexStore,
   windows: readonly StoredWindow[],
-  recent: RecentExports,
+  recentExports: RecentExports,
 ): Promise<void> {
   const sinceMs = (windows.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
   for (const { number, stats } of windows) {
@@ -72,7 +72,7 @@ export async function loadExports(
     const record = await store.read((keyValue) => keyValue.get(key));
     // Earlier versions did not write this record.
     if (record === undefined) continue;
-    const exports = decodeBlockExports(openRecord(key, record, `the exports of window ${number} of the index`));
-    for (const { block, timeMs, exportList } of exports) recent.add(block, timeMs, exportList);
+    const exports = decodeBlockExports(verifyRecord(key, record, `the exports of window ${number} of the index`));
+    for (const { block, timeMs, exportList } of exports) recentExports.add(block, timeMs, exportList);
   }
 }

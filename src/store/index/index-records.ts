@@ -1,7 +1,8 @@
 /**
  * Keys and records of the `index` store. Every key starts with its window number, so keys increase monotonically and a
- * flush never overlaps an earlier one (rule F2). There is no fixed key: the newest flush record is the last key in the
- * store. A record's checksum is seeded with the CRC of its key, so a misplaced record is detected as corrupt.
+ * flush never overlaps an earlier one (rule F2 in docs/protocol.md). There is no fixed key: the newest flush record is
+ * the last key in the store. A record's checksum is seeded with the CRC of its key, so a misplaced record is detected
+ * as corrupt.
  */
 import { crc32 } from '../../platform/digest.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -32,7 +33,7 @@ import { storedMetadata } from '../log/log-metadata.ts';
 
 const formatVersion = 1;
 /** The byte after the window number in a key. More bytes can follow, such as a bucket number. */
-const kinds = { window: 0, bucket: 1, flush: 2 } as const;
+const recordKinds = { window: 0, bucket: 1, flush: 2 } as const;
 
 export const firstKey: Uint8Array = Uint8Array.of(0);
 export const keysEnd: Uint8Array = Uint8Array.of(255, 255, 255, 255, 255);
@@ -44,33 +45,35 @@ function encodeKey(window: number, kind: number, ...rest: number[]): Uint8Array 
   for (let i = 0; i < rest.length; i += 1) key[5 + i] = rest[i] as number;
   return key;
 }
-export const windowKey = (window: number): Uint8Array => encodeKey(window, kinds.window);
+export const windowKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window);
 /** The ranges of the window's span start times. */
-export const timesKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 8);
+export const timesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 8);
 /**
- * The key under which version 0.3 stores the times. Its summaries include span counts, and current summaries do not.
- * After a downgrade, version 0.3 must therefore not find the current times, so that it rebuilds its summaries.
+ * The key under which version 0.3 stores the span time ranges. Its summaries include span counts, and current summaries
+ * do not. After a downgrade, version 0.3 must therefore not find the current time ranges, so that it rebuilds its
+ * summaries.
  */
-export const legacyTimesKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 1);
+export const legacyTimesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 1);
 /** The window's search summary, without the filters. */
-export const summaryKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 2);
-export const filterKey = (window: number, shard: number): Uint8Array => encodeKey(window, kinds.window, 3, shard);
-export const rollupsKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 4);
+export const summaryKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 2);
+export const filterKey = (window: number, shard: number): Uint8Array => encodeKey(window, recordKinds.window, 3, shard);
+export const rollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 4);
 /** The window's spans that may be duplicates of earlier ones. */
-export const resentSpansKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 5);
+export const resentSpansKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 5);
 /** The window's exports, which are kept until they are too old to be matched with a resend. */
-export const exportsKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 6);
+export const exportsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 6);
 /** The rollups of the hour that ends with this window. */
-export const hourlyRollupsKey = (window: number): Uint8Array => encodeKey(window, kinds.window, 7);
+export const hourlyRollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 7);
 /** One bucket of the trace signatures for the group that ends with this window. */
-export const signaturesKey = (window: number, bucket: number): Uint8Array => encodeKey(window, kinds.window, 8, bucket);
-export const bucketKey = (window: number, bucket: number): Uint8Array => encodeKey(window, kinds.bucket, bucket);
-export const flushKey = (window: number): Uint8Array => encodeKey(window, kinds.flush);
+export const signaturesKey = (window: number, bucket: number): Uint8Array =>
+  encodeKey(window, recordKinds.window, 8, bucket);
+export const bucketKey = (window: number, bucket: number): Uint8Array => encodeKey(window, recordKinds.bucket, bucket);
+export const flushKey = (window: number): Uint8Array => encodeKey(window, recordKinds.flush);
 /** Returns the window that a key belongs to. */
 export const parseWindowNumber = (key: Uint8Array): number => toDataView(key).getUint32(0);
 /** Returns the window number in a flush record's key, or null for any other key. */
 export function parseFlushKey(key: Uint8Array): number | null {
-  return key.length === 5 && key[4] === kinds.flush ? toDataView(key).getUint32(0) : null;
+  return key.length === 5 && key[4] === recordKinds.flush ? toDataView(key).getUint32(0) : null;
 }
 
 /** Records how much of the log the index on disk covers (rule F1). */
@@ -85,7 +88,7 @@ export interface FlushRecord {
   readonly facts?: LogMetadata | undefined;
 }
 
-const flushRecord: Reader<FlushRecord> = shape({
+const flushRecordReader: Reader<FlushRecord> = shape({
   clusterId: string,
   incarnation: string,
   applied: logIndex,
@@ -94,8 +97,8 @@ const flushRecord: Reader<FlushRecord> = shape({
   facts: optional(storedMetadata),
 } satisfies ReadersOf<FlushRecord>);
 
-export function encodeFlushRecord(key: Uint8Array, flush: FlushRecord): Uint8Array {
-  return encodeJsonRecord({ format: formatVersion, ...flush }, crc32(key));
+export function encodeFlushRecord(key: Uint8Array, flushRecord: FlushRecord): Uint8Array {
+  return encodeJsonRecord({ format: formatVersion, ...flushRecord }, crc32(key));
 }
 
 export function decodeFlushRecord(key: Uint8Array, record: Uint8Array): FlushRecord {
@@ -104,7 +107,7 @@ export function decodeFlushRecord(key: Uint8Array, record: Uint8Array): FlushRec
   const { format } = fields;
   if (typeof format === 'number' && format > formatVersion)
     throw new UnsupportedFormatError(location, `index format ${format}`);
-  return readFields(flushRecord, fields, location);
+  return readFields(flushRecordReader, fields, location);
 }
 
 /** The entry range of a window, with its size and time. */
@@ -136,7 +139,7 @@ export class StoredWindow {
   /** Null if the window uses trace signatures on disk instead (see trace-signatures.ts). */
   #filter: BloomFilter | null;
   /** One bit per bucket, set if the bucket is not empty. A missing record for such a bucket means corruption. */
-  readonly #buckets: Uint8Array;
+  readonly #bucketBitmap: Uint8Array;
 
   constructor(number: number, fields: WindowRange & { filter: BloomFilter; buckets: Uint8Array }) {
     this.number = number;
@@ -144,7 +147,7 @@ export class StoredWindow {
     this.last = fields.last;
     this.stats = fields.stats;
     this.#filter = fields.filter;
-    this.#buckets = fields.buckets;
+    this.#bucketBitmap = fields.buckets;
   }
 
   static from(number: number, { first, last, stats }: WindowRange, encoded: EncodedWindow): StoredWindow {
@@ -179,7 +182,7 @@ export class StoredWindow {
 
   /** Whether the bucket is not empty. */
   hasBucket(bucket: number): boolean {
-    return ((this.#buckets[bucket >>> 3] as number) & (1 << (bucket & 7))) !== 0;
+    return ((this.#bucketBitmap[bucket >>> 3] as number) & (1 << (bucket & 7))) !== 0;
   }
 
   /**
@@ -190,7 +193,7 @@ export class StoredWindow {
    */
   encode({ hasRollups } = { hasRollups: this.hasRollups }): Uint8Array {
     invariant(this.#filter !== null, 'a window gets its marks once its record is complete');
-    const record = new Uint8Array(windowHeadBytes + this.#buckets.length + this.#filter.bytes.length);
+    const record = new Uint8Array(windowHeaderBytes + this.#bucketBitmap.length + this.#filter.bytes.length);
     const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
     view.setUint8(hasRollupsOffset, Number(hasRollups));
@@ -199,8 +202,8 @@ export class StoredWindow {
     setUint64(view, 16, this.last);
     setUint64(view, 24, this.stats.bytes);
     setUint64(view, 32, this.stats.timeMs);
-    record.set(this.#buckets, windowHeadBytes);
-    record.set(this.#filter.bytes, windowHeadBytes + this.#buckets.length);
+    record.set(this.#bucketBitmap, windowHeaderBytes);
+    record.set(this.#filter.bytes, windowHeaderBytes + this.#bucketBitmap.length);
     writeChecksum(record, crc32(windowKey(this.number)));
     return record;
   }
@@ -210,7 +213,7 @@ export class StoredWindow {
    * summarized. Throws `CorruptionError` or `UnsupportedFormatError`.
    */
   static decode(number: number, record: Uint8Array, times?: Uint8Array, legacyTimes?: Uint8Array): StoredWindow {
-    if (times === undefined && legacyTimes?.length === earlyStatsBytes)
+    if (times === undefined && legacyTimes?.length === earlyBuildStatsBytes)
       return StoredWindow.decode(number, upgradeEarlyBuildRecord(number, record, legacyTimes));
     const location = `window ${number} of the index`;
     verifyChecksum(record, location, crc32(windowKey(number)));
@@ -218,19 +221,20 @@ export class StoredWindow {
     if (view.getUint8(checksumBytes) > formatVersion) {
       throw new UnsupportedFormatError(location, `index format ${view.getUint8(checksumBytes)}`);
     }
-    const filterOffset = windowHeadBytes + bucketCount / 8;
+    const filterOffset = windowHeaderBytes + bucketCount / 8;
     if (record.length <= filterOffset) throw new CorruptionError(location, 'it is cut');
     const window = new StoredWindow(number, {
       first: asIndex(getUint64(view, 8)),
       last: asIndex(getUint64(view, 16)),
       stats: { bytes: getUint64(view, 24), timeMs: getUint64(view, 32) },
       filter: new BloomFilter(record.slice(filterOffset)),
-      buckets: record.slice(windowHeadBytes, filterOffset),
+      buckets: record.slice(windowHeaderBytes, filterOffset),
     });
     // Version 0.3 always wrote a zero here.
     window.hasRollups = view.getUint8(hasRollupsOffset) === 1;
     const [key, timesRecord] = times === undefined ? [legacyTimesKey(number), legacyTimes] : [timesKey(number), times];
-    if (timesRecord !== undefined) window.times = decodeTimes(openRecord(key, timesRecord, `the times of ${location}`));
+    if (timesRecord !== undefined)
+      window.times = decodeTimes(verifyRecord(key, timesRecord, `the times of ${location}`));
     return window;
   }
 }
@@ -241,9 +245,9 @@ const hasResentSpansOffset = checksumBytes + 2;
 /** Whether the record at `windowKey` indicates that there is a record at `resentSpansKey`. */
 export const hasResentSpans = (record: Uint8Array): boolean => record[hasResentSpansOffset] === 1;
 
-const windowHeadBytes = 40;
+const windowHeaderBytes = 40;
 
-const earlyStatsBytes = 24;
+const earlyBuildStatsBytes = 24;
 const statsOffset = 24;
 
 /**
@@ -259,15 +263,15 @@ function upgradeEarlyBuildRecord(number: number, record: Uint8Array, stats: Uint
 }
 
 /** Prefixes `bytes` with a checksum that is seeded with the key. */
-export function sealRecord(key: Uint8Array, bytes: Uint8Array): Uint8Array {
+export function addRecordChecksum(key: Uint8Array, bytes: Uint8Array): Uint8Array {
   const record = new Uint8Array(checksumBytes + bytes.length);
   record.set(bytes, checksumBytes);
   writeChecksum(record, crc32(key));
   return record;
 }
 
-/** Verifies a record from `sealRecord` and returns a view of its contents. Throws `CorruptionError`. */
-export function openRecord(key: Uint8Array, record: Uint8Array, location: string): Uint8Array {
+/** Verifies a record from `addRecordChecksum` and returns a view of its contents. Throws `CorruptionError`. */
+export function verifyRecord(key: Uint8Array, record: Uint8Array, location: string): Uint8Array {
   return verifyChecksum(record, location, crc32(key));
 }
 

@@ -7,7 +7,7 @@ import type { Executor } from '../../platform/executor.ts';
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { bucketKey, openRecord, type StoredWindow } from './index-records.ts';
+import { bucketKey, verifyRecord, type StoredWindow } from './index-records.ts';
 import { IndexDigest } from './index-digest.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { bucketCount, getPostingBucket, decodePostings, type Posting } from './postings.ts';
@@ -39,22 +39,23 @@ export class IndexScanner {
   }
 
   /**
-   * Returns the first fingerprint that the index does not map to `block`, which must be an applied entry (rule F2).
-   * Returns null if all are indexed, or if the block's window has been dropped.
+   * Returns the first fingerprint that the index does not map to `block`, which must be an applied entry (rule F2 in
+   * docs/protocol.md). Returns null if all are indexed, or if the block's window has been dropped.
    */
   findUnindexed(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<Fingerprint | null> {
     return this.#store.protect(() => this.#findUnindexed(block, fingerprints));
   }
 
   async #findUnindexed(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<Fingerprint | null> {
-    const covers = ({ first, last }: { first: LogIndex; last: LogIndex }): boolean => first <= block && block <= last;
-    const inMemory = this.#windows.inMemory.find(covers);
-    if (inMemory !== undefined) {
+    const containsBlock = ({ first, last }: { first: LogIndex; last: LogIndex }): boolean =>
+      first <= block && block <= last;
+    const memoryWindow = this.#windows.inMemory.find(containsBlock);
+    if (memoryWindow !== undefined) {
       for (const traceFingerprint of fingerprints)
-        if (!inMemory.find(traceFingerprint).includes(block)) return traceFingerprint;
+        if (!memoryWindow.find(traceFingerprint).includes(block)) return traceFingerprint;
       return null;
     }
-    const window = this.#windows.stored.find(covers);
+    const window = this.#windows.stored.find(containsBlock);
     if (window === undefined) return null;
     const byBucket = new Map<number, Fingerprint[]>();
     for (const traceFingerprint of fingerprints) {
@@ -69,29 +70,31 @@ export class IndexScanner {
     const keys = buckets.map((bucket) => bucketKey(window.number, bucket));
     const records = await this.#store.read((store) => store.getMany(keys));
     for (const [i, bucket] of buckets.entries()) {
-      const matching = decodeBucket(window, bucket, records[i]).filter(({ indices }) => indices.includes(block));
-      const indexed = new Set(matching.map(({ fingerprint }) => fingerprint));
-      const missing = byBucket.get(bucket)?.find((traceFingerprint) => !indexed.has(traceFingerprint));
-      if (missing !== undefined) return missing;
+      const blockPostings = decodeBucket(window, bucket, records[i]).filter(({ indices }) => indices.includes(block));
+      const indexedFingerprints = new Set(blockPostings.map(({ fingerprint }) => fingerprint));
+      const missingFingerprint = byBucket
+        .get(bucket)
+        ?.find((traceFingerprint) => !indexedFingerprints.has(traceFingerprint));
+      if (missingFingerprint !== undefined) return missingFingerprint;
     }
     return null;
   }
 
   /**
-   * Returns the digest of the postings for the blocks in (above, to]. `to` must be applied, and the index must cover
-   * every entry after `above`.
+   * Returns the digest of the postings for the blocks in (afterIndex, lastIndex]. `lastIndex` must be applied, and the
+   * index must cover every entry after `afterIndex`.
    */
-  digest(above: LogIndex, to: LogIndex): Promise<IndexDigest> {
-    return this.#store.protect(() => this.#digest(above, to));
+  digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
+    return this.#store.protect(() => this.#digest(afterIndex, lastIndex));
   }
 
-  async #digest(above: LogIndex, to: LogIndex): Promise<IndexDigest> {
+  async #digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
     invariant(
-      above + 1 >= this.#windows.first,
-      `the index begins at entry ${this.#windows.first}, and is asked for what follows ${above}`,
+      afterIndex + 1 >= this.#windows.first,
+      `the index begins at entry ${this.#windows.first}, and is asked for what follows ${afterIndex}`,
     );
     const digest = new IndexDigest();
-    await this.#walk(above, to, (fingerprint, block) => digest.add(fingerprint, block));
+    await this.#visitPairs(afterIndex, lastIndex, (fingerprint, block) => digest.add(fingerprint, block));
     return digest;
   }
 
@@ -103,30 +106,30 @@ export class IndexScanner {
     const visit = (fingerprint: Fingerprint, block: LogIndex): void => {
       if (predicate(fingerprint)) blocks.add(block);
     };
-    await this.#store.protect(() => this.#walk(emptyLog.index, this.#windows.open.last, visit));
+    await this.#store.protect(() => this.#visitPairs(emptyLog.index, this.#windows.open.last, visit));
     return [...blocks];
   }
 
-  /** Visits every (trace, block) pair for the blocks in (above, to]. */
-  async #walk(
-    above: LogIndex,
-    to: LogIndex,
+  /** Visits every (trace, block) pair for the blocks in (afterIndex, lastIndex]. */
+  async #visitPairs(
+    afterIndex: LogIndex,
+    lastIndex: LogIndex,
     visit: (fingerprint: Fingerprint, block: LogIndex) => void,
   ): Promise<void> {
-    const add = function* (postings: Iterable<Posting>): Generator<void, void> {
+    const visitPostings = function* (postings: Iterable<Posting>): Generator<void, void> {
       let referenceCount = 0;
       for (const { fingerprint, indices } of postings) {
-        for (const block of indices) if (block > above && block <= to) visit(fingerprint, block);
+        for (const block of indices) if (block > afterIndex && block <= lastIndex) visit(fingerprint, block);
         referenceCount += indices.length;
         if (referenceCount < referencesPerStep) continue;
         referenceCount = 0;
         yield;
       }
     };
-    const inMemory = this.#windows.inMemory;
-    const onDisk = this.#windows.stored.filter(({ first, last }) => first <= to && last > above);
-    for (const window of inMemory) await this.#executor.run(add(window.postings()));
-    for (const window of onDisk) {
+    const memoryWindows = this.#windows.inMemory;
+    const storedWindows = this.#windows.stored.filter(({ first, last }) => first <= lastIndex && last > afterIndex);
+    for (const window of memoryWindows) await this.#executor.run(visitPostings(window.postings()));
+    for (const window of storedWindows) {
       const buckets = Array.from({ length: bucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
         window.hasBucket(bucketNumber),
       );
@@ -136,7 +139,7 @@ export class IndexScanner {
           store.getMany(batch.map((bucket) => bucketKey(window.number, bucket))),
         );
         for (const [i, bucket] of batch.entries())
-          await this.#executor.run(add(decodeBucket(window, bucket, records[i])));
+          await this.#executor.run(visitPostings(decodeBucket(window, bucket, records[i])));
       }
     }
   }
@@ -146,7 +149,7 @@ export class IndexScanner {
 export function decodeBucket(window: StoredWindow, bucket: number, record: Uint8Array | undefined): readonly Posting[] {
   const location = `bucket ${bucket} of window ${window.number} of the index`;
   if (record === undefined) throw new CorruptionError(location, 'it is missing');
-  const bytes = openRecord(bucketKey(window.number, bucket), record, location);
+  const bytes = verifyRecord(bucketKey(window.number, bucket), record, location);
   const postings = decodePostings(bytes, bucket, window.first);
   if (postings === null) throw new CorruptionError(location, 'it does not hold whole postings');
   return postings;

@@ -2,7 +2,7 @@
  * The key-value store under the trace index, and the readers that cache its records.
  *
  * - A failed read is treated as corruption, because the index can be rebuilt from the log.
- * - After a failed write, the store accepts no more writes until it is reopened (rule A5).
+ * - After a failed write, the store accepts no more writes until it is reopened (rule A5 in docs/protocol.md).
  * - The keys of a dropped window are deleted only after all earlier reads under `protect` have finished (rule D3).
  */
 import type { Codec } from '../../platform/codec.ts';
@@ -38,7 +38,7 @@ export class IndexStore {
   #keyValue: Promise<KeyValueStore>;
   #summaries: SummaryReader;
   /** The protected operations in progress. */
-  readonly #reads = new Set<Promise<unknown>>();
+  readonly #protectedReads = new Set<Promise<unknown>>();
 
   constructor(options: IndexStoreOptions, keyValue: KeyValueStore) {
     this.#options = options;
@@ -81,11 +81,11 @@ export class IndexStore {
   async protect<Result>(operation: () => Promise<Result>): Promise<Result> {
     this.assertIntact();
     const reads = operation();
-    this.#reads.add(reads);
+    this.#protectedReads.add(reads);
     try {
       return await reads;
     } finally {
-      this.#reads.delete(reads);
+      this.#protectedReads.delete(reads);
     }
   }
 
@@ -102,7 +102,7 @@ export class IndexStore {
   /** Starts deleting the windows below `firstWindow` in the background. */
   async startGc(firstWindow: number): Promise<void> {
     if (firstWindow === 0 || this.corruption !== null) return;
-    const readsDrained = Promise.allSettled(this.#reads);
+    const readsDrained = Promise.allSettled(this.#protectedReads);
     this.gc.start({ store: await this.#keyValue, firstWindow, readsDrained });
   }
 

@@ -1,7 +1,7 @@
 /**
  * Verifies an index on disk against its log, in both directions: every trace in a block's directory must map to that
- * block, and no trace may map to a block that does not contain it (rule F2). A window depends only on the entries that
- * it covers, so the verifier rebuilds each window and compares the two.
+ * block, and no trace may map to a block that does not contain it (rule F2 in docs/protocol.md). A window depends only
+ * on the entries that it covers, so the verifier rebuilds each window and compares the two.
  */
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -15,7 +15,7 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
   bucketKey,
   legacyTimesKey,
-  openRecord,
+  verifyRecord,
   decodeFlushRecord,
   encodeTimes,
   filterKey,
@@ -50,24 +50,25 @@ const maxFindingsPerWindow = 3;
 export class IndexVerifier {
   readonly #options: IndexVerifierOptions;
   /** The newest flush record. */
-  readonly flush: FlushRecord;
+  readonly flushRecord: FlushRecord;
   /** The intact windows, oldest first. */
   readonly #windows: StoredWindow[];
-  #rebuilt: IndexWindow | null = null;
+  #rebuiltWindow: IndexWindow | null = null;
   #hasStarted = false;
   /** Entries of the current window that cannot be compared, because they are trimmed or corrupt. */
-  #skipped = new Set<LogIndex>();
+  #skippedIndexes = new Set<LogIndex>();
 
-  private constructor(options: IndexVerifierOptions, flush: FlushRecord, windows: StoredWindow[]) {
+  private constructor(options: IndexVerifierOptions, flushRecord: FlushRecord, windows: StoredWindow[]) {
     this.#options = options;
-    this.flush = flush;
+    this.flushRecord = flushRecord;
     this.#windows = windows;
   }
 
   /** Returns null if the index is empty, or too corrupt to compare. */
   static async open(options: IndexVerifierOptions): Promise<IndexVerifier | null> {
     const { keyValue, onFinding } = options;
-    const report = (where: string, what: string): void => onFinding({ part: 'index', where, what });
+    const report = (location: string, problem: string): void =>
+      onFinding({ part: 'index', where: location, what: problem });
     try {
       const keys = await keyValue.keys({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
       const [key] = keys;
@@ -76,8 +77,8 @@ export class IndexVerifier {
       if (lastWindow === null) throw new CorruptionError('the flush record', 'it is not the last record of the index');
       const record = await keyValue.get(key);
       if (record === undefined) throw new CorruptionError('the flush record', 'it is missing');
-      const flush = decodeFlushRecord(key, record);
-      return new IndexVerifier(options, flush, await readWindows(options, flush, lastWindow));
+      const flushRecord = decodeFlushRecord(key, record);
+      return new IndexVerifier(options, flushRecord, await readWindows(options, flushRecord, lastWindow));
     } catch (error) {
       if (error instanceof CorruptionError) report(error.location, error.reason);
       else if (error instanceof DiskError) report('its store', error.message);
@@ -94,38 +95,39 @@ export class IndexVerifier {
     this.#checkFirstEntry(index);
     const window = this.#windows.find((candidate) => candidate.first <= index && index <= candidate.last);
     if (window === undefined) return;
-    if (this.#rebuilt === null || this.#rebuilt.first !== window.first) this.#startWindow(window, index);
-    if (entry === null || block === null) this.#skipped.add(index);
-    this.#rebuilt?.add(
+    if (this.#rebuiltWindow === null || this.#rebuiltWindow.first !== window.first) this.#startWindow(window, index);
+    if (entry === null || block === null) this.#skippedIndexes.add(index);
+    this.#rebuiltWindow?.add(
       index,
       entry?.hash ?? zeroHash,
       block ?? nonBlockEntry,
       entry === null ? emptyStats : getEntryStats(entry),
     );
-    if (index === window.last && this.#rebuilt !== null) await this.#compare(window, this.#rebuilt);
+    if (index === window.last && this.#rebuiltWindow !== null) await this.#compareWindow(window, this.#rebuiltWindow);
   }
 
   /** A trim drops only fully trimmed windows, so the index must not start later than the log. */
   #checkFirstEntry(index: LogIndex): void {
     if (this.#hasStarted) return;
     this.#hasStarted = true;
-    const [first] = this.#windows;
-    if (first === undefined || first.number !== this.flush.firstWindow || first.first <= index) return;
-    const what = `it begins with entry ${first.first}, the log with entry ${index}`;
-    this.#options.onFinding({ part: 'index', where: `window ${first.number}`, what });
+    const [firstWindow] = this.#windows;
+    if (firstWindow === undefined || firstWindow.number !== this.flushRecord.firstWindow || firstWindow.first <= index)
+      return;
+    const problem = `it begins with entry ${firstWindow.first}, the log with entry ${index}`;
+    this.#options.onFinding({ part: 'index', where: `window ${firstWindow.number}`, what: problem });
   }
 
   /** If the log starts inside this window, only the rest of the window is compared. */
   #startWindow(window: StoredWindow, index: LogIndex): void {
-    this.#rebuilt = new IndexWindow(asIndex(window.first - 1), zeroHash);
-    this.#skipped = new Set();
+    this.#rebuiltWindow = new IndexWindow(asIndex(window.first - 1), zeroHash);
+    this.#skippedIndexes = new Set();
     for (let skippedIndex = window.first; skippedIndex < index; skippedIndex = asIndex(skippedIndex + 1)) {
-      this.#skipped.add(skippedIndex);
-      this.#rebuilt.add(skippedIndex, zeroHash, nonBlockEntry, emptyStats);
+      this.#skippedIndexes.add(skippedIndex);
+      this.#rebuiltWindow.add(skippedIndex, zeroHash, nonBlockEntry, emptyStats);
     }
   }
 
-  async #compare(window: StoredWindow, rebuilt: IndexWindow): Promise<void> {
+  async #compareWindow(window: StoredWindow, rebuilt: IndexWindow): Promise<void> {
     const encoding = rebuilt.encode();
     let step = encoding.next();
     while (step.done !== true) step = encoding.next();
@@ -133,7 +135,7 @@ export class IndexVerifier {
     const differences: string[] = [];
     for (let bucket = 0; bucket < bucketCount; bucket += 1) {
       const bytes = expectedBuckets.get(bucket) ?? new Uint8Array(0);
-      const expected = toPairs(decodePostings(bytes, bucket, window.first) ?? [], this.#skipped);
+      const expected = toPairs(decodePostings(bytes, bucket, window.first) ?? [], this.#skippedIndexes);
       const stored = await this.#readStoredPairs(window, bucket);
       if (stored === null) continue;
       for (const [pair, { index, fingerprint }] of expected) {
@@ -145,7 +147,7 @@ export class IndexVerifier {
         if (!expected.has(pair))
           differences.push(`it names block ${index} for trace fingerprint ${fingerprint}, which is not in it`);
     }
-    if (this.#skipped.size === 0) {
+    if (this.#skippedIndexes.size === 0) {
       const [{ stats }, { stats: expected }] = [window, rebuilt];
       if (stats.bytes !== expected.bytes || stats.timeMs !== expected.timeMs)
         differences.push(
@@ -155,11 +157,12 @@ export class IndexVerifier {
       if (rebuilt.blocksWithoutRollups.size === 0)
         differences.push(...(await this.#checkRollups(window, rebuilt.snapshotRollups()())));
     }
-    const where = `window ${window.number}`;
-    for (const what of differences.slice(0, maxFindingsPerWindow))
-      this.#options.onFinding({ part: 'index', where, what });
-    const omitted = differences.length - maxFindingsPerWindow;
-    if (omitted > 0) this.#options.onFinding({ part: 'index', where, what: `and ${omitted} more like these` });
+    const location = `window ${window.number}`;
+    for (const problem of differences.slice(0, maxFindingsPerWindow))
+      this.#options.onFinding({ part: 'index', where: location, what: problem });
+    const omittedCount = differences.length - maxFindingsPerWindow;
+    if (omittedCount > 0)
+      this.#options.onFinding({ part: 'index', where: location, what: `and ${omittedCount} more like these` });
   }
 
   /** Compares the window's rollups with those of its blocks. */
@@ -174,14 +177,18 @@ export class IndexVerifier {
   }
 
   /** Returns the problems of a record. `check` describes what is wrong with its contents, or returns null. */
-  async #checkRecord(key: Uint8Array, what: string, check: (record: Uint8Array) => string | null): Promise<string[]> {
+  async #checkRecord(
+    key: Uint8Array,
+    recordName: string,
+    check: (record: Uint8Array) => string | null,
+  ): Promise<string[]> {
     try {
       const record = await this.#options.keyValue.get(key);
-      const problem = record === undefined ? 'is missing' : check(openRecord(key, record, what));
-      return problem === null ? [] : [`${what} ${problem}`];
+      const problem = record === undefined ? 'is missing' : check(verifyRecord(key, record, recordName));
+      return problem === null ? [] : [`${recordName} ${problem}`];
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      return [`${what} cannot be read: ${error instanceof CorruptionError ? error.reason : error.message}`];
+      return [`${recordName} cannot be read: ${error instanceof CorruptionError ? error.reason : error.message}`];
     }
   }
 
@@ -191,14 +198,20 @@ export class IndexVerifier {
     // The summary has not been backfilled yet.
     if (times === null) return [];
     const problems: string[] = [];
-    const differs = 'is not that of its blocks, so searches can miss spans';
-    const compare = async (key: Uint8Array, what: string, bytes: Uint8Array, read = (stored: Uint8Array) => stored) => {
-      const check = (record: Uint8Array): string | null => (Buffer.compare(read(record), bytes) === 0 ? null : differs);
-      problems.push(...(await this.#checkRecord(key, what, check)));
+    const mismatchMessage = 'is not that of its blocks, so searches can miss spans';
+    const compare = async (
+      key: Uint8Array,
+      recordName: string,
+      bytes: Uint8Array,
+      normalize = (stored: Uint8Array) => stored,
+    ) => {
+      const check = (record: Uint8Array): string | null =>
+        Buffer.compare(normalize(record), bytes) === 0 ? null : mismatchMessage;
+      problems.push(...(await this.#checkRecord(key, recordName, check)));
     };
     const decodeColumns = (record: Uint8Array): Uint8Array => WindowSummary.decode(record, codec).encodeColumns();
     if (Buffer.compare(encodeTimes(times), encodeTimes(expected)) !== 0)
-      problems.push(`the time of its spans ${differs}`);
+      problems.push(`the time of its spans ${mismatchMessage}`);
     await compare(summaryKey(number), 'its search summary', expected.encodeColumns(), decodeColumns);
     for (let shard = 0; shard < filterShards && expected.blocks.length > 0; shard += 1)
       await compare(filterKey(number, shard), `part ${shard} of its search filters`, expected.filterShard(shard));
@@ -206,22 +219,22 @@ export class IndexVerifier {
   }
 
   async #readStoredPairs(window: StoredWindow, bucket: number): Promise<Map<string, Pair> | null> {
-    const where = `bucket ${bucket} of window ${window.number}`;
+    const location = `bucket ${bucket} of window ${window.number}`;
     try {
       const key = bucketKey(window.number, bucket);
       const record = await this.#options.keyValue.get(key);
       if (record === undefined) {
-        if (window.hasBucket(bucket)) throw new CorruptionError(where, 'it is missing');
+        if (window.hasBucket(bucket)) throw new CorruptionError(location, 'it is missing');
         return new Map();
       }
-      const postings = decodePostings(openRecord(key, record, where), bucket, window.first);
-      if (postings === null) throw new CorruptionError(where, 'it does not hold whole postings');
-      return toPairs(postings, this.#skipped);
+      const postings = decodePostings(verifyRecord(key, record, location), bucket, window.first);
+      if (postings === null) throw new CorruptionError(location, 'it does not hold whole postings');
+      return toPairs(postings, this.#skippedIndexes);
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
       this.#options.onFinding({
         part: 'index',
-        where,
+        where: location,
         what: error instanceof CorruptionError ? error.reason : error.message,
       });
       return null;
@@ -231,11 +244,11 @@ export class IndexVerifier {
 
 async function readWindows(
   { keyValue, onFinding }: IndexVerifierOptions,
-  flush: FlushRecord,
-  last: number,
+  flushRecord: FlushRecord,
+  lastNumber: number,
 ): Promise<StoredWindow[]> {
   const windows: StoredWindow[] = [];
-  for (let number = flush.firstWindow; number <= last; number += 1) {
+  for (let number = flushRecord.firstWindow; number <= lastNumber; number += 1) {
     try {
       const keys = [windowKey, timesKey, legacyTimesKey].map((toKey) => toKey(number));
       const [record, times, legacyTimes] = await keyValue.getMany(keys);
@@ -247,16 +260,16 @@ async function readWindows(
       windows.push(window);
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      const what = error instanceof CorruptionError ? error.reason : error.message;
-      onFinding({ part: 'index', where: `window ${number}`, what });
+      const problem = error instanceof CorruptionError ? error.reason : error.message;
+      onFinding({ part: 'index', where: `window ${number}`, what: problem });
     }
   }
   const lastWindow = windows.at(-1);
-  if (lastWindow?.number === last && lastWindow.last !== flush.applied)
+  if (lastWindow?.number === lastNumber && lastWindow.last !== flushRecord.applied)
     onFinding({
       part: 'index',
       where: 'the flush record',
-      what: `it says entry ${flush.applied}, its windows end at ${lastWindow.last}`,
+      what: `it says entry ${flushRecord.applied}, its windows end at ${lastWindow.last}`,
     });
   return windows;
 }
@@ -275,10 +288,11 @@ interface Pair {
 }
 
 /** Returns the (trace, block) pairs in a bucket, except those of the entries in `skipped`. */
-function toPairs(postings: readonly Posting[], skipped: ReadonlySet<LogIndex>): Map<string, Pair> {
+function toPairs(postings: readonly Posting[], skippedIndexes: ReadonlySet<LogIndex>): Map<string, Pair> {
   const pairs = new Map<string, Pair>();
   for (const { fingerprint, indices } of postings) {
-    for (const index of indices) if (!skipped.has(index)) pairs.set(`${fingerprint} ${index}`, { fingerprint, index });
+    for (const index of indices)
+      if (!skippedIndexes.has(index)) pairs.set(`${fingerprint} ${index}`, { fingerprint, index });
   }
   return pairs;
 }

@@ -1,6 +1,7 @@
 /**
- * An in-memory window of the index, which covers the entries of about 8,000 traces (rule F2). It uses typed-array
- * columns instead of an object per trace. The cost of adding a block is proportional to its traces, not its spans.
+ * An in-memory window of the index, which covers the entries of about 8,000 traces (rule F2 in docs/protocol.md). It
+ * uses typed-array columns instead of an object per trace. The cost of adding a block is proportional to its traces,
+ * not its spans.
  */
 import type { EntryHash, LogIndex } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
@@ -19,7 +20,7 @@ import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { bucketCount, getPostingBucket, encodePostings, type Posting } from './postings.ts';
 
-const none = -1;
+const noId = -1;
 /** The number of buckets to encode between yields. */
 const bucketsPerStep = 8;
 const tracesPerStep = 1_024;
@@ -53,12 +54,12 @@ export class IndexWindow {
   }[] = [];
   readonly #traces = new FingerprintTable();
   // Per trace: the first and last node of its linked list of references, plus one so that zero means empty.
-  #head = new Int32Array(16);
-  #tail = new Int32Array(16);
+  #firstReference = new Int32Array(16);
+  #lastReference = new Int32Array(16);
   // Per reference: its entry, relative to `first`, and the trace's next reference.
   #entry = new Uint32Array(256);
   #next = new Int32Array(256);
-  #references = 0;
+  #referenceCount = 0;
 
   /** Creates an empty window that starts after the entry `applied`. */
   constructor(applied: LogIndex, hash: EntryHash) {
@@ -151,29 +152,29 @@ export class IndexWindow {
   }
 
   #addReference(trace: number, entry: number): void {
-    if (trace === this.#head.length) {
-      this.#head = growArray(this.#head);
-      this.#tail = growArray(this.#tail);
+    if (trace === this.#firstReference.length) {
+      this.#firstReference = growArray(this.#firstReference);
+      this.#lastReference = growArray(this.#lastReference);
     }
-    const last = (this.#tail[trace] as number) - 1;
-    if (last !== none && this.#entry[last] === entry) return;
-    const reference = this.#references;
+    const last = (this.#lastReference[trace] as number) - 1;
+    if (last !== noId && this.#entry[last] === entry) return;
+    const reference = this.#referenceCount;
     if (reference === this.#entry.length) {
       this.#entry = growArray(this.#entry);
       this.#next = growArray(this.#next);
     }
     this.#entry[reference] = entry;
-    this.#next[reference] = none;
-    if (last === none) this.#head[trace] = reference + 1;
+    this.#next[reference] = noId;
+    if (last === noId) this.#firstReference[trace] = reference + 1;
     else this.#next[last] = reference;
-    this.#tail[trace] = reference + 1;
-    this.#references = reference + 1;
+    this.#lastReference[trace] = reference + 1;
+    this.#referenceCount = reference + 1;
   }
 
   /** Returns the entries that contain the fingerprint, in ascending order. */
   find(fingerprint: Fingerprint): LogIndex[] {
     const trace = this.#traces.find(fingerprint);
-    return trace === none ? [] : this.#getIndices(trace);
+    return trace === noId ? [] : this.#getIndices(trace);
   }
 
   /** Yields all postings in no particular order. Entries may be added during the iteration. */
@@ -185,8 +186,8 @@ export class IndexWindow {
   #getIndices(trace: number): LogIndex[] {
     const indices: LogIndex[] = [];
     for (
-      let reference = (this.#head[trace] as number) - 1;
-      reference !== none;
+      let reference = (this.#firstReference[trace] as number) - 1;
+      reference !== noId;
       reference = this.#next[reference] as number
     ) {
       indices.push(asIndex(this.first + (this.#entry[reference] as number)));

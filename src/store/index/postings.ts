@@ -1,6 +1,6 @@
 /**
  * The posting lists in one bucket of an index window, which map traces to the log entries that contain their spans
- * (rule F2). A bucket is immutable once written.
+ * (rule F2 in docs/protocol.md). A bucket is immutable once written.
  *
  * Per trace, in ascending order: the upper 40 bits of its fingerprint (the bucket number supplies the rest), the number
  * of entries, and their indexes. Indexes are delta-encoded, starting from the window's first entry.
@@ -25,8 +25,8 @@ export interface Posting {
 
 /** The postings must belong to one bucket and be sorted by fingerprint. */
 export function encodePostings(postings: readonly Posting[], firstIndex: LogIndex): Uint8Array {
-  const references = postings.reduce((sum, { indices }) => sum + indices.length, 0);
-  const target = new Uint8Array(postings.length * (keyBytes + maxVarintBytes) + references * maxVarintBytes);
+  const referenceCount = postings.reduce((sum, { indices }) => sum + indices.length, 0);
+  const target = new Uint8Array(postings.length * (keyBytes + maxVarintBytes) + referenceCount * maxVarintBytes);
   const view = new DataView(target.buffer);
   let offset = 0;
   for (const { fingerprint, indices } of postings) {

@@ -23,7 +23,7 @@ export interface ResentSpans {
   readonly spans: number;
 }
 
-const none = -1;
+const notFound = -1;
 
 /** One generation of consecutive exports, keyed by fingerprint. A later export overwrites an equal earlier one. */
 class ExportGeneration {
@@ -52,7 +52,7 @@ class ExportGeneration {
 }
 
 export class RecentExports {
-  #count = 0;
+  #nextSequence = 0;
   /** Two generations, which together cover the whole detection period. */
   #current = new ExportGeneration(0);
   #previous = new ExportGeneration(0);
@@ -91,21 +91,21 @@ export class RecentExports {
     exports.block[row] = block;
     exports.original[row] = original;
     exports.timeMs[row] = timeMs;
-    exports.sequence[row] = this.#count;
+    exports.sequence[row] = this.#nextSequence;
     exports.spans[row] = spans;
-    this.#count += 1;
+    this.#nextSequence += 1;
   }
 
   #find(
     fingerprint: Fingerprint,
     timeMs: number,
   ): { readonly block: number; readonly original: number; readonly spans: number } | null {
-    for (const { fingerprints, block, original, timeMs: times, sequence, spans } of [this.#current, this.#previous]) {
+    for (const { fingerprints, block, original, timeMs: timesMs, sequence, spans } of [this.#current, this.#previous]) {
       const row = fingerprints.find(fingerprint);
-      if (row === none) continue;
+      if (row === notFound) continue;
       const isRecent =
-        timeMs - (times[row] as number) <= limits.repeatedExportMs &&
-        this.#count - (sequence[row] as number) <= limits.recentExportsMax;
+        timeMs - (timesMs[row] as number) <= limits.repeatedExportMs &&
+        this.#nextSequence - (sequence[row] as number) <= limits.recentExportsMax;
       return isRecent
         ? { block: block[row] as number, original: original[row] as number, spans: spans[row] as number }
         : null;
@@ -114,22 +114,24 @@ export class RecentExports {
   }
 
   /**
-   * Returns the spans after the entry `above` that are also in another log. In AP mode, a client that gets no response
-   * resends its export to another node.
+   * Returns the spans after the entry `afterIndex` that are also in another log. In AP mode, a client that gets no
+   * response resends its export to another node.
    */
-  findDuplicatesIn(other: RecentExports, above: LogIndex): ResentSpans[] {
+  findDuplicatesIn(otherLog: RecentExports, afterIndex: LogIndex): ResentSpans[] {
     return [this.#current, this.#previous].flatMap(({ fingerprints, block, original, spans }) => {
       const duplicates: ResentSpans[] = [];
       for (let row = 0; row < fingerprints.size; row += 1) {
-        if ((block[row] as number) <= above || !other.#has(fingerprints.at(row))) continue;
+        if ((block[row] as number) <= afterIndex || !otherLog.#has(fingerprints.at(row))) continue;
         if (
           fingerprints !== this.#current.fingerprints &&
-          this.#current.fingerprints.find(fingerprints.at(row)) !== none
+          this.#current.fingerprints.find(fingerprints.at(row)) !== notFound
         )
           continue;
         // If this log has the export twice, the second copy is already reported, so report the first.
-        const first = asIndex((original[row] as number) > above ? (original[row] as number) : (block[row] as number));
-        duplicates.push({ block: first, original: emptyLog.index, spans: spans[row] as number });
+        const firstCopy = asIndex(
+          (original[row] as number) > afterIndex ? (original[row] as number) : (block[row] as number),
+        );
+        duplicates.push({ block: firstCopy, original: emptyLog.index, spans: spans[row] as number });
       }
       return duplicates;
     });
@@ -137,7 +139,8 @@ export class RecentExports {
 
   #has(fingerprint: Fingerprint): boolean {
     return (
-      this.#current.fingerprints.find(fingerprint) !== none || this.#previous.fingerprints.find(fingerprint) !== none
+      this.#current.fingerprints.find(fingerprint) !== notFound ||
+      this.#previous.fingerprints.find(fingerprint) !== notFound
     );
   }
 }

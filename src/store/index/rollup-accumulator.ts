@@ -58,16 +58,16 @@ export class RollupAccumulator {
     this.#snapshot = null;
     const seriesIds = this.#mapSeries(rollups);
     const { series, minute, longestUs, bucketsEnd, bucket, counts } = rollups.columns;
-    let next = 0;
+    let bucketIndex = 0;
     for (let row = 0; row < series.length; row += 1) {
       const targetRow = this.#rows.add(seriesIds[series[row] as number] as number, minute[row] as number);
       if (targetRow === this.#longestUs.length) this.#longestUs = growArray(this.#longestUs);
       if ((longestUs[row] as number) > (this.#longestUs[targetRow] as number))
         this.#longestUs[targetRow] = longestUs[row] as number;
-      for (const end = bucketsEnd[row] as number; next < end; next += 1) {
-        const cell = this.#cells.add(targetRow, bucket[next] as number);
+      for (const end = bucketsEnd[row] as number; bucketIndex < end; bucketIndex += 1) {
+        const cell = this.#cells.add(targetRow, bucket[bucketIndex] as number);
         if (cell === this.#counts.length) this.#counts = growArray(this.#counts);
-        this.#counts[cell] = (this.#counts[cell] as number) + (counts[next] as number);
+        this.#counts[cell] = (this.#counts[cell] as number) + (counts[bucketIndex] as number);
       }
     }
   }
@@ -137,13 +137,14 @@ export class RollupAccumulator {
 function toColumns({ deployments, operations, series, rows, longestUs, cells, counts }: Snapshot): RollupColumns {
   const fillBySeries = <Column extends Uint8Array | Uint32Array>(
     column: Column,
-    value: (series: number) => number,
+    getValue: (series: number) => number,
   ): Column => {
-    for (let id = 1; id < column.length; id += 1) column[id] = value(id - 1);
+    for (let id = 1; id < column.length; id += 1) column[id] = getValue(id - 1);
     return column;
   };
   const createColumn = (): Uint32Array => new Uint32Array(series.first.length + 1);
-  // Every flush does this for thousands of cells, and `from` with a callback is 20 times slower than a loop.
+  // Every flush does this for thousands of cells, and `Uint32Array.from` with a callback is 20 times slower than a
+  // loop.
   const cellIds = new Uint32Array(counts.length);
   for (let cell = 0; cell < cellIds.length; cell += 1) cellIds[cell] = cell;
   const byBucket = countingSort(cellIds, cells.second, fineBucketCount).order;
@@ -176,18 +177,19 @@ function countingSort(
   keys: Uint32Array,
   keyCount: number,
 ): { order: Uint32Array; end: Uint32Array } {
-  const next = new Uint32Array(keyCount + 1);
+  const nextPosition = new Uint32Array(keyCount + 1);
   for (let i = 0; i < order.length; i += 1) {
     const key = keys[order[i] as number] as number;
-    next[key + 1] = (next[key + 1] as number) + 1;
+    nextPosition[key + 1] = (nextPosition[key + 1] as number) + 1;
   }
-  for (let key = 1; key <= keyCount; key += 1) next[key] = (next[key] as number) + (next[key - 1] as number);
+  for (let key = 1; key <= keyCount; key += 1)
+    nextPosition[key] = (nextPosition[key] as number) + (nextPosition[key - 1] as number);
   const result = new Uint32Array(order.length);
   for (let i = 0; i < order.length; i += 1) {
     const item = order[i] as number;
     const key = keys[item] as number;
-    result[next[key] as number] = item;
-    next[key] = (next[key] as number) + 1;
+    result[nextPosition[key] as number] = item;
+    nextPosition[key] = (nextPosition[key] as number) + 1;
   }
-  return { order: result, end: next.subarray(0, keyCount) };
+  return { order: result, end: nextPosition.subarray(0, keyCount) };
 }

@@ -51,12 +51,12 @@ export async function computeRangeRollups(
 ): Promise<WindowRollups> {
   const accumulator = new RollupAccumulator();
   const summarizer = new Summarizer();
-  for (let next = first; next <= last;) {
+  for (let nextIndex = first; nextIndex <= last;) {
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    const batch = await entries.readRange(next, last, limits.appendBytesMax, deadlineMs);
+    const batch = await entries.readRange(nextIndex, last, limits.appendBytesMax, deadlineMs);
     for (const entry of batch)
       if (entry.kind === 'block') accumulator.add((await loadBlockAggregates(entry, summarizer, platform)).rollups);
-    next = asIndex(next + batch.length);
+    nextIndex = asIndex(nextIndex + batch.length);
     await platform.executor.nextTurn();
   }
   return accumulator.snapshot()();

@@ -14,7 +14,7 @@ import {
   encodeTimes,
   filterKey,
   rollupsKey,
-  sealRecord,
+  addRecordChecksum,
   type SpanTimes,
   type StoredWindow,
   summaryKey,
@@ -121,7 +121,7 @@ function toUnsummarized(window: StoredWindow): Omit<SearchableWindow, 'rollups' 
   const { first, last, stats, resentSpans, hasRollups: hasAllRollups } = window;
   // Windows from early versions are assumed to have correct clocks; otherwise every search would start by scanning all
   // of them. A window with rollups has probably lost its time record, and its counts are reported as exact, so it must
-  // match any time (rule S1).
+  // match any time (rule S1 in docs/protocol.md).
   const latestMs = hasAllRollups ? latestTimestampMs : stats.timeMs;
   return {
     first,
@@ -136,10 +136,10 @@ function toUnsummarized(window: StoredWindow): Omit<SearchableWindow, 'rollups' 
 }
 
 export function createPutRecord(key: Uint8Array, bytes: Uint8Array): KeyValueOperation {
-  return { type: 'put', key, value: sealRecord(key, bytes) };
+  return { type: 'put', key, value: addRecordChecksum(key, bytes) };
 }
 
-/** Returns the records that make a window searchable by its summary. The first one holds the times. */
+/** Returns the records that make a window searchable by its summary. The first one holds the span time ranges. */
 export function createSummaryRecords(number: number, summary: WindowSummary, codec: Codec): KeyValueOperation[] {
   // A window without blocks has no filters.
   const shards = Array.from({ length: summary.blocks.length === 0 ? 0 : filterShards }, (_, shard) =>

@@ -3,8 +3,8 @@
  * versions, newest first: blocks in memory, then windows on disk. It then builds hourly rollups (hourly-rollups.ts),
  * and writes trace signatures for old windows (trace-signatures.ts).
  *
- * - Blocks from version 0.2 have no summary (rule S2). Searches find their spans immediately, but must open every such
- *   block.
+ * - Blocks from version 0.2 have no summary (rule S2 in docs/protocol.md). Searches find their spans immediately, but
+ *   must open every such block.
  * - Blocks from version 0.3 have no rollups. Until their window is backfilled, statistics omit their spans and report
  *   the time from which they are complete.
  */
@@ -37,7 +37,7 @@ export class SummaryBackfill {
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
   #running: Promise<void> | null = null;
-  #stopped = false;
+  #isStopped = false;
   /**
    * The most recent flush after which there was no work. Only a flush creates work for windows on disk, so this avoids
    * rescanning thousands of them.
@@ -52,7 +52,7 @@ export class SummaryBackfill {
   /** Starts the backfill if there is work. Safe to call at any time. */
   wake(): void {
     const { index } = this.#options;
-    if (this.#stopped || this.#running !== null) return;
+    if (this.#isStopped || this.#running !== null) return;
     if (index.flushed === this.#idleAtFlush && index.updater.nextBlockWithoutRollups === null) return;
     this.#running = this.#run().finally(() => {
       this.#running = null;
@@ -61,7 +61,7 @@ export class SummaryBackfill {
 
   async #run(): Promise<void> {
     const { index, logger } = this.#options;
-    while (!this.#stopped) {
+    while (!this.#isStopped) {
       const [block, window, hour, signatureGroup] = [
         index.updater.nextBlockWithoutRollups,
         index.updater.nextUnsummarizedWindow,
@@ -74,11 +74,11 @@ export class SummaryBackfill {
       }
       try {
         if (block !== null) await this.#backfillBlock(block);
-        else if (window !== null) await this.#summarize(window);
+        else if (window !== null) await this.#summarizeWindow(window);
         else if (hour !== null) await index.updater.rollUpHour(hour);
         else if (signatureGroup !== null) await index.updater.writeSignatures(signatureGroup);
       } catch (error) {
-        if (this.#stopped) return;
+        if (this.#isStopped) return;
         // For example, an entry expired during the read, or the disk is full.
         logger.info(
           { error: toError(error).message },
@@ -99,17 +99,17 @@ export class SummaryBackfill {
     await this.#sleeper.sleep(limits.summaryRestMs);
   }
 
-  async #summarize(window: WindowInfo): Promise<void> {
+  async #summarizeWindow(window: WindowInfo): Promise<void> {
     const { entries, platform, base, index } = this.#options;
     const summary = new WindowSummary();
     const accumulator = new RollupAccumulator();
-    for (let next = window.first; next <= window.last; next = asIndex(next + 1)) {
-      if (this.#stopped) return;
-      if (next <= base()) continue;
-      const [entry] = await entries.readRange(next, next, 1);
+    for (let entryIndex = window.first; entryIndex <= window.last; entryIndex = asIndex(entryIndex + 1)) {
+      if (this.#isStopped) return;
+      if (entryIndex <= base()) continue;
+      const [entry] = await entries.readRange(entryIndex, entryIndex, 1);
       if (entry?.kind !== 'block') continue;
       const block = await loadBlockAggregates(entry, this.#summarizer, platform);
-      summary.add(next, block.summary);
+      summary.add(entryIndex, block.summary);
       accumulator.add(block.rollups);
       await this.#sleeper.sleep(limits.summaryRestMs);
     }
@@ -117,7 +117,7 @@ export class SummaryBackfill {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#sleeper.wake();
   }
 

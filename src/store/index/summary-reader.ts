@@ -3,7 +3,14 @@ import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { filterKey, hourlyRollupsKey, openRecord, rollupsKey, type StoredWindow, summaryKey } from './index-records.ts';
+import {
+  filterKey,
+  hourlyRollupsKey,
+  verifyRecord,
+  rollupsKey,
+  type StoredWindow,
+  summaryKey,
+} from './index-records.ts';
 import { WindowCache } from './window-cache.ts';
 import { WindowRollups } from './window-rollups.ts';
 import { WindowSummary } from './window-summary.ts';
@@ -80,6 +87,6 @@ export class SummaryReader {
   async #readRecord(key: Uint8Array, location: string): Promise<Uint8Array> {
     const [record] = await this.#options.get([key]);
     if (record === undefined) throw new CorruptionError(location, 'it is missing');
-    return openRecord(key, record, location);
+    return verifyRecord(key, record, location);
   }
 }

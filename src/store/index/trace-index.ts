@@ -1,6 +1,6 @@
 /**
- * Maps trace IDs to log entries (rules F1, F2). The index is a cache that can always be rebuilt from the log.
- * Invariants:
+ * Maps trace IDs to log entries (rules F1 and F2 in docs/protocol.md). The index is a cache that can always be rebuilt
+ * from the log. Invariants:
  *
  *   flushed.applied <= applied;  the stored, full and open windows cover consecutive entries
  *
@@ -21,12 +21,12 @@ import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
   bucketKey,
-  openRecord,
+  verifyRecord,
   decodeFlushRecord,
   exportsKey,
   hourlyRollupsKey,
   resentSpansKey,
-  sealRecord,
+  addRecordChecksum,
   encodeFlushRecord,
   firstKey,
   flushKey,
@@ -148,19 +148,19 @@ export class TraceIndex {
     const [key, record] = newest;
     const lastWindow = parseFlushKey(key);
     if (lastWindow === null) throw new CorruptionError('the index', 'it does not end with a flush record');
-    const flush = decodeFlushRecord(key, record);
+    const flushRecord = decodeFlushRecord(key, record);
     const { clusterId, incarnation } = this.#options;
-    if (flush.clusterId !== clusterId || flush.incarnation !== incarnation) {
+    if (flushRecord.clusterId !== clusterId || flushRecord.incarnation !== incarnation) {
       throw new CorruptionError('the index', 'it belongs to another cluster or another disk');
     }
-    this.#windows.stored = await loadWindows(this.#store, flush.firstWindow, lastWindow);
-    this.#firstWindow = flush.firstWindow;
-    this.#durableFirstWindow = flush.firstWindow;
-    if (this.#windows.stored.at(-1)?.last !== flush.applied)
+    this.#windows.stored = await loadWindows(this.#store, flushRecord.firstWindow, lastWindow);
+    this.#firstWindow = flushRecord.firstWindow;
+    this.#durableFirstWindow = flushRecord.firstWindow;
+    if (this.#windows.stored.at(-1)?.last !== flushRecord.applied)
       throw new CorruptionError('the index', 'its windows do not reach its end');
-    this.#flushed = { applied: flush.applied, hash: flush.hash };
-    this.#storedMetadata = flush.facts;
-    this.#windows.open = new IndexWindow(flush.applied, flush.hash);
+    this.#flushed = { applied: flushRecord.applied, hash: flushRecord.hash };
+    this.#storedMetadata = flushRecord.facts;
+    this.#windows.open = new IndexWindow(flushRecord.applied, flushRecord.hash);
     await loadExports(this.#store, this.#windows.stored, this.#recentExports);
     for (const windows of groupClosedHours(this.#windows.stored)) {
       const hour = getHourlyRollupRef(windows);
@@ -264,10 +264,10 @@ export class TraceIndex {
   get #expiredCount(): number {
     const { expiredWindows } = this.#options;
     const hasLiveEntries = ({ last }: { last: LogIndex }): boolean => last > this.#trimmedTo;
-    const onDisk = this.#windows.stored.findIndex(hasLiveEntries);
-    if (onDisk >= 0) return Math.max(0, onDisk - expiredWindows);
-    const inMemory = this.#windows.full.findIndex(hasLiveEntries);
-    const count = this.#windows.stored.length + (inMemory < 0 ? this.#windows.full.length : inMemory);
+    const firstLiveOnDisk = this.#windows.stored.findIndex(hasLiveEntries);
+    if (firstLiveOnDisk >= 0) return Math.max(0, firstLiveOnDisk - expiredWindows);
+    const firstLiveInMemory = this.#windows.full.findIndex(hasLiveEntries);
+    const count = this.#windows.stored.length + (firstLiveInMemory < 0 ? this.#windows.full.length : firstLiveInMemory);
     return Math.min(this.#windows.stored.length, Math.max(0, count - expiredWindows));
   }
 
@@ -299,7 +299,7 @@ export class TraceIndex {
       const location = `bucket ${getPostingBucket(fingerprint)} of window ${window.number} of the index`;
       const record = records[i];
       if (record === undefined) throw new CorruptionError(location, 'it is missing');
-      const postings = openRecord(keys[i] as Uint8Array, record, location);
+      const postings = verifyRecord(keys[i] as Uint8Array, record, location);
       const indices = findPosting(postings, fingerprint, window.first);
       if (indices === null) throw new CorruptionError(location, 'it does not hold whole postings');
       return indices;
@@ -335,22 +335,22 @@ export class TraceIndex {
     const { clock, flushEntries, flushMs, flushWindows } = this.#options;
     const isFlushDue = clock.monotonicMs() - this.#lastFlushAttemptMs >= flushMs;
     if (this.#store.writeFailed && !isFlushDue) return false;
-    const entries = this.applied - (this.#windows.full[0] ?? this.#windows.open).first + 1;
-    if (entries >= flushEntries) await this.flush();
+    const unflushedEntryCount = this.applied - (this.#windows.full[0] ?? this.#windows.open).first + 1;
+    if (unflushedEntryCount >= flushEntries) await this.flush();
     else if (
       this.#windows.full.length >= flushWindows ||
       (isFlushDue && this.#windows.full.length > 0) ||
       // Even with nothing to write, a flush reopens the store and resumes garbage collection.
       this.#store.writeFailed ||
-      this.#mustTrim
+      this.#shouldTrim
     )
-      await this.#flushFull();
+      await this.#flushFullWindows();
     else return false;
     return true;
   }
 
   /** Whether windows must be dropped, or have been dropped in memory but not yet in a flush record. */
-  get #mustTrim(): boolean {
+  get #shouldTrim(): boolean {
     return this.#expiredCount > 0 || this.#durableFirstWindow < this.#firstWindow;
   }
 
@@ -359,7 +359,7 @@ export class TraceIndex {
     this.#store.assertIntact();
     await this.#flushing?.catch(() => undefined);
     if (this.#windows.open.entryCount > 0) this.#windows.closeOpen();
-    await this.#flushFull();
+    await this.#flushFullWindows();
   }
 
   /** Resolves when the flush in progress, if any, has succeeded or failed. */
@@ -367,14 +367,14 @@ export class TraceIndex {
     await this.#flushing?.catch(() => undefined);
   }
 
-  #flushFull(): Promise<void> {
-    this.#flushing ??= this.#writeFull().finally(() => {
+  #flushFullWindows(): Promise<void> {
+    this.#flushing ??= this.#writeFullWindows().finally(() => {
       this.#flushing = null;
     });
     return this.#flushing;
   }
 
-  async #writeFull(): Promise<void> {
+  async #writeFullWindows(): Promise<void> {
     this.#lastFlushAttemptMs = this.#options.clock.monotonicMs();
     if (this.#store.writeFailed) await this.#store.reopen();
     // After a replay or a period without disk space, there can be more full windows than one batch should hold.
@@ -388,18 +388,18 @@ export class TraceIndex {
 
   /** Writes `windows`, which are the oldest in memory, and a flush record in one synced batch. */
   async #writeWindows(windows: readonly IndexWindow[]): Promise<void> {
-    const last = windows.at(-1);
-    const flushed = last === undefined ? this.#flushed : { applied: last.last, hash: last.lastHash };
+    const lastWindow = windows.at(-1);
+    const flushed = lastWindow === undefined ? this.#flushed : { applied: lastWindow.last, hash: lastWindow.lastHash };
     invariant(flushed !== null, 'a flush has windows, or follows one that had');
     const firstWindow = this.#firstWindow;
-    const stored: StoredWindow[] = [];
+    const storedWindows: StoredWindow[] = [];
     const operations: KeyValueOperation[] = [];
     const put = (key: Uint8Array, value: Uint8Array): number => operations.push({ type: 'put', key, value });
     for (const window of windows) {
-      const number = firstWindow + this.#windows.stored.length + stored.length;
+      const number = firstWindow + this.#windows.stored.length + storedWindows.length;
       const encoded = await this.#options.executor.run(window.encode());
       const storedWindow = StoredWindow.from(number, window, encoded);
-      stored.push(storedWindow);
+      storedWindows.push(storedWindow);
       storedWindow.hasRollups = window.blocksWithoutRollups.size === 0;
       storedWindow.resentSpans = window.resentSpans;
       if (storedWindow.resentSpans.length > 0)
@@ -411,24 +411,24 @@ export class TraceIndex {
       put(windowKey(number), storedWindow.encode());
       for (const { bucket, postings } of encoded.buckets) {
         const key = bucketKey(number, bucket);
-        put(key, sealRecord(key, postings));
+        put(key, addRecordChecksum(key, postings));
       }
       if (!window.summary.isComplete) continue;
       storedWindow.times = { near: window.summary.near, far: window.summary.far };
       operations.push(...createSummaryRecords(number, window.summary, this.#options.codec));
     }
-    operations.push(...this.#deleteOldExports(stored));
-    const key = flushKey(firstWindow + this.#windows.stored.length + stored.length - 1);
+    operations.push(...this.#createOldExportDeletions(storedWindows));
+    const key = flushKey(firstWindow + this.#windows.stored.length + storedWindows.length - 1);
     const { clusterId, incarnation } = this.#options;
-    const facts = this.#options.metadata(flushed.applied);
-    put(key, encodeFlushRecord(key, { clusterId, incarnation, ...flushed, firstWindow, facts }));
+    const metadata = this.#options.metadata(flushed.applied);
+    put(key, encodeFlushRecord(key, { clusterId, incarnation, ...flushed, firstWindow, facts: metadata }));
     try {
       await (await this.#store.keyValue).batch(operations, { sync: true });
     } catch (error) {
       this.#store.writeFailed = true;
       throw error;
     }
-    this.#windows.stored.push(...stored);
+    this.#windows.stored.push(...storedWindows);
     this.#windows.full = this.#windows.full.slice(windows.length);
     this.#flushed = flushed;
     this.#durableFirstWindow = firstWindow;
@@ -438,9 +438,9 @@ export class TraceIndex {
    * Returns deletions for the export records that the new windows make too old. Any that a crash leaves behind are
    * garbage-collected with their window.
    */
-  #deleteOldExports(stored: readonly StoredWindow[]): KeyValueOperation[] {
+  #createOldExportDeletions(newWindows: readonly StoredWindow[]): KeyValueOperation[] {
     const previousSinceMs = (this.#windows.stored.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
-    const sinceMs = (stored.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
+    const sinceMs = (newWindows.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
     return this.#windows.stored
       .filter(({ stats }) => stats.timeMs >= previousSinceMs && stats.timeMs < sinceMs)
       .map(({ number }) => ({ type: 'del', key: exportsKey(number) }));

@@ -13,7 +13,7 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
-import { signaturesKey, openRecord, sealRecord, type StoredWindow } from './index-records.ts';
+import { signaturesKey, verifyRecord, addRecordChecksum, type StoredWindow } from './index-records.ts';
 import { bucketCount, getPostingBucket, type Posting } from './postings.ts';
 
 /** The signatures of a group of windows share their records. */
@@ -79,7 +79,7 @@ export class SignatureWriter {
       record.varints(counts);
       record.put(signatures.bytes);
       const key = signaturesKey(this.#last, bucket);
-      return { type: 'put', key, value: sealRecord(key, record.bytes) };
+      return { type: 'put', key, value: addRecordChecksum(key, record.bytes) };
     });
   }
 }
@@ -134,7 +134,7 @@ export class SignatureReader {
 function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerprint: Fingerprint): boolean[] {
   const location = 'the marks of traces in the index';
   if (record === undefined) throw new CorruptionError(location, 'they are missing');
-  const bytes = openRecord(key, record, location);
+  const bytes = verifyRecord(key, record, location);
   const reader = new VarintReader(bytes);
   const counts = reader.uint32s(windowsPerGroup);
   const signature = getSignature(fingerprint);

@@ -19,7 +19,7 @@ import {
   type TimeRange,
 } from '../blocks/block-summary.ts';
 import { NameTable } from '../blocks/name-table.ts';
-import { none } from '../blocks/scope-table.ts';
+import { noId } from '../blocks/scope-table.ts';
 import { filterShards } from '../blocks/value-filter.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { setUint64, toDataView } from '../record.ts';
@@ -132,7 +132,7 @@ export class WindowSummary {
       strings,
       service[blockSeries] as number,
     ));
-    if (serviceId === none) return catchAllSeries;
+    if (serviceId === noId) return catchAllSeries;
     const label = (serviceId << 8) | (bits[blockSeries] as number);
     const id = internString(tables.series, strings, operation[blockSeries] as number, label) + 1;
     if (id === this.labels.length) this.labels.push(getSeriesLabels(encodeColumns, blockSeries));
@@ -147,7 +147,7 @@ export class WindowSummary {
     let length = 0;
     for (let i = 0; i < names.length; i += 1) {
       const id = internString(tables.names, names, i);
-      if (id === none) continue;
+      if (id === noId) continue;
       if (id === this.names.length) this.names.push(names.stringAt(i));
       packed[length] = (id << 8) | (nameFlags[i] as number);
       length += 1;

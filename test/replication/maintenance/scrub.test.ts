@@ -1,6 +1,6 @@
 /** The scrub finds corruption in data that is never read, while peers can still repair it (rules F2, F3). */
 import { expect, test } from 'vitest';
-import { bucketKey, openRecord, sealRecord } from '../../../src/store/index/index-records.ts';
+import { bucketKey, verifyRecord, addRecordChecksum } from '../../../src/store/index/index-records.ts';
 import { decodePostings, encodePostings } from '../../../src/store/index/postings.ts';
 import { asIndex, emptyLog, type Entry, type LogPosition } from '../../../src/raft/types.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -143,9 +143,9 @@ function clearFirstBucket(node: ClusterNode): void {
       const key = bucketKey(window, bucket);
       const record = index.contents.get(toByteKey(key));
       if (record === undefined) continue;
-      const postings = decodePostings(openRecord(key, record, 'a bucket'), bucket, asIndex(1));
+      const postings = decodePostings(verifyRecord(key, record, 'a bucket'), bucket, asIndex(1));
       const changed = (postings ?? []).map((posting) => ({ ...posting, indices: [] }));
-      index.apply([{ key: toByteKey(key), value: sealRecord(key, encodePostings(changed, asIndex(1))) }], true);
+      index.apply([{ key: toByteKey(key), value: addRecordChecksum(key, encodePostings(changed, asIndex(1))) }], true);
       return;
     }
   }

@@ -8,7 +8,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader, type SliceRange } from '../../../src/store/blocks/block-reader.ts';
 import { CorruptionError, UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
-import { none, ScopeTable } from '../../../src/store/blocks/scope-table.ts';
+import { noId, ScopeTable } from '../../../src/store/blocks/scope-table.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { writeChecksum } from '../../../src/store/record.ts';
@@ -201,13 +201,13 @@ describe('block', () => {
     const table = new ScopeTable();
     const scopeIds = groups.map((group) => {
       const existing = table.find(group);
-      return existing === none ? table.add(group) : existing;
+      return existing === noId ? table.add(group) : existing;
     });
     expect(new Set(scopeIds)).toEqual(new Set([0, 1, 2]));
     expect(table.scopes.map(({ resourceBytes }) => resourceBytes === resource)).toEqual([true, true, true]);
     // Resources are compared by content, not by identity.
     expect(table.find({ resourceBytes: Buffer.from(resource), scopeBytes: Buffer.of(1) })).toBe(1);
-    expect(table.find({ resourceBytes: resource.subarray(1), scopeBytes: Buffer.of(1) })).toBe(none);
+    expect(table.find({ resourceBytes: resource.subarray(1), scopeBytes: Buffer.of(1) })).toBe(noId);
   });
 
   test('a large resource with many identical scopes fits in one block', () => {
@@ -250,23 +250,23 @@ describe('block', () => {
 
   test('reports a block of a newer version as unsupported, not corrupt (rule B4)', () => {
     const payload = buildSingleBlock(makeTraceSpans(1)).slice();
-    const { headBytes } = readBlockHeader(payload);
+    const { firstFrameOffset } = readBlockHeader(payload);
     payload[8] = 2;
-    writeChecksum(payload.subarray(0, headBytes));
+    writeChecksum(payload.subarray(0, firstFrameOffset));
     expect(() => readBlockHeader(payload)).toThrow(UnsupportedFormatError);
   });
 
   test('skips an unknown section', () => {
     const payload = buildSingleBlock(makeTraceSpans(3));
-    const { headBytes } = readBlockHeader(payload);
+    const { firstFrameOffset } = readBlockHeader(payload);
     const extra = Uint8Array.of(200, 0, 0, 0, 3, 1, 2, 3);
     const longer = new Uint8Array(payload.length + extra.length);
-    longer.set(payload.subarray(0, headBytes));
-    longer.set(extra, headBytes);
-    longer.set(payload.subarray(headBytes), headBytes + extra.length);
+    longer.set(payload.subarray(0, firstFrameOffset));
+    longer.set(extra, firstFrameOffset);
+    longer.set(payload.subarray(firstFrameOffset), firstFrameOffset + extra.length);
     const view = new DataView(longer.buffer);
     view.setUint32(60, view.getUint32(60) + extra.length);
-    writeChecksum(longer.subarray(0, headBytes + extra.length));
+    writeChecksum(longer.subarray(0, firstFrameOffset + extra.length));
     expect(readTraceSlices(new BlockReader(longer, realCodec), 1).flatMap(decodeSliceSpans)).toHaveLength(3);
   });
 });

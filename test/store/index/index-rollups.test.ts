@@ -6,7 +6,7 @@ import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
-import { openRecord, rollupsKey, sealRecord } from '../../../src/store/index/index-records.ts';
+import { verifyRecord, rollupsKey, addRecordChecksum } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { isDeep } from '../../support/depth.ts';
 import { randomExport } from '../blocks/random-spans.ts';
@@ -213,8 +213,10 @@ test('verify reports rollups that are missing or do not match their blocks', asy
     });
   expect(await verifyAfter(async () => undefined)).toEqual([]);
   const copyWrongRollups = async (store: KeyValueStore): Promise<void> => {
-    const other = openRecord(rollupsKey(1), (await store.get(rollupsKey(1))) ?? new Uint8Array(0), 'window 1');
-    await store.batch([{ type: 'put', key: rollupsKey(0), value: sealRecord(rollupsKey(0), other) }], { sync: true });
+    const other = verifyRecord(rollupsKey(1), (await store.get(rollupsKey(1))) ?? new Uint8Array(0), 'window 1');
+    await store.batch([{ type: 'put', key: rollupsKey(0), value: addRecordChecksum(rollupsKey(0), other) }], {
+      sync: true,
+    });
   };
   expect(await verifyAfter(copyWrongRollups)).toEqual([
     'window 0: its count of spans is not that of its blocks, so statistics are wrong',

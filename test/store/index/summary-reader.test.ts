@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { sealRecord, summaryKey, parseWindowNumber } from '../../../src/store/index/index-records.ts';
+import { addRecordChecksum, summaryKey, parseWindowNumber } from '../../../src/store/index/index-records.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
@@ -12,7 +12,7 @@ function createFailingReader({ failures }: { readonly failures: number }): {
   readonly reader: SummaryReader;
   readonly getReadCount: () => number;
 } {
-  const record = sealRecord(summaryKey(7), new WindowSummary().encode(realCodec));
+  const record = addRecordChecksum(summaryKey(7), new WindowSummary().encode(realCodec));
   let readCount = 0;
   const get = async (): Promise<Uint8Array[]> => {
     readCount += 1;
@@ -50,7 +50,7 @@ function createCachingReader({ cachedWindows }: { readonly cachedWindows: number
     maxCacheBytes: cachedWindows * memoryBytes,
     get: async ([key = new Uint8Array()]) => {
       readWindows.push(parseWindowNumber(key));
-      return [sealRecord(key, record)];
+      return [addRecordChecksum(key, record)];
     },
   });
   return { reader, readWindows };

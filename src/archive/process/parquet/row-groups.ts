@@ -7,7 +7,7 @@ import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { Codec } from '../../../platform/codec.ts';
 import { BlockReader, type SliceRange } from '../../../store/blocks/block-reader.ts';
 import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
-import { none, type Scope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
+import { noId, type Scope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../../store/blocks/span-cursor.ts';
 
 /** A span whose encoded message is raw[start, end). */
@@ -54,7 +54,7 @@ class RowGroupBuilder {
 
   internScope(scope: Scope): number {
     const existing = this.#scopes.find(scope);
-    if (existing !== none) return existing;
+    if (existing !== noId) return existing;
     this.#bytes += scope.resourceBytes.length + scope.scopeBytes.length;
     return this.#scopes.add(scope);
   }

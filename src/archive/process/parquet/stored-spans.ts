@@ -5,7 +5,7 @@
 import { type Data, type RecordBatch, tableFromIPC } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { nsPerUs } from '../../../common/units.ts';
-import { none, type Scope, ScopeTable } from '../../../store/blocks/scope-table.ts';
+import { noId, type Scope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import type { TombstoneSet } from '../../../store/tombstone-set.ts';
 import { getParquetLibrary } from './parquet.ts';
 import type { SpanBatch, RawSpan } from './row-groups.ts';
@@ -108,7 +108,7 @@ class StoredBatch {
         raw,
         start: 0,
         end: raw.length,
-        scope: existing === none ? table.add(rowScope) : existing,
+        scope: existing === noId ? table.add(rowScope) : existing,
         scopes: table.scopes,
       };
     }

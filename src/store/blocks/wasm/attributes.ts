@@ -13,7 +13,7 @@ export const attributeNames: usize = memory.data(24 * 1_024, 8);
 export const attributeTexts: usize = memory.data(128 * 1_024, 8);
 const attributeSlots: usize = memory.data(2 * 4_096, 8);
 
-// Per attribute name.
+// Per attribute name: the bit mask of its value types, and its number of distinct (service, value) pairs.
 export const types: usize = memory.data(1_024, 8);
 export const pairsOfName: usize = memory.data(4 * 1_024, 8);
 

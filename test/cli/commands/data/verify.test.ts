@@ -11,7 +11,7 @@ import { openLevel } from '../../../../src/platform/real/key-value.ts';
 import { openRealPlatform } from '../../../../src/platform/real/platform.ts';
 import { asIndex } from '../../../../src/raft/types.ts';
 import { decodeEntry, encodeEntry, sealEntry } from '../../../../src/store/log/entry.ts';
-import { bucketKey, openRecord, sealRecord } from '../../../../src/store/index/index-records.ts';
+import { bucketKey, verifyRecord, addRecordChecksum } from '../../../../src/store/index/index-records.ts';
 import { entryKey } from '../../../../src/store/log/log-keys.ts';
 import { decodePostings, encodePostings } from '../../../../src/store/index/postings.ts';
 import type { KeyValueStore } from '../../../../src/platform/key-value.ts';
@@ -240,10 +240,10 @@ describe('verify --data', () => {
         const key = bucketKey(0, bucket);
         const record = await keyValue.get(key);
         if (record === undefined) continue;
-        const [first, ...rest] = decodePostings(openRecord(key, record, 'a bucket'), bucket, asIndex(1)) ?? [];
+        const [first, ...rest] = decodePostings(verifyRecord(key, record, 'a bucket'), bucket, asIndex(1)) ?? [];
         if (first === undefined) continue;
         const changed = { ...first, indices: change(first.indices).map(asIndex) };
-        const value = sealRecord(key, encodePostings([changed, ...rest], asIndex(1)));
+        const value = addRecordChecksum(key, encodePostings([changed, ...rest], asIndex(1)));
         await keyValue.batch([{ type: 'put', key, value }], { sync: true });
         return;
       }
