@@ -30,8 +30,8 @@ export type QueryParameters = Readonly<Record<string, string | number | null | u
 let getDefaultParameters = (): QueryParameters => ({});
 
 /** Registers a function that supplies default query parameters for every request built by `buildRequestPath`. */
-export function setDefaultParameters(parameters: () => QueryParameters): void {
-  getDefaultParameters = parameters;
+export function setDefaultParameters(getParameters: () => QueryParameters): void {
+  getDefaultParameters = getParameters;
 }
 
 let token: string | null = null;

@@ -14,6 +14,7 @@ export interface AckStats {
 export interface Member {
   readonly id: string;
   readonly connected: boolean;
+  /** Base URL of the member's HTTP API. */
   readonly http: string | null;
   readonly version: string | null;
   readonly role: 'leader' | 'follower' | 'candidate' | 'none' | null;
@@ -25,9 +26,11 @@ export interface Member {
   readonly ready: boolean;
   readonly recovering: boolean | null;
   readonly replaces: string | null;
+  /** Spans that the member has acknowledged locally but not yet replicated (AP mode). */
   readonly uncopied: { readonly spans: number; readonly bytes: number; readonly ageMs: number } | null;
   readonly firstIndex: number | null;
   readonly lastIndex: number | null;
+  /** Number of log entries by which the member lags. */
   readonly behind: number | null;
   readonly behindMs: number | null;
   readonly disk: {
@@ -43,6 +46,7 @@ export interface Cluster {
   readonly id: string;
   readonly mode: 'cp' | 'ap';
   readonly ready: boolean;
+  /** The reason why the node is not ready, or null. */
   readonly waiting: string | null;
   readonly leader: string | null;
   readonly term: number;
@@ -59,7 +63,9 @@ export interface Cluster {
   } | null;
   readonly voterSets: readonly (readonly string[])[];
   readonly members: readonly Member[];
+  /** Nodes that have asked to join the cluster. */
   readonly applicants: readonly { readonly id: string; readonly peer: string }[];
+  /** Removed members whose local logs are not yet drained. */
   readonly unsettled: readonly string[];
   readonly clockAlarm: string | null;
 }

@@ -12,9 +12,12 @@ export function persistColors(): void {
     // Storage is unavailable or corrupt, so colors are assigned from scratch.
   }
   addEventListener('pagehide', () => {
-    const older = [...storedColors].filter(([service]) => !assignedColors.has(service));
+    const previousColors = [...storedColors].filter(([service]) => !assignedColors.has(service));
     try {
-      localStorage.setItem(storageKey, JSON.stringify([...older, ...assignedColors].slice(-maxStoredServices)));
+      localStorage.setItem(
+        storageKey,
+        JSON.stringify([...previousColors, ...assignedColors].slice(-maxStoredServices)),
+      );
     } catch {
       // Storage is unavailable.
     }

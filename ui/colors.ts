@@ -20,20 +20,20 @@ const paletteSize = 24;
 export const assignedColors = new Map<string, number>();
 export const storedColors = new Map<string, number>();
 
-const systemIsDark = signal(false);
+const isSystemDark = signal(false);
 
 /** Canvases that read this signal are redrawn when the theme changes. */
 const isDark = computed(() =>
-  settings.value.theme === 'system' ? systemIsDark.value : settings.value.theme === 'dark',
+  settings.value.theme === 'system' ? isSystemDark.value : settings.value.theme === 'dark',
 );
 
 export function watchTheme(): void {
   const query = matchMedia('(prefers-color-scheme: dark)');
-  const read = (): void => {
-    systemIsDark.value = query.matches;
+  const updateSystemTheme = (): void => {
+    isSystemDark.value = query.matches;
   };
-  read();
-  query.addEventListener('change', read);
+  updateSystemTheme();
+  query.addEventListener('change', updateSystemTheme);
 }
 
 /** Starts at the stored index or a hash of the name, and probes linearly for an unused color. */
@@ -42,8 +42,9 @@ function assignColorIndex(service: string): number {
   if (index !== undefined) return index;
   index = storedColors.get(service) ?? 0;
   if (!storedColors.has(service)) for (const letter of service) index = (31 * index + letter.charCodeAt(0)) % 99_991;
-  const taken = new Set(assignedColors.values());
-  for (let tries = 0; tries < paletteSize && taken.has(index % paletteSize); tries += 1) index += 1;
+  const usedIndexes = new Set(assignedColors.values());
+  for (let probeCount = 0; probeCount < paletteSize && usedIndexes.has(index % paletteSize); probeCount += 1)
+    index += 1;
   assignedColors.set(service, index % paletteSize);
   return index % paletteSize;
 }

@@ -26,7 +26,7 @@ export function truncateMiddle(text: string, maxLength: number): string {
   return `${text.slice(0, half).toWellFormed()}…${text.slice(-half).toWellFormed()}`;
 }
 
-const units = [
+const durationUnits = [
   { ns: 1e9, name: 's' },
   { ns: 1e6, name: 'ms' },
   { ns: 1e3, name: 'µs' },
@@ -37,7 +37,7 @@ const units = [
 export function formatTick(ns: number, stepNs: number): string {
   if (ns === 0) return '0';
   if (ns >= 60e9 && stepNs >= 1e9) return formatDuration(ns);
-  const unit = units.find((candidate) => ns >= candidate.ns) ?? units[3];
+  const unit = durationUnits.find((candidate) => ns >= candidate.ns) ?? durationUnits[3];
   const digits = Math.max(0, Math.ceil(-Math.log10(stepNs / unit.ns) - 1e-9));
   return `${(ns / unit.ns).toFixed(digits)} ${unit.name}`;
 }
@@ -86,12 +86,12 @@ export const formatCompact = (count: number): string => formatWithUnit(count, ['
 
 function formatWithUnit(value: number, unitNames: readonly string[]): string {
   let scaled = value;
-  let unit = 0;
-  while (scaled >= 999.5 && unit < unitNames.length - 1) {
+  let unitIndex = 0;
+  while (scaled >= 999.5 && unitIndex < unitNames.length - 1) {
     scaled /= 1_000;
-    unit += 1;
+    unitIndex += 1;
   }
-  return `${unit === 0 ? scaled : formatThreeDigits(scaled)} ${unitNames[unit]}`;
+  return `${unitIndex === 0 ? scaled : formatThreeDigits(scaled)} ${unitNames[unitIndex]}`;
 }
 
 export { formatDollars } from '../src/common/format.ts';

@@ -15,9 +15,9 @@ export interface User {
 /** Null if no user is signed in or the session has expired. */
 export const currentUser = signal<User | null>(null);
 /** The sign-in URL, or null if sign-in is unavailable. */
-const signInAt = signal<string | null>(null);
+const signInUrl = signal<string | null>(null);
 /** The identity provider's logout URL, or null if it has none. */
-const signOutAt = signal<string | null>(null);
+const signOutUrl = signal<string | null>(null);
 /** Whether a user has been signed in since the page loaded. */
 export const wasSignedIn = signal(false);
 
@@ -28,22 +28,22 @@ export async function loadSession(): Promise<void> {
     '/sign-in/session',
   ).catch(() => null);
   if (session === null) return;
-  signInAt.value = session.signInAt;
-  signOutAt.value = session.signOutAt;
+  signInUrl.value = session.signInAt;
+  signOutUrl.value = session.signOutAt;
   currentUser.value = session.person;
   if (session.person !== null) wasSignedIn.value = true;
 }
 
 /** Returns a sign-in URL that redirects back to the current view, or null if sign-in is unavailable. */
 export function getSignInLink(): string | null {
-  const to = formatUrl(currentLocation.value).replace(/^\/ui\/?/, '');
-  return signInAt.value === null ? null : `${signInAt.value}?to=${encodeURIComponent(to)}`;
+  const returnPath = formatUrl(currentLocation.value).replace(/^\/ui\/?/, '');
+  return signInUrl.value === null ? null : `${signInUrl.value}?to=${encodeURIComponent(returnPath)}`;
 }
 
 export async function signOut(): Promise<void> {
   await request('/sign-out', { method: 'POST' });
   clearStoredToken();
   // Leave or reload the page, so that none of the user's data stays on screen.
-  if (signOutAt.value === null) location.reload();
-  else location.assign(signOutAt.value);
+  if (signOutUrl.value === null) location.reload();
+  else location.assign(signOutUrl.value);
 }

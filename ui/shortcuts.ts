@@ -103,7 +103,7 @@ type Groups = typeof commonShortcuts & typeof viewShortcuts & typeof traceShortc
 export type ShortcutGroup = keyof Groups;
 export type Action = { [Group in keyof Groups]: keyof Groups[Group] }[keyof Groups];
 /** Each handler receives the entry of `keys` that was pressed. */
-export type ShortcutHandlers = Partial<Record<Action, (press: string) => void>>;
+export type ShortcutHandlers = Partial<Record<Action, (keyChord: string) => void>>;
 
 /** All shortcuts installed on this page, by group. */
 export const shortcutGroups = new Map<string, Readonly<Record<string, Shortcut>>>();
@@ -114,13 +114,13 @@ const handlerStack: { readonly current: ShortcutHandlers }[] = [];
 
 /** Binds handlers to actions while the calling component is mounted. */
 export function useShortcuts(handlers: ShortcutHandlers, { isFallback = false } = {}): void {
-  const latest = useRef(handlers);
-  latest.current = handlers;
+  const latestHandlers = useRef(handlers);
+  latestHandlers.current = handlers;
   // A layout effect, because users can press keys before the first paint.
   useLayoutEffect(() => {
-    if (isFallback) handlerStack.unshift(latest);
-    else handlerStack.push(latest);
-    return () => void handlerStack.splice(handlerStack.indexOf(latest), 1);
+    if (isFallback) handlerStack.unshift(latestHandlers);
+    else handlerStack.push(latestHandlers);
+    return () => void handlerStack.splice(handlerStack.indexOf(latestHandlers), 1);
   }, []);
 }
 
@@ -161,17 +161,21 @@ export function installShortcuts(...tables: readonly ShortcutTable[]): void {
   addEventListener('keydown', (event) => {
     if (event.defaultPrevented || event.altKey || event.isComposing) return;
     const hasModifier = event.ctrlKey || event.metaKey;
-    const press = hasModifier ? `Ctrl+${event.key}` : event.key;
+    const keyChord = hasModifier ? `Ctrl+${event.key}` : event.key;
     const { target } = event;
     if (target instanceof HTMLElement && isTextInput(target) && !hasModifier) {
       if (event.key === 'Escape') target.blur();
       return;
     }
     // Enter and Space belong to the focused button or link.
-    if (target instanceof HTMLElement && target.closest('a, button, summary') !== null && /^(?:Enter| )$/.test(press))
+    if (
+      target instanceof HTMLElement &&
+      target.closest('a, button, summary') !== null &&
+      /^(?:Enter| )$/.test(keyChord)
+    )
       return;
-    if (press.length === 1 && !settings.value.singleKeys) return;
-    const chords = event.shiftKey ? [`Shift+${press}`, press] : [press];
+    if (keyChord.length === 1 && !settings.value.singleKeys) return;
+    const chords = event.shiftKey ? [`Shift+${keyChord}`, keyChord] : [keyChord];
     for (const handlers of handlerStack.toReversed())
       for (const chord of chords)
         for (const action of actionsByKey.get(chord) ?? []) {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   buildHeatmapGrid,
-  getDecadeLabels,
+  getDurationLabels,
   toRelativeHeight,
   type Histogram,
   findNeighbor,
@@ -33,13 +33,13 @@ function createHistogram(steps: readonly (readonly number[])[], failed: readonly
 }
 
 test('labels the duration axis with round values', () => {
-  const texts = getDecadeLabels(buildHeatmapGrid(createHistogram([[24, 44]]))).map(({ text }) => text);
+  const texts = getDurationLabels(buildHeatmapGrid(createHistogram([[24, 44]]))).map(({ text }) => text);
   expect(texts).toEqual(['10 ms', '100 ms', '1 s', '10 s', '1 min', '10 min', '1 h']);
 });
 
 test('does not extend the axis down to 1 ns for a zero-length span', () => {
   const grid = buildHeatmapGrid(createHistogram([[0, 24], [26]]));
-  expect(getDecadeLabels(grid).map(({ text }) => text)).toEqual(['10 ms', '100 ms']);
+  expect(getDurationLabels(grid).map(({ text }) => text)).toEqual(['10 ms', '100 ms']);
   expect(grid.cells.filter(({ row }) => row === 0)).toEqual([{ column: 0, row: 0, count: 2, errors: 0 }]);
 });
 

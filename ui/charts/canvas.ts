@@ -23,16 +23,16 @@ export function prepareCanvas(canvas: HTMLCanvasElement): {
 export const chartFont = "11px system-ui, 'Segoe UI', 'Noto Sans', 'DejaVu Sans', sans-serif";
 
 /** Coalesces redraw requests, so that `draw` runs at most once per animation frame. */
-export function oncePerFrame(draw: () => void): { request: () => void; cancel: () => void } {
-  let frame = 0;
+export function createFrameScheduler(draw: () => void): { request: () => void; cancel: () => void } {
+  let frameId = 0;
   return {
     request: () => {
-      if (frame !== 0) return;
-      frame = requestAnimationFrame(() => {
-        frame = 0;
+      if (frameId !== 0) return;
+      frameId = requestAnimationFrame(() => {
+        frameId = 0;
         draw();
       });
     },
-    cancel: () => cancelAnimationFrame(frame),
+    cancel: () => cancelAnimationFrame(frameId),
   };
 }

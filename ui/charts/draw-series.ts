@@ -1,6 +1,6 @@
 /** Canvas drawing for time charts: bars, duration heatmaps and percentile lines. */
 import { chartFont } from './canvas.ts';
-import { type HeatmapGrid, getDecadeLabels, toRelativeHeight } from './heatmap-grid.ts';
+import { type HeatmapGrid, getDurationLabels, toRelativeHeight } from './heatmap-grid.ts';
 import type { PlotArea } from './time-chart.tsx';
 
 /** Space for labels above the tallest bar. */
@@ -42,21 +42,21 @@ export function drawCells(
 }
 
 /** Draws the duration labels (`10 ms`, `100 ms`), outlined so that they stay readable over the cells. */
-export function drawDecades({ ctx, height, colors }: PlotArea, grid: HeatmapGrid): void {
+export function drawDurationLabels({ ctx, height, colors }: PlotArea, grid: HeatmapGrid): void {
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
   ctx.lineWidth = 3;
   ctx.strokeStyle = colors.ground;
   ctx.fillStyle = colors.quiet;
-  for (const { text, height: share } of getDecadeLabels(grid)) {
-    const top = Math.min(height - 6, Math.max(6, height * (1 - share)));
+  for (const { text, height: relativeHeight } of getDurationLabels(grid)) {
+    const top = Math.min(height - 6, Math.max(6, height * (1 - relativeHeight)));
     ctx.strokeText(text, 0, top);
     ctx.fillText(text, 0, top);
   }
 }
 
 /** Draws a line through durations in ns, with a break at each null value. */
-export function drawDurations(
+export function drawDurationLine(
   { ctx, height, stepWidth }: PlotArea,
   values: readonly (number | null)[],
   grid: HeatmapGrid,

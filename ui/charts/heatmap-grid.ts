@@ -4,13 +4,17 @@
  */
 import { formatDuration, toMs } from '../format.ts';
 
-/** How accurate a count is: exact, bounded, or estimated from a sampled share of the spans. */
+/**
+ * Accuracy of a count: exact (`all`), bounded, or estimated from a sample that covers the fraction `share` of the
+ * spans.
+ */
 export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number } | { readonly share: number };
 
 /** Response of `GET /api/v1/traces/histogram` (docs/http.md). */
 export interface Histogram {
   readonly fromMs: number;
   readonly stepMs: number;
+  /** Number of matches in each step. */
   readonly counts: readonly number[];
   readonly errors: readonly number[];
   readonly durations: readonly (readonly number[])[];
@@ -48,8 +52,8 @@ export function trimEmptySteps(histogram: Histogram, minSteps: number, nowMs: nu
 
 /** Returns the number of leading columns whose spans have not all been counted. */
 export function countIncompleteColumns({ fromMs, stepMs, counts, searchedTo }: Histogram): number {
-  const columns = searchedTo === null ? 0 : Math.ceil((toMs(searchedTo) - fromMs) / stepMs);
-  return Math.min(counts.length, Math.max(0, columns));
+  const columnCount = searchedTo === null ? 0 : Math.ceil((toMs(searchedTo) - fromMs) / stepMs);
+  return Math.min(counts.length, Math.max(0, columnCount));
 }
 
 /** The interval (`over`, `upTo`] in ns. A null bound is unlimited. */
@@ -109,12 +113,12 @@ export function buildHeatmapGrid(
 ): HeatmapGrid {
   const usedBuckets = durations.flatMap((step) => step.flatMap((count, bucket) => (count > 0 ? [bucket] : [])));
   usedBuckets.push(...extraDurationsNs.map((ns) => Math.ceil(Math.log2(Math.max(1, ns)))));
-  const highest = usedBuckets.reduce((max, bucket) => Math.max(max, bucket), 0);
+  const highestBucket = usedBuckets.reduce((max, bucket) => Math.max(max, bucket), 0);
   // Zero durations go into the lowest row and do not extend the grid.
-  const lowest = usedBuckets.reduce((min, bucket) => (bucket === 0 ? min : Math.min(min, bucket)), highest);
-  const bucketsPerRow = Math.ceil((highest - lowest + 1) / maxRows);
-  const minExponent = Math.max(0, lowest - 1);
-  const rows = Math.max(minRows, Math.ceil((highest - minExponent) / bucketsPerRow));
+  const lowestBucket = usedBuckets.reduce((min, bucket) => (bucket === 0 ? min : Math.min(min, bucket)), highestBucket);
+  const bucketsPerRow = Math.ceil((highestBucket - lowestBucket + 1) / maxRows);
+  const minExponent = Math.max(0, lowestBucket - 1);
+  const rows = Math.max(minRows, Math.ceil((highestBucket - minExponent) / bucketsPerRow));
   const cellsByKey = new Map<string, { column: number; row: number; count: number; errors: number }>();
   for (const [column, step] of durations.entries())
     for (const [bucket, count] of step.entries()) {
@@ -145,15 +149,15 @@ export const toRelativeHeight = ({ minExponent, bucketsPerRow, rows }: HeatmapGr
   (Math.log2(ns) - minExponent) / (bucketsPerRow * rows);
 
 /** Label positions in ns: powers of ten up to 10 s, then round numbers of minutes and hours. */
-const [minute, hour] = [60e9, 3_600e9];
-const decades = [
+const [minuteNs, hourNs] = [60e9, 3_600e9];
+const labelDurationsNs = [
   ...[1, 10, 100].flatMap((count) => [count, count * 1e3, count * 1e6]),
-  ...[1e9, 1e10, minute, 10 * minute, hour, 10 * hour, 100 * hour],
+  ...[1e9, 1e10, minuteNs, 10 * minuteNs, hourNs, 10 * hourNs, 100 * hourNs],
 ];
 
 /** Returns the labels that fall within the grid, such as `10 ms`, with their relative heights. */
-export const getDecadeLabels = (grid: HeatmapGrid): { readonly text: string; readonly height: number }[] =>
-  decades
+export const getDurationLabels = (grid: HeatmapGrid): { readonly text: string; readonly height: number }[] =>
+  labelDurationsNs
     .map((ns) => ({ text: formatDuration(ns).replace(/\.0+(?= )/, ''), height: toRelativeHeight(grid, ns) }))
     .filter(({ height }) => height >= 0 && height <= 1);
 
@@ -162,16 +166,16 @@ export const getDecadeLabels = (grid: HeatmapGrid): { readonly text: string; rea
  */
 export function findNeighbor(
   cells: readonly Cell[],
-  from: Pick<Cell, 'column' | 'row'>,
+  origin: Pick<Cell, 'column' | 'row'>,
   { right, up }: { readonly right: number; readonly up: number },
 ): Cell | undefined {
   let nearest: Cell | undefined;
   let minDistance = Infinity;
   for (const cell of cells) {
-    const [columnDelta, rowDelta] = [cell.column - from.column, cell.row - from.row];
-    const ahead = columnDelta * right + rowDelta * up;
-    if (ahead <= 0) continue;
-    const distance = ahead + 4 * Math.abs(columnDelta * up + rowDelta * right);
+    const [columnDelta, rowDelta] = [cell.column - origin.column, cell.row - origin.row];
+    const forwardDistance = columnDelta * right + rowDelta * up;
+    if (forwardDistance <= 0) continue;
+    const distance = forwardDistance + 4 * Math.abs(columnDelta * up + rowDelta * right);
     if (distance >= minDistance) continue;
     nearest = cell;
     minDistance = distance;

@@ -11,7 +11,7 @@ import { settings } from '../settings.ts';
 import {
   type Cell,
   buildHeatmapGrid,
-  getDecadeLabels,
+  getDurationLabels,
   type DurationRange,
   formatDurationRange,
   toRelativeHeight,
@@ -50,7 +50,7 @@ export interface HeatmapProps {
 }
 
 /** Shown while no cell is hovered. */
-const legend = 'Drag to choose. Strong colour: many. Red: failed.';
+const defaultLegend = 'Drag to choose. Strong colour: many. Red: failed.';
 
 type CellPosition = Pick<Cell, 'column' | 'row'>;
 interface Drag {
@@ -58,7 +58,7 @@ interface Drag {
   readonly to: CellPosition;
 }
 
-const arrows: Readonly<Record<string, { readonly right: number; readonly up: number }>> = {
+const arrowDirections: Readonly<Record<string, { readonly right: number; readonly up: number }>> = {
   ArrowLeft: { right: -1, up: 0 },
   ArrowRight: { right: 1, up: 0 },
   ArrowUp: { right: 0, up: 1 },
@@ -77,7 +77,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
     [histogram, dots],
   );
   const { cells, columns, rows, maxCount } = grid;
-  const uncounted = countIncompleteColumns(histogram);
+  const incompleteColumnCount = countIncompleteColumns(histogram);
   const { zone } = settings.value;
   const gridRef = useRef<HTMLDivElement>(null);
   /** The cell that last had keyboard focus. */
@@ -85,9 +85,9 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
   const [drag, setDrag] = useState<Drag | null>(null);
   const [hovered, setHovered] = useState<CellPosition | null>(null);
   // Defaults to the slowest cell in the newest column.
-  const current =
+  const currentCell =
     cells.find((cell) => focused !== null && isSameCell(cell, focused)) ??
-    cells.reduce<Cell | undefined>((best, cell) => (cell.column > (best?.column ?? -1) ? cell : best), undefined);
+    cells.reduce<Cell | undefined>((newest, cell) => (cell.column > (newest?.column ?? -1) ? cell : newest), undefined);
 
   const toArea = ({ from, to }: Drag): HeatmapArea => {
     const [top, bottom] = [Math.max(from.row, to.row), Math.min(from.row, to.row)];
@@ -109,13 +109,13 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
       .join(', ');
   const describeCell = ({ column, row, count, errors }: Cell): string => {
     const durations = { over: row === 0 ? null : getRowStartNs(grid, row), upTo: getRowStartNs(grid, row + 1) };
-    const failed = errors === 0 ? '' : `, ${errors} failed`;
-    return `${formatMinute(fromMs + column * stepMs)}, ${formatDurationRange(durations)}: ${pluralize(count, unit)}${failed}`;
+    const errorSuffix = errors === 0 ? '' : `, ${errors} failed`;
+    return `${formatMinute(fromMs + column * stepMs)}, ${formatDurationRange(durations)}: ${pluralize(count, unit)}${errorSuffix}`;
   };
   const locatePointer = (event: PointerEvent): CellPosition => {
     const box = gridRef.current?.getBoundingClientRect() ?? new DOMRect(0, 0, 1, 1);
-    const toIndex = (share: number, length: number): number =>
-      Math.min(length - 1, Math.max(0, Math.floor(share * length)));
+    const toIndex = (fraction: number, length: number): number =>
+      Math.min(length - 1, Math.max(0, Math.floor(fraction * length)));
     return {
       column: toIndex((event.clientX - box.left) / box.width, columns),
       row: toIndex((box.bottom - event.clientY) / box.height, rows),
@@ -126,21 +126,21 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
     if (!isSameCell(gesture.from, gesture.to)) onSelect(toArea(gesture));
     else if (cells.some((cell) => isSameCell(cell, gesture.to))) onOpen(toArea(gesture));
   };
-  const focus = ({ row, column }: CellPosition): void =>
+  const focusCell = ({ row, column }: CellPosition): void =>
     gridRef.current?.querySelector<HTMLElement>(`[data-cell="${row} ${column}"]`)?.focus();
-  useShortcuts(current === undefined ? {} : { chart: () => focus(current) });
+  useShortcuts(currentCell === undefined ? {} : { chart: () => focusCell(currentCell) });
   const handleKeyDown = (event: KeyboardEvent): void => {
-    const arrow = arrows[event.key];
-    if (current === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
-    if (arrow !== undefined && event.shiftKey) {
-      const { from, to } = drag ?? { from: current, to: current };
-      const column = Math.min(columns - 1, Math.max(0, to.column + arrow.right));
-      const row = Math.min(rows - 1, Math.max(0, to.row + arrow.up));
+    const direction = arrowDirections[event.key];
+    if (currentCell === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
+    if (direction !== undefined && event.shiftKey) {
+      const { from, to } = drag ?? { from: currentCell, to: currentCell };
+      const column = Math.min(columns - 1, Math.max(0, to.column + direction.right));
+      const row = Math.min(rows - 1, Math.max(0, to.row + direction.up));
       setDrag({ from, to: { column, row } });
-    } else if (arrow !== undefined) {
+    } else if (direction !== undefined) {
       setDrag(null);
-      focus(findNeighbor(cells, current, arrow) ?? current);
-    } else if (event.key === 'Enter') finishDrag(drag ?? { from: current, to: current });
+      focusCell(findNeighbor(cells, currentCell, direction) ?? currentCell);
+    } else if (event.key === 'Enter') finishDrag(drag ?? { from: currentCell, to: currentCell });
     else if (event.key === 'Escape' && drag !== null) setDrag(null);
     else if (event.key === 'Escape' && event.target instanceof HTMLElement) event.target.blur();
     else return;
@@ -155,7 +155,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
   const area = drag === null || isSameCell(drag.from, drag.to) ? null : drag;
   return (
     <figure class="cells" style={{ '--rows': rows, '--columns': columns }}>
-      {getDecadeLabels(grid).map(({ text, height }) => (
+      {getDurationLabels(grid).map(({ text, height }) => (
         <span key={text} class="decade" aria-hidden="true" style={{ '--up': height }}>
           {text}
         </span>
@@ -183,11 +183,11 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
         onPointerCancel={() => setDrag(null)}
         onPointerLeave={() => setHovered(null)}
       >
-        {uncounted === 0 ? null : (
+        {incompleteColumnCount === 0 ? null : (
           <div
             class="uncounted"
             title="Not counted yet"
-            style={{ 'grid-row': '1 / -1', 'grid-column': `1 / ${uncounted + 1}` }}
+            style={{ 'grid-row': '1 / -1', 'grid-column': `1 / ${incompleteColumnCount + 1}` }}
           />
         )}
         {rowsWithCells.map((row) => (
@@ -200,7 +200,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
                   role="gridcell"
                   class={`${cell.errors > 0 ? 'failed' : ''} ${isOutsideSelection(cell) ? 'off' : ''}`}
                   aria-label={describeCell(cell)}
-                  tabIndex={cell === current ? 0 : -1}
+                  tabIndex={cell === currentCell ? 0 : -1}
                   data-cell={`${cell.row} ${cell.column}`}
                   onFocus={() => {
                     setFocused(cell);
@@ -247,18 +247,22 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
       {children}
       <div class="times" aria-hidden="true">
         {computeTimeTicks({ from: fromMs, to: fromMs + columns * stepMs }, 8, zone).map((tick) => {
-          const share = (tick.atMs - fromMs) / (columns * stepMs);
+          const fraction = (tick.atMs - fromMs) / (columns * stepMs);
           // Keep the first and last labels inside the chart.
-          const shift = share < 0.03 ? 0 : share > 0.97 ? 100 : 50;
+          const shiftPercent = fraction < 0.03 ? 0 : fraction > 0.97 ? 100 : 50;
           return (
-            <span key={tick.atMs} style={{ left: `${100 * share}%`, translate: `-${shift}%` }}>
+            <span key={tick.atMs} style={{ left: `${100 * fraction}%`, translate: `-${shiftPercent}%` }}>
               {tick.text}
             </span>
           );
         })}
       </div>
       <p class="legend" aria-hidden="true">
-        {area !== null ? describeArea(toArea(area)) : hoveredCell === undefined ? legend : describeCell(hoveredCell)}
+        {area !== null
+          ? describeArea(toArea(area))
+          : hoveredCell === undefined
+            ? defaultLegend
+            : describeCell(hoveredCell)}
       </p>
     </figure>
   );

@@ -19,30 +19,30 @@ export function zoomRange(
   { factor, anchor, bounds, minLength }: { factor: number; anchor: number; bounds: Range; minLength: number },
 ): Range {
   const length = Math.max(minLength, rangeLength(range) * factor);
-  const share = rangeLength(range) === 0 ? 0.5 : (anchor - range.from) / rangeLength(range);
-  const from = anchor - share * length;
+  const anchorFraction = rangeLength(range) === 0 ? 0.5 : (anchor - range.from) / rangeLength(range);
+  const from = anchor - anchorFraction * length;
   return clampRange({ from, to: from + length }, bounds);
 }
 
 /** Shifts the range by a fraction of its length. */
-export function panRange(range: Range, share: number, bounds: Range): Range {
-  const offset = share * rangeLength(range);
+export function panRange(range: Range, fraction: number, bounds: Range): Range {
+  const offset = fraction * rangeLength(range);
   return clampRange({ from: range.from + offset, to: range.to + offset }, bounds);
 }
 
-const [minute, hour, day] = [60e9, 3_600e9, 86_400e9];
+const [minuteNs, hourNs, dayNs] = [60e9, 3_600e9, 86_400e9];
 /** Natural tick intervals of 10 s and more, in ns. */
 const longSteps = [
   ...[10e9, 15e9, 30e9],
-  ...[1, 2, 5, 10, 15, 30].map((count) => count * minute),
-  ...[1, 2, 3, 6, 12].map((count) => count * hour),
+  ...[1, 2, 5, 10, 15, 30].map((count) => count * minuteNs),
+  ...[1, 2, 3, 6, 12].map((count) => count * hourNs),
 ];
 
 /** Rounds up to a natural interval: one of `longSteps`, or 1, 2 or 5 times a power of ten of nanoseconds or days. */
 function roundStep(minStepNs: number): number {
   const longStep = minStepNs <= 5e9 ? undefined : longSteps.find((step) => step >= minStepNs);
   if (longStep !== undefined) return longStep;
-  const unit = minStepNs > 5e9 ? day : 1;
+  const unit = minStepNs > 5e9 ? dayNs : 1;
   const power = unit * 10 ** Math.floor(Math.log10(minStepNs / unit));
   return power * ([1, 2, 5, 10].find((factor) => factor * power >= minStepNs) ?? 10);
 }

@@ -12,11 +12,13 @@ export interface SparklineProps {
 export function Sparkline({ values, errors = [] }: SparklineProps) {
   const maxValue = Math.max(...values.map((value) => value ?? 0));
   if (!(maxValue > 0)) return null;
-  const failed = errors.map((count, step) => (isHighErrorRate(count, values[step] ?? 0) ? count : 0));
+  const highlightedErrors = errors.map((count, step) => (isHighErrorRate(count, values[step] ?? 0) ? count : 0));
   return (
     <svg class="small-line" viewBox={`0 0 ${values.length} 1`} preserveAspectRatio="none" aria-hidden="true">
       <path d={buildBarsPath(values, maxValue)} />
-      {failed.some((count) => count > 0) ? <path class="failed" d={buildBarsPath(failed, maxValue)} /> : null}
+      {highlightedErrors.some((count) => count > 0) ? (
+        <path class="failed" d={buildBarsPath(highlightedErrors, maxValue)} />
+      ) : null}
     </svg>
   );
 }

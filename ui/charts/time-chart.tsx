@@ -53,10 +53,9 @@ export interface TimeChartProps {
   readonly selectsHeight?: boolean;
 }
 
-/** In px. */
-const labelHeight = 14;
+const labelHeightPx = 14;
 /** Overlapping mark labels are stacked on up to this many lines. */
-const labelLines = 3;
+const maxLabelLines = 3;
 
 interface Drag {
   readonly x: number;
@@ -75,14 +74,14 @@ export function TimeChart(props: TimeChartProps) {
   const draw = (): void => {
     if (canvas.current === null) return;
     const { ctx, width, height: canvasHeight } = prepareCanvas(canvas.current);
-    const height = canvasHeight - axisHeight;
+    const height = canvasHeight - axisHeightPx;
     const stepWidth = width / steps;
     props.draw({ ctx, width, height, stepWidth, colors });
     const range = { from: fromMs, to: fromMs + steps * stepMs };
     drawTimeAxis(ctx, { width, base: height, range, zone, colors });
     ctx.font = chartFont;
     ctx.textBaseline = 'middle';
-    const labelEnds = Array<number>(labelLines).fill(0);
+    const labelEnds = Array<number>(maxLabelLines).fill(0);
     for (const { atMs, label: name } of marks) {
       const left = Math.round(((atMs - fromMs) / (steps * stepMs)) * width);
       ctx.fillStyle = colors.accent;
@@ -93,18 +92,18 @@ export function TimeChart(props: TimeChartProps) {
       ctx.lineTo(left + 0.5, height);
       ctx.fill();
       const textWidth = ctx.measureText(name).width + 8;
-      const from = left + textWidth > width ? left - textWidth : left + 1;
-      const line = labelEnds.findIndex((end) => end <= from);
+      const labelLeft = left + textWidth > width ? left - textWidth : left + 1;
+      const line = labelEnds.findIndex((end) => end <= labelLeft);
       // No room for this label. The caption still shows it on hover.
       if (line === -1) continue;
-      labelEnds[line] = from + textWidth;
-      const top = line * labelHeight;
+      labelEnds[line] = labelLeft + textWidth;
+      const top = line * labelHeightPx;
       ctx.globalAlpha = 0.85;
       ctx.fillStyle = colors.ground;
-      ctx.fillRect(from, top, textWidth, labelHeight);
+      ctx.fillRect(labelLeft, top, textWidth, labelHeightPx);
       ctx.globalAlpha = 1;
       ctx.fillStyle = colors.accent;
-      ctx.fillText(name, from + 4, top + labelHeight / 2);
+      ctx.fillText(name, labelLeft + 4, top + labelHeightPx / 2);
     }
     ctx.fillStyle = colors.accent;
     if (cursorSteps !== null) {
@@ -118,11 +117,11 @@ export function TimeChart(props: TimeChartProps) {
     ctx.globalAlpha = 1;
   };
   useEffect(draw);
-  const latest = useRef(draw);
-  latest.current = draw;
+  const latestDraw = useRef(draw);
+  latestDraw.current = draw;
   useEffect(() => {
     if (canvas.current === null) return undefined;
-    const observer = new ResizeObserver(() => latest.current());
+    const observer = new ResizeObserver(() => latestDraw.current());
     observer.observe(canvas.current);
     return () => observer.disconnect();
   }, []);
@@ -130,7 +129,7 @@ export function TimeChart(props: TimeChartProps) {
   const toStep = (x: number): number =>
     Math.min(steps - 1, Math.max(0, Math.floor((x / (canvas.current?.clientWidth ?? 1)) * steps)));
   const finishDrag = ({ x, y, toX, toY }: Drag): void => {
-    const height = (canvas.current?.clientHeight ?? 1) - axisHeight;
+    const height = (canvas.current?.clientHeight ?? 1) - axisHeightPx;
     const toRelativeY = (top: number): number => Math.min(1, Math.max(0, 1 - top / height));
     const isClick = Math.abs(toX - x) + Math.abs(toY - y) < 4;
     props.onSelect(
@@ -174,7 +173,7 @@ export function TimeChart(props: TimeChartProps) {
   );
 }
 
-const axisHeight = 17;
+const axisHeightPx = 17;
 
 /** Draws the time axis below the y coordinate `base`. `range` is in ms since the epoch. */
 function drawTimeAxis(

@@ -7,27 +7,27 @@ import { createHash } from 'node:crypto';
 import { build, type InlineConfig, type Plugin } from 'vite';
 import { tracePlaceholder } from './saved-trace.ts';
 
-const suffix = '?page';
+const pageImportSuffix = '?page';
 
 export function createSavedPagePlugin(options: Pick<InlineConfig, 'oxc' | 'build'>): Plugin {
   return {
     name: 'saved-page',
     enforce: 'pre',
     async load(id) {
-      if (!id.endsWith(suffix)) return null;
-      return `export default ${JSON.stringify(await buildPage(id.slice(0, -suffix.length), options))}`;
+      if (!id.endsWith(pageImportSuffix)) return null;
+      return `export default ${JSON.stringify(await buildPage(id.slice(0, -pageImportSuffix.length), options))}`;
     },
   };
 }
 
-interface Output {
+interface BundleOutput {
   readonly type: string;
   readonly code?: string;
   readonly source?: string;
 }
 
 async function buildPage(input: string, options: Pick<InlineConfig, 'oxc' | 'build'>): Promise<string> {
-  const built = await build({
+  const buildResult = await build({
     ...options,
     configFile: false,
     // A saved file has no URL from which to derive a proxy path.
@@ -40,7 +40,7 @@ async function buildPage(input: string, options: Pick<InlineConfig, 'oxc' | 'bui
       rolldownOptions: { input, output: { format: 'iife' } },
     },
   });
-  const [{ output } = { output: [] }] = [built].flat() as readonly { readonly output: readonly Output[] }[];
+  const [{ output } = { output: [] }] = [buildResult].flat() as readonly { readonly output: readonly BundleOutput[] }[];
   const script = output.find(({ type }) => type === 'chunk')?.code ?? '';
   const style = output.find(({ type }) => type === 'asset')?.source ?? '';
   if (output.length !== 2 || /<\/script|<!--/i.test(script) || /<\/style/i.test(style))

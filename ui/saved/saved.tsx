@@ -90,12 +90,12 @@ function ignoreHistoryErrors(): void {
 }
 
 /** Opens links to searches and other traces on the node that this trace was saved from. */
-function redirectLinksToNode(from: string): void {
+function redirectLinksToNode(nodeUrl: string): void {
   document.addEventListener('click', (event) => {
     const path = event.target instanceof Element ? event.target.closest('a')?.getAttribute('href') : null;
     if (path?.startsWith('/ui/') !== true) return;
     event.preventDefault();
-    open(from + path, '_blank', 'noopener');
+    open(nodeUrl + path, '_blank', 'noopener');
   });
 }
 

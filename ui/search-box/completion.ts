@@ -19,8 +19,8 @@ export interface Word {
 
 /** A quoted string can contain spaces. Parentheses and braces start a new word. */
 export function getWordBeforeCaret(query: string, caret: number): Word {
-  const before = query.slice(0, caret);
-  const text = /(?:"(?:\\.|[^"\\])*"?|[^\s"(){}])*$/.exec(before)?.[0] ?? '';
+  const textBeforeCaret = query.slice(0, caret);
+  const text = /(?:"(?:\\.|[^"\\])*"?|[^\s"(){}])*$/.exec(textBeforeCaret)?.[0] ?? '';
   const negationLength = /^[-!]/.test(text) ? 1 : 0;
   return { from: caret - text.length + negationLength, text: text.slice(negationLength) };
 }
@@ -85,8 +85,8 @@ const fetchAgentValues = async (keys: readonly string[]): Promise<string[]> =>
   (await Promise.all(keys.map((key) => fetchValues(`/api/v1/attributes/${key}/values?limit=50`)))).flat();
 
 /** Returns the names that start with `typed`, followed by those that contain it. */
-export function rankMatches(names: readonly string[], typed: string): string[] {
-  const term = typed.replaceAll('"', '').toLowerCase();
+export function rankMatches(names: readonly string[], typedText: string): string[] {
+  const term = typedText.replaceAll('"', '').toLowerCase();
   const rank = (name: string): number => {
     const offset = name.toLowerCase().indexOf(term);
     return offset === -1 ? 2 : offset === 0 ? 0 : 1;
@@ -95,8 +95,8 @@ export function rankMatches(names: readonly string[], typed: string): string[] {
 }
 
 /** Suggests stored operation names and attribute values that match `typed`. */
-const suggestStoredValues = async (typed: string): Promise<Suggestion[]> =>
-  (await fetchMatchingConditions(typed.replaceAll('"', '')))
+const suggestStoredValues = async (typedText: string): Promise<Suggestion[]> =>
+  (await fetchMatchingConditions(typedText.replaceAll('"', '')))
     .filter(({ condition }) => !condition.startsWith('service:'))
     .map(({ condition }) => ({
       text: `${condition} `,
@@ -104,24 +104,25 @@ const suggestStoredValues = async (typed: string): Promise<Suggestion[]> =>
     }));
 
 /** Suggests the saved searches whose names match `typed`, or all of them if it is empty. */
-export const suggestSavedSearches = (saved: readonly SavedSearch[], typed: string): Suggestion[] =>
-  saved
-    .filter(({ name }) => typed === '' || name?.toLowerCase().includes(typed.toLowerCase()) === true)
+export const suggestSavedSearches = (savedMatches: readonly SavedSearch[], typedText: string): Suggestion[] =>
+  savedMatches
+    .filter(({ name }) => typedText === '' || name?.toLowerCase().includes(typedText.toLowerCase()) === true)
     .map(({ q, name }) => ({ text: q, description: name ?? 'searched before' }));
 
 /** Returns completions for `word`. The whole `query` is needed because operation names depend on its service. */
 export async function getSuggestions(query: string, word: Word): Promise<Suggestion[]> {
-  const saved = query.trim() === word.text ? suggestSavedSearches(savedSearches.peek(), word.text) : [];
+  const savedMatches = query.trim() === word.text ? suggestSavedSearches(savedSearches.peek(), word.text) : [];
   const conditions = (await suggestConditions(query, word)).filter(({ text }) =>
-    saved.every((suggestion) => suggestion.text !== text),
+    savedMatches.every((suggestion) => suggestion.text !== text),
   );
-  return [...saved, ...conditions];
+  return [...savedMatches, ...conditions];
 }
 
 async function suggestConditions(query: string, word: Word): Promise<Suggestion[]> {
-  const [, field = '', operator = '', typed = ''] = /^("(?:\\.|[^"\\])*"|[^\s:=<>"]+)(:|=)(.*)$/s.exec(word.text) ?? [];
+  const [, field = '', operator = '', typedText = ''] =
+    /^("(?:\\.|[^"\\])*"|[^\s:=<>"]+)(:|=)(.*)$/s.exec(word.text) ?? [];
   const suggestValues = (names: readonly string[], description: string): Suggestion[] =>
-    rankMatches(names, typed).map((name) => ({
+    rankMatches(names, typedText).map((name) => ({
       text: `${field}${operator}${formatQueryValue(name)} `,
       description,
     }));
@@ -162,7 +163,7 @@ async function suggestConditions(query: string, word: Word): Promise<Suggestion[
     suggestions = suggestValues(await fetchAgentValues(agentAttributeKeys[field] ?? []), '');
   else if (field === 'operation' || field === 'name') {
     if (service === null)
-      return (await suggestStoredValues(typed))
+      return (await suggestStoredValues(typedText))
         .filter(({ text }) => text.startsWith('operation:'))
         .map(({ text, description }) => ({ text: text.replace('operation:', field + operator), description }))
         .slice(0, maxSuggestions);
@@ -175,7 +176,7 @@ async function suggestConditions(query: string, word: Word): Promise<Suggestion[
   } else if (operator === '=' && field !== '*') {
     const key = field.startsWith('"') ? (JSON.parse(field) as string) : field;
     const path = `/api/v1/attributes/${encodeURIComponent(key)}/values?limit=50`;
-    const prefix = encodeURIComponent(typed.replaceAll('"', ''));
+    const prefix = encodeURIComponent(typedText.replaceAll('"', ''));
     const prefixMatches = prefix === '' ? [] : await fetchValues(`${path}&prefix=${prefix}`);
     suggestions = suggestValues(prefixMatches.length > 0 ? prefixMatches : await fetchValues(path), '');
   } else return [];

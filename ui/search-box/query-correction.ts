@@ -51,15 +51,17 @@ async function correctWord(tokens: readonly string[], index: number, lookup: Con
   const word = tokens[index] ?? '';
   if (validConditionPattern.test(word)) return { options: [word], length: 1 };
   const [, negation = '', field = '', value = ''] = /^([-!]?)(?:([^:"]+):)?(.*)$/s.exec(word) ?? [];
-  const next = tokens.slice(index + 1).findIndex((token) => validConditionPattern.test(token) || token.includes(':'));
-  const bareWords = [value, ...tokens.slice(index + 1, next === -1 ? undefined : index + 1 + next)].slice(
-    0,
-    maxPhraseWords,
-  );
+  const nextConditionOffset = tokens
+    .slice(index + 1)
+    .findIndex((token) => validConditionPattern.test(token) || token.includes(':'));
+  const bareWords = [
+    value,
+    ...tokens.slice(index + 1, nextConditionOffset === -1 ? undefined : index + 1 + nextConditionOffset),
+  ].slice(0, maxPhraseWords);
   for (let length = bareWords.length; length > 0; length -= 1) {
     const matches = await lookup(bareWords.slice(0, length).join(' ').replaceAll('"', ''));
-    const exact = matches.filter(({ isExact }) => isExact);
-    const candidates = length === 1 && exact.length === 0 && field === '' ? matches : exact;
+    const exactMatches = matches.filter(({ isExact }) => isExact);
+    const candidates = length === 1 && exactMatches.length === 0 && field === '' ? matches : exactMatches;
     // For `tenant:acme`, prefer `tenant.id` over other attributes with the same value.
     const fieldMatches = candidates.filter(({ condition }) => condition.startsWith(field));
     const options = (fieldMatches.length > 0 ? fieldMatches : candidates).map(({ condition }) => negation + condition);

@@ -34,15 +34,15 @@ const inputElement = signal<HTMLInputElement | null>(null);
 /** Configures the search box while the calling view is mounted. */
 export function useSearchBox(config: SearchBoxConfig): void {
   const { label, text, isQuery = false } = config;
-  const latest = useRef(config);
-  latest.current = config;
+  const latestConfig = useRef(config);
+  latestConfig.current = config;
   useEffect(() => {
     activeConfig.value = {
       label,
       text,
       isQuery,
-      onType: (typed) => latest.current.onType?.(typed),
-      onEnter: (typed) => latest.current.onEnter(typed),
+      onType: (typedText) => latestConfig.current.onType?.(typedText),
+      onEnter: (typedText) => latestConfig.current.onEnter(typedText),
     };
   }, [label, text, isQuery]);
   useEffect(() => () => void (activeConfig.value = defaultConfig), []);
@@ -75,11 +75,11 @@ export function SearchBox() {
       role="search"
       onSubmit={(event) => {
         event.preventDefault();
-        const typed = inputRef.current?.value.trim() ?? '';
-        const traceId = parsePastedTraceId(typed);
+        const typedText = inputRef.current?.value.trim() ?? '';
+        const traceId = parsePastedTraceId(typedText);
         inputRef.current?.blur();
-        if (isQuery) recordTypedQuery(typed);
-        if (traceId === null) onEnter(typed);
+        if (isQuery) recordTypedQuery(typedText);
+        if (traceId === null) onEnter(typedText);
         else navigate(`/ui/trace/${traceId}`);
       }}
     >

@@ -32,11 +32,11 @@ export async function fetchBaselines(
  * Falls back to the baseline without an address.
  */
 export function findBaseline(
-  calls: readonly OperationBaseline[],
+  baselines: readonly OperationBaseline[],
   kind: string,
   attributes: readonly { readonly value: string }[],
 ): OperationBaseline | null {
-  const sameKind = calls.filter((baseline) => baseline.kind === (kind || 'unspecified'));
+  const sameKind = baselines.filter((baseline) => baseline.kind === (kind || 'unspecified'));
   const values = new Set(attributes.map(({ value }) => value));
   return sameKind.find(({ to }) => to !== '' && values.has(to)) ?? sameKind.find(({ to }) => to === '') ?? null;
 }

@@ -5,21 +5,21 @@ import { request } from '../api.ts';
 import { ErrorMessage } from './error-message.tsx';
 
 export function lazy<Props extends object>(load: () => Promise<ComponentType<Props>>): ComponentType<Props> {
-  let loaded: ComponentType<Props> | null = null;
+  let loadedComponent: ComponentType<Props> | null = null;
   return function Lazy(props: Props) {
     const [error, setError] = useState<unknown>(null);
     const [, setIsLoaded] = useState(false);
     useEffect(() => {
-      if (loaded !== null) return;
+      if (loadedComponent !== null) return;
       load().then(
         (view) => {
-          loaded = view;
+          loadedComponent = view;
           setIsLoaded(true);
         },
         () => void diagnoseLoadFailure().then(setError),
       );
     }, []);
-    const View = loaded;
+    const View = loadedComponent;
     if (View !== null) return <View {...props} />;
     return error === null ? null : (
       <div class="page">

@@ -9,13 +9,13 @@ export function PeriodButtons() {
   const { from = null, to = null } = currentLocation.value.parameters;
   return (
     <div class="choices" role="group" aria-label="How far back">
-      {Object.entries(periodPresets).map(([length, { words }]) => (
+      {Object.entries(periodPresets).map(([preset, { label }]) => (
         <button
-          key={length}
-          aria-pressed={last === length}
-          onClick={() => replaceParameters({ last: length === defaultPreset ? null : length, from: null, to: null })}
+          key={preset}
+          aria-pressed={last === preset}
+          onClick={() => replaceParameters({ last: preset === defaultPreset ? null : preset, from: null, to: null })}
         >
-          {words === 'hour' || words === 'day' ? `1 ${words}` : words}
+          {label === 'hour' || label === 'day' ? `1 ${label}` : label}
         </button>
       ))}
       <TimeRangePicker

@@ -10,11 +10,11 @@ import { copyToClipboard } from '../shell/clipboard.ts';
 import { minuteMs } from '../../src/common/units.ts';
 
 export const periodPresets = {
-  '15m': { ms: 15 * minuteMs, words: '15 min' },
-  '1h': { ms: 60 * minuteMs, words: 'hour' },
-  '6h': { ms: 360 * minuteMs, words: '6 h' },
-  '1d': { ms: 1_440 * minuteMs, words: 'day' },
-  '7d': { ms: 7 * 1_440 * minuteMs, words: '7 days' },
+  '15m': { ms: 15 * minuteMs, label: '15 min' },
+  '1h': { ms: 60 * minuteMs, label: 'hour' },
+  '6h': { ms: 360 * minuteMs, label: '6 h' },
+  '1d': { ms: 1_440 * minuteMs, label: 'day' },
+  '7d': { ms: 7 * 1_440 * minuteMs, label: '7 days' },
 } as const;
 export type PeriodPreset = keyof typeof periodPresets;
 export const defaultPreset: PeriodPreset = '1h';
@@ -65,14 +65,14 @@ export function getPeriod({ parameters }: UiLocation): Period {
       getParameters: () => ({ from, to }),
     };
   }
-  const length = Object.hasOwn(periodPresets, last) ? (last as PeriodPreset) : defaultPreset;
+  const preset = Object.hasOwn(periodPresets, last) ? (last as PeriodPreset) : defaultPreset;
   return {
-    last: length,
-    key: length,
-    label: `in the last ${periodPresets[length].words}`,
-    lengthMs: periodPresets[length].ms,
+    last: preset,
+    key: preset,
+    label: `in the last ${periodPresets[preset].label}`,
+    lengthMs: periodPresets[preset].ms,
     endMs: null,
-    getParameters: () => ({ from: toAlignedRelativeTime(length) }),
+    getParameters: () => ({ from: toAlignedRelativeTime(preset) }),
   };
 }
 
@@ -83,8 +83,8 @@ export interface EffectivePeriod {
   readonly label: string;
 }
 
-/** An empty start shorter than this fraction of the period is ignored. */
-const negligibleShare = 1 / 20;
+/** If the first span arrives within this fraction of the period, the whole period is considered to have data. */
+const negligibleFraction = 1 / 20;
 const minPeriodMs = 10_000;
 
 /** `firstMs` is the time of the first span. */
@@ -94,7 +94,7 @@ export function getEffectivePeriod(
   nowMs: number = Date.now(),
 ): EffectivePeriod {
   const end = endMs ?? nowMs;
-  if (firstMs === null || firstMs - (end - lengthMs) < negligibleShare * lengthMs) return { ms: lengthMs, label };
+  if (firstMs === null || firstMs - (end - lengthMs) < negligibleFraction * lengthMs) return { ms: lengthMs, label };
   const startLabel = formatClock(firstMs, settings.value.zone, nowMs);
   return { ms: Math.max(minPeriodMs, end - firstMs), label: endMs === null ? `since ${startLabel}` : label };
 }
@@ -117,6 +117,6 @@ export function buildTracesLink(query: string): string {
 
 /** Copies a link with an absolute time range, so that it shows the same data later. */
 export function copyPeriodLink(fromMs: number, endMs: number): void {
-  const pinned = withParameters(currentLocation.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
-  void copyToClipboard(getNodeUrl() + formatUrl(pinned), 'the link to what you see');
+  const absoluteLocation = withParameters(currentLocation.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
+  void copyToClipboard(getNodeUrl() + formatUrl(absoluteLocation), 'the link to what you see');
 }

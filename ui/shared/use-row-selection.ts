@@ -3,8 +3,8 @@ import type { RefObject } from 'preact';
 import { useState } from 'preact/hooks';
 
 /**
- * Returns the index of the selected row, and a function that selects another. It clamps the index to the `rowCount` children of
- * `container`, and scrolls that child into view.
+ * Returns the index of the selected row, and a function that selects a row. The function clamps the index to the
+ * `rowCount` children of `container`, and scrolls that child into view.
  */
 export function useRowSelection(
   container: RefObject<HTMLElement | null>,

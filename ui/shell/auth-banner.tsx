@@ -5,7 +5,7 @@ import { clearStoredToken, saveToken, authError } from '../token.ts';
 
 export function AuthBanner() {
   const input = useRef<HTMLInputElement>(null);
-  const [showsTokenInput, setShowsTokenInput] = useState(false);
+  const [isTokenInputVisible, setIsTokenInputVisible] = useState(false);
   const error = authError.value;
   if (error === null) return null;
   const submit = (event: Event): void => {
@@ -13,7 +13,7 @@ export function AuthBanner() {
     const token = input.current?.value.trim() ?? '';
     if (token !== '') saveToken(token);
   };
-  const link = getSignInLink();
+  const signInLink = getSignInLink();
   const isForbidden = error.code === 'forbidden';
   const isForbiddenUser = isForbidden && currentUser.value !== null;
   return (
@@ -21,15 +21,15 @@ export function AuthBanner() {
       <span role="alert">
         {isForbidden
           ? `${isForbiddenUser ? 'You may not do this' : 'Your token does not allow this'}: ${error.message}.`
-          : formatAuthPrompt(error.message, link !== null)}
+          : formatAuthPrompt(error.message, signInLink !== null)}
       </span>
-      {link === null || isForbidden ? null : (
+      {signInLink === null || isForbidden ? null : (
         // Clear the tab's token, which would take precedence over the session.
-        <a href={link} onClick={clearStoredToken}>
+        <a href={signInLink} onClick={clearStoredToken}>
           Sign in
         </a>
       )}
-      {link === null || showsTokenInput ? (
+      {signInLink === null || isTokenInputVisible ? (
         <>
           <input
             ref={input}
@@ -42,7 +42,7 @@ export function AuthBanner() {
           <button type="submit">use this token</button>
         </>
       ) : (
-        <button type="button" class="bare" onClick={() => setShowsTokenInput(true)}>
+        <button type="button" class="bare" onClick={() => setIsTokenInputVisible(true)}>
           use a token
         </button>
       )}

@@ -42,12 +42,12 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
   return (
     <dialog ref={dialog} class="help" aria-label="Keys and settings" onClose={() => (isHelpOpen.value = false)}>
       {Array.from(shortcutGroups, ([group, shortcuts]) => {
-        const active = Object.entries(shortcuts).filter(([action]) => hasHandler(action));
-        return active.length === 0 ? null : (
+        const activeShortcuts = Object.entries(shortcuts).filter(([action]) => hasHandler(action));
+        return activeShortcuts.length === 0 ? null : (
           <div key={group}>
             <h2>{groupNames[group as ShortcutGroup]}</h2>
             <section>
-              {active.map(([action, { keys, description }]) => (
+              {activeShortcuts.map(([action, { keys, description }]) => (
                 <div key={action}>
                   <span>
                     {keys.map((key) => (

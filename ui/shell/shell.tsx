@@ -87,7 +87,7 @@ export function Shell() {
             There is no page at {path}. <a href="/ui/">Go to the traces</a>
           </p>
         ) : (
-          <View key={`${path} ${isStale()} ${tokenVersion.value}`} path={match?.parameters ?? {}} />
+          <View key={`${path} ${isStaleReadEnabled()} ${tokenVersion.value}`} path={match?.parameters ?? {}} />
         )}
       </main>
       <HelpDialog>
@@ -144,11 +144,11 @@ function summarizeCluster(): StatusSummary {
   if (status === null) return { severity: '', text: 'asking the node' };
   const { leader, members, mode, voterSets } = status;
   const voterCount = new Set(voterSets.flat()).size;
-  const connectedVoters = members.filter(({ connected, voter }) => connected && voter).length;
-  const availability = `${connectedVoters} of ${pluralize(voterCount, 'node')}`;
+  const connectedVoterCount = members.filter(({ connected, voter }) => connected && voter).length;
+  const availability = `${connectedVoterCount} of ${pluralize(voterCount, 'node')}`;
   if (leader === null)
     return { severity: 'warn', text: `no leader · ${availability}${mode === 'ap' ? '' : ' · writes wait'}` };
-  return { severity: connectedVoters === voterCount ? 'good' : 'warn', text: `${leader} leads · ${availability}` };
+  return { severity: connectedVoterCount === voterCount ? 'good' : 'warn', text: `${leader} leads · ${availability}` };
 }
 
 /** The cluster status in the corner of every page. */
@@ -167,12 +167,12 @@ function ClusterStatusPill() {
 }
 
 // Without a quorum, a node cannot confirm that its data is complete. The user can then opt in to stale reads:
-// `consistency=stale` in the URL is sent with every request, and a banner says so.
+// `consistency=stale` in the URL is sent with every request, and a banner shows that this mode is active.
 
-const isStale = (): boolean => currentLocation.value.parameters['consistency'] === 'stale';
+const isStaleReadEnabled = (): boolean => currentLocation.value.parameters['consistency'] === 'stale';
 
 function StaleReadBanner() {
-  if (!isStale()) return null;
+  if (!isStaleReadEnabled()) return null;
   const status = cluster.value;
   const hasLeader = status !== null && status.leader !== null;
   return (

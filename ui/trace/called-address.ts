@@ -13,19 +13,19 @@ const decoder = new TextDecoder();
 export function findCalledAddress(span: WireReader, kind: number): readonly [start: number, end: number] {
   const { bytes } = span;
   const decodeRange = (range: readonly [number, number]): string => decoder.decode(bytes.subarray(...range));
-  let best: readonly [number, number] = [0, 0];
+  let bestRange: readonly [number, number] = [0, 0];
   let bestRank = Infinity;
   for (const [start, end] of scanFields(span, attributesTag)) {
     if (bytes[start] === firstFieldTag && !isAddressKeyLength(bytes[start + 1] as number)) continue;
-    const value = findLastField(new WireReader(bytes, start, end), valueTag);
-    const text = findLastField(new WireReader(bytes, ...value), firstFieldTag);
+    const valueRange = findLastField(new WireReader(bytes, start, end), valueTag);
+    const stringRange = findLastField(new WireReader(bytes, ...valueRange), firstFieldTag);
     const rank = rankAddress(
       kind,
       decodeRange(findLastField(new WireReader(bytes, start, end), firstFieldTag)),
-      decodeRange(text),
+      decodeRange(stringRange),
     );
     // On a tie, the last attribute wins.
-    if (rank !== null && rank <= bestRank) [best, bestRank] = [text, rank];
+    if (rank !== null && rank <= bestRank) [bestRange, bestRank] = [stringRange, rank];
   }
-  return best;
+  return bestRange;
 }

@@ -25,30 +25,30 @@ export function computeCriticalPath(trace: Trace): CriticalPath {
   const fromNs = new Float64Array(count);
   const untilNs = new Float64Array(count);
   const root = findMainRoot(trace);
-  /** Spans to visit, as flattened (span, from, until) triples. */
+  /** Spans to visit, as flattened (span, start, end) triples. */
   const stack: number[] = root === none ? [] : [root, startNs[root] as number, getEndNs(trace, root)];
   while (stack.length > 0) {
-    const [span, from, until] = stack.splice(-3) as [number, number, number];
-    fromNs[span] = from;
-    untilNs[span] = until;
-    const calls = [...iterateChildren(trace, span)];
-    if (calls.length > 1) calls.sort((a, b) => getEndNs(trace, b) - getEndNs(trace, a));
+    const [span, pathStartNs, pathEndNs] = stack.splice(-3) as [number, number, number];
+    fromNs[span] = pathStartNs;
+    untilNs[span] = pathEndNs;
+    const children = [...iterateChildren(trace, span)];
+    if (children.length > 1) children.sort((a, b) => getEndNs(trace, b) - getEndNs(trace, a));
     let ownNs = 0;
-    let cursorNs = until;
-    for (const call of calls) {
-      if (cursorNs <= from) break;
-      const end = getEndNs(trace, call);
+    let cursorNs = pathEndNs;
+    for (const child of children) {
+      if (cursorNs <= pathStartNs) break;
+      const childEndNs = getEndNs(trace, child);
       // A consumer that outlives its parent is asynchronous, so the parent did not wait for it.
-      if (isConsumer(kind[call] as number) && end > getEndNs(trace, span)) continue;
-      const callUntil = Math.min(end, until);
-      const callFrom = Math.max(startNs[call] as number, from);
-      // The call overlapped a sibling that finished later, or took no time.
-      if (callUntil > cursorNs || callFrom >= callUntil) continue;
-      ownNs += cursorNs - callUntil;
-      stack.push(call, callFrom, callUntil);
-      cursorNs = callFrom;
+      if (isConsumer(kind[child] as number) && childEndNs > getEndNs(trace, span)) continue;
+      const childUntilNs = Math.min(childEndNs, pathEndNs);
+      const childFromNs = Math.max(startNs[child] as number, pathStartNs);
+      // The child overlapped a sibling that finished later, or has zero duration.
+      if (childUntilNs > cursorNs || childFromNs >= childUntilNs) continue;
+      ownNs += cursorNs - childUntilNs;
+      stack.push(child, childFromNs, childUntilNs);
+      cursorNs = childFromNs;
     }
-    selfNs[span] = ownNs + Math.max(0, cursorNs - from);
+    selfNs[span] = ownNs + Math.max(0, cursorNs - pathStartNs);
   }
   const subtreeNs = selfNs.slice();
   for (let position = count - 1; position >= 0; position -= 1) {

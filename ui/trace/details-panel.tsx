@@ -32,7 +32,7 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
   const rows = state.rows.value;
   if (span === none || rows === null) return null;
   const size = rows.size[row] ?? 1;
-  const from = rows.from[row] ?? 0;
+  const firstMember = rows.from[row] ?? 0;
   const { trace } = loaded;
   // Until the user sets a width, the panel scales with the window.
   const width = settings.value.detailsWidth ?? Math.round(Math.min(760, Math.max(380, 0.3 * innerWidth)));
@@ -63,7 +63,7 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
           </button>
         </header>
         {size > 1 ? (
-          <GroupDetails trace={trace} members={rows.members.slice(from, from + size)} state={state} />
+          <GroupDetails trace={trace} members={rows.members.slice(firstMember, firstMember + size)} state={state} />
         ) : (
           <SingleSpanDetails key={span} span={span} state={state} loaded={loaded} liveFeatures={liveFeatures} />
         )}
@@ -82,11 +82,11 @@ function GroupDetails({
   readonly state: TraceState;
 }) {
   const byDuration = members.toSorted((a, b) => (trace.durationNs[a] ?? 0) - (trace.durationNs[b] ?? 0));
-  const getQuantileNs = (share: number): number =>
-    trace.durationNs[byDuration[Math.floor(share * (members.length - 1))] ?? 0] ?? 0;
+  const getQuantileNs = (quantile: number): number =>
+    trace.durationNs[byDuration[Math.floor(quantile * (members.length - 1))] ?? 0] ?? 0;
   const sumNs = members.reduce((sum, span) => sum + (trace.durationNs[span] ?? 0), 0);
-  const failed = members.filter((span) => trace.isError[span] === 1);
-  const [slowest = none, firstFailed = none] = [byDuration.at(-1), failed[0]];
+  const failedSpans = members.filter((span) => trace.isError[span] === 1);
+  const [slowest = none, firstFailed = none] = [byDuration.at(-1), failedSpans[0]];
   return (
     <>
       <p>
@@ -101,11 +101,11 @@ function GroupDetails({
           </button>
         </DetailRow>
         <DetailRow name="Failed">
-          {failed.length === 0 ? (
+          {failedSpans.length === 0 ? (
             'none'
           ) : (
             <button class="bare error" onClick={() => state.select(firstFailed)}>
-              ✕ {failed.length}
+              ✕ {failedSpans.length}
             </button>
           )}
         </DetailRow>
@@ -147,7 +147,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
     operation: getSpanName(trace, span),
     kind: spanKindNames[trace.kind[span] ?? 0] ?? '',
   };
-  const groupLink = (key: string): string => buildSimilarSpansLink(key, { ...identity, startMs });
+  const buildGroupLink = (key: string): string => buildSimilarSpansLink(key, { ...identity, startMs });
   const pattern = useMemo(() => compileFilter(filter), [filter]);
   const renderEvents = (events: readonly SpanEvent[]) =>
     events.map((event, index) => (
@@ -156,7 +156,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
         title={`${event.name || 'Event'} after ${formatDuration(Number(event.timeNs - reportedStartNs))}`}
         attributes={event.attributes}
         pattern={pattern}
-        buildGroupLink={groupLink}
+        buildGroupLink={buildGroupLink}
         showsWhenEmpty={pattern === null}
       />
     ));
@@ -233,7 +233,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
           />
           {/* Newest first, because the last exception is the cause of the failure. */}
           {renderEvents(details.events.filter(isException).toReversed())}
-          <Attributes title="Span" attributes={details.attributes} pattern={pattern} buildGroupLink={groupLink} />
+          <Attributes title="Span" attributes={details.attributes} pattern={pattern} buildGroupLink={buildGroupLink} />
           {renderEvents(details.events.filter((event) => !isException(event)))}
           {details.links.map((link) => (
             <section key={link.traceId + link.spanId}>
@@ -244,10 +244,15 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
               >
                 Span {link.spanId} of trace {link.traceId.slice(0, 8)}…
               </a>
-              <Attributes title="" attributes={link.attributes} pattern={pattern} buildGroupLink={groupLink} />
+              <Attributes title="" attributes={link.attributes} pattern={pattern} buildGroupLink={buildGroupLink} />
             </section>
           ))}
-          <Attributes title="Resource" attributes={details.resource} pattern={pattern} buildGroupLink={groupLink} />
+          <Attributes
+            title="Resource"
+            attributes={details.resource}
+            pattern={pattern}
+            buildGroupLink={buildGroupLink}
+          />
           <p class="quiet">
             {details.scope === '' ? '' : `Instrumented with ${details.scope}.`}{' '}
             {details.dropped > 0

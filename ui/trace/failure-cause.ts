@@ -24,11 +24,11 @@ export function findFailureCause(trace: Trace, columns: SpanColumns): FailureCau
  * Assumes that a span failed because of the last of its children to fail. The descent follows failed children, and
  * passes through successful ones only if no child failed.
  */
-function findDeepestFailure(trace: Trace, start: number): number {
+function findDeepestFailure(trace: Trace, startSpan: number): number {
   const { isError, descendantErrors } = trace;
   const rank = (span: number): number => (isError[span] === 1 ? 2 : (descendantErrors[span] as number) > 0 ? 1 : 0);
-  let deepest = start;
-  for (let current = start; ;) {
+  let deepest = startSpan;
+  for (let current = startSpan; ;) {
     let next = none;
     for (const child of iterateChildren(trace, current)) {
       const rankDifference = rank(child) - (next === none ? 0 : rank(next));

@@ -21,9 +21,9 @@ export function findSpans(columns: SpanColumns, text: string): Uint8Array {
       ? null
       : { key: encodeLowercase(term.slice(0, equalsIndex)), value: normalizeValue(term.slice(equalsIndex + 1)) };
   // Search for the key first, which rules out most spans.
-  const needle = attribute?.key ?? termBytes;
+  const requiredBytes = attribute?.key ?? termBytes;
   const matchesMessage = (page: Uint8Array, start: number, end: number, tag: number): boolean =>
-    containsIgnoreCase(needle, page, start, end) &&
+    containsIgnoreCase(requiredBytes, page, start, end) &&
     (attribute === null ||
       containsIgnoreCase(termBytes, page, start, end) ||
       hasAttribute(new WireReader(page, start, end), tag, attribute));
@@ -55,8 +55,8 @@ function hasAttribute(message: WireReader, tag: number, { key, value }: { key: U
   for (const [start, end] of scanFields(message, tag)) {
     // Fast path: the key is the first field, and its length rules out nearly all attributes.
     if (bytes[start] === keyTag && bytes[start + 1] !== key.length && key.length < 0x80) continue;
-    const [from, to] = findLastField(new WireReader(bytes, start, end), keyTag);
-    if (to - from !== key.length || !containsIgnoreCase(key, bytes, from, to)) continue;
+    const [keyStart, keyEnd] = findLastField(new WireReader(bytes, start, end), keyTag);
+    if (keyEnd - keyStart !== key.length || !containsIgnoreCase(key, bytes, keyStart, keyEnd)) continue;
     if (value === '') return true;
     const valueRange = findLastField(new WireReader(bytes, start, end), valueTag);
     if (normalizeValue(formatAnyValue(readMessage(anyValue, new WireReader(bytes, ...valueRange)))) === value)
@@ -68,16 +68,17 @@ function hasAttribute(message: WireReader, tag: number, { key, value }: { key: U
 const toLowerAscii = (byte: number): number => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte);
 const encodeLowercase = (text: string): Uint8Array => new TextEncoder().encode(text).map(toLowerAscii);
 
-function containsIgnoreCase(needle: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
-  const [first = 0] = needle;
-  const upper = first >= 0x61 && first <= 0x7a ? first - 0x20 : first;
-  const last = end - needle.length;
-  for (let offset = start; offset <= last; offset += 1) {
+function containsIgnoreCase(substring: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
+  const [firstByte = 0] = substring;
+  const firstByteUpper = firstByte >= 0x61 && firstByte <= 0x7a ? firstByte - 0x20 : firstByte;
+  const lastOffset = end - substring.length;
+  for (let offset = start; offset <= lastOffset; offset += 1) {
     const byte = bytes[offset];
-    if (byte !== first && byte !== upper) continue;
+    if (byte !== firstByte && byte !== firstByteUpper) continue;
     let length = 1;
-    while (length < needle.length && toLowerAscii(bytes[offset + length] as number) === needle[length]) length += 1;
-    if (length === needle.length) return true;
+    while (length < substring.length && toLowerAscii(bytes[offset + length] as number) === substring[length])
+      length += 1;
+    if (length === substring.length) return true;
   }
   return false;
 }

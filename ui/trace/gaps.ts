@@ -13,10 +13,10 @@ export interface Gap {
 }
 
 /** Minimum length of a gap as a fraction of the root's duration, so there are at most ten gaps. */
-const minGapShare = 0.1;
+const minGapFraction = 0.1;
 
 export function findGaps(trace: Trace, { root, selfNs, fromNs, untilNs }: CriticalPath): Gap[] {
-  const minGapNs = root === none ? 0 : (trace.durationNs[root] as number) * minGapShare;
+  const minGapNs = root === none ? 0 : (trace.durationNs[root] as number) * minGapFraction;
   if (minGapNs === 0) return [];
   const { count, parent, operation } = trace;
   const operationHasChildren = new Uint8Array(trace.operationCount);
@@ -29,9 +29,9 @@ export function findGaps(trace: Trace, { root, selfNs, fromNs, untilNs }: Critic
     const addGap = (gapEndNs: number): void => {
       if (gapEndNs - gapStartNs >= minGapNs) gaps.push({ span, fromNs: gapStartNs, untilNs: gapEndNs });
     };
-    for (const call of iterateChildren(trace, span)) {
-      addGap(Math.min(endNs, trace.startNs[call] as number));
-      gapStartNs = Math.max(gapStartNs, getEndNs(trace, call));
+    for (const child of iterateChildren(trace, span)) {
+      addGap(Math.min(endNs, trace.startNs[child] as number));
+      gapStartNs = Math.max(gapStartNs, getEndNs(trace, child));
     }
     addGap(endNs);
   }

@@ -30,8 +30,8 @@ export interface MedianTraceApi {
 }
 
 function createApi(root: RootOperation): MedianTraceApi {
-  const hour = getSurroundingHourParameters(root);
-  const parameters = { ...hour, q: `${hour.q} -error` };
+  const hourParameters = getSurroundingHourParameters(root);
+  const parameters = { ...hourParameters, q: `${hourParameters.q} -error` };
   return {
     count: () => getJson('/api/v1/traces/histogram', parameters),
     search: (over, upTo) => getJson('/api/v1/traces', { ...parameters, over, upTo, limit: pageSize }),
@@ -58,9 +58,9 @@ export async function findMedianTrace(
     bucket += 1;
   }
   const { traces } = await api.search(bucket === 0 ? 0 : 2 ** (bucket - 1), 2 ** bucket);
-  const others = traces.filter(({ traceId }) => traceId !== excluded.traceId);
-  others.sort((a, b) => Number(a.durationNs) - Number(b.durationNs));
+  const candidates = traces.filter(({ traceId }) => traceId !== excluded.traceId);
+  candidates.sort((a, b) => Number(a.durationNs) - Number(b.durationNs));
   // The page is a sample of the bucket, so pick the same relative rank within it.
-  const median = others[Math.floor((rank / (counts[bucket] ?? 1)) * others.length)];
+  const median = candidates[Math.floor((rank / (counts[bucket] ?? 1)) * candidates.length)];
   return median === undefined ? null : { traceId: median.traceId, count };
 }

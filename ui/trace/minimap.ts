@@ -10,7 +10,7 @@ const emptyCell = 0;
 
 export interface MinimapCells {
   readonly width: number;
-  readonly levels: number;
+  readonly levelCount: number;
   /** For each cell, level by level: the service's string ID plus 1, or 0 if the cell is empty. */
   readonly service: Uint32Array;
   /** 1 for each column in which a failed span starts. */
@@ -24,33 +24,37 @@ export function rasterizeTrace(trace: Trace, width: number, maxLevels: number): 
   const { order, depth, startNs, service, isError, lengthNs } = trace;
   let maxDepth = 0;
   for (const spanDepth of depth) maxDepth = Math.max(maxDepth, spanDepth);
-  const levels = Math.min(maxLevels, maxDepth + 1);
-  const cells = new Uint32Array(width * levels);
+  const levelCount = Math.min(maxLevels, maxDepth + 1);
+  const cells = new Uint32Array(width * levelCount);
   const errors = new Uint8Array(width);
   /** Union-find pointers to the next free cell of the same level. Each level ends with a sentinel cell. */
-  const free = Uint32Array.from({ length: (width + 1) * levels }, (_, index) => index);
-  const nextFree = (from: number): number => {
+  const freeLinks = Uint32Array.from({ length: (width + 1) * levelCount }, (_, index) => index);
+  const findNextFree = (from: number): number => {
     let index = from;
-    while (free[index] !== index) {
-      free[index] = free[free[index] as number] as number;
-      index = free[index] as number;
+    while (freeLinks[index] !== index) {
+      freeLinks[index] = freeLinks[freeLinks[index] as number] as number;
+      index = freeLinks[index] as number;
     }
     return index;
   };
   const scale = lengthNs === 0 ? 0 : width / lengthNs;
   for (const span of order) {
-    const first = Math.min(width - 1, Math.floor((startNs[span] as number) * scale));
-    if (isError[span] === 1) errors[first] = 1;
+    const firstColumn = Math.min(width - 1, Math.floor((startNs[span] as number) * scale));
+    if (isError[span] === 1) errors[firstColumn] = 1;
     const level = depth[span] as number;
-    if (level >= levels) continue;
-    const last = Math.max(first, Math.min(width - 1, Math.ceil(getEndNs(trace, span) * scale) - 1));
+    if (level >= levelCount) continue;
+    const lastColumn = Math.max(firstColumn, Math.min(width - 1, Math.ceil(getEndNs(trace, span) * scale) - 1));
     const levelOffset = level * (width + 1);
-    for (let index = nextFree(levelOffset + first); index <= levelOffset + last; index = nextFree(index)) {
+    for (
+      let index = findNextFree(levelOffset + firstColumn);
+      index <= levelOffset + lastColumn;
+      index = findNextFree(index)
+    ) {
       cells[index - level] = (service[span] as number) + 1;
-      free[index] = index + 1;
+      freeLinks[index] = index + 1;
     }
   }
-  return { width, levels, service: cells, errors };
+  return { width, levelCount, service: cells, errors };
 }
 
 /** Returns the height in px that shows all levels, up to a maximum. */
@@ -64,7 +68,7 @@ interface MinimapTheme {
   readonly palette: Palette;
 }
 
-const errorHeight = 4;
+const errorMarkerHeightPx = 4;
 
 export class Minimap {
   readonly #canvas: HTMLCanvasElement;
@@ -93,7 +97,7 @@ export class Minimap {
       if (offscreenCtx !== null)
         drawCells(
           offscreenCtx,
-          rasterizeTrace(trace, width, Math.floor((height - errorHeight - 6) / 2)),
+          rasterizeTrace(trace, width, Math.floor((height - errorMarkerHeightPx - 6) / 2)),
           height,
           theme,
         );
@@ -135,9 +139,9 @@ function drawCells(
   height: number,
   { colors, palette }: MinimapTheme,
 ): void {
-  const { width, levels, service, errors } = cells;
-  const levelHeight = Math.min(6, (height - errorHeight - 6) / levels);
-  for (let level = 0; level < levels; level += 1)
+  const { width, levelCount, service, errors } = cells;
+  const levelHeight = Math.min(6, (height - errorMarkerHeightPx - 6) / levelCount);
+  for (let level = 0; level < levelCount; level += 1)
     for (let from = 0; from < width;) {
       const cell = service[level * width + from] as number;
       let to = from + 1;
@@ -150,5 +154,5 @@ function drawCells(
     }
   ctx.fillStyle = palette.error;
   for (let index = 0; index < width; index += 1)
-    if (errors[index] === 1) ctx.fillRect(index - 0.5, height - errorHeight, 2, errorHeight);
+    if (errors[index] === 1) ctx.fillRect(index - 0.5, height - errorMarkerHeightPx, 2, errorMarkerHeightPx);
 }

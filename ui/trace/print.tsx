@@ -1,6 +1,6 @@
 /**
  * Print layout of a trace. On screen, only the visible rows exist and the bars are on a canvas, so a separate list is
- * rendered for the duration of printing.
+ * rendered while the page is being printed.
  */
 import { render } from 'preact';
 import { useEffect } from 'preact/hooks';
@@ -45,18 +45,18 @@ function PrintedRows({ trace, rows, range }: { readonly trace: Trace; readonly r
   return (
     <>
       {rows.span.slice(0, maxPrintedRows).map((span, row) => {
-        const from = rows.from[row] ?? 0;
-        const members = rows.members.slice(from, from + (rows.size[row] ?? 1));
+        const firstMember = rows.from[row] ?? 0;
+        const members = rows.members.slice(firstMember, firstMember + (rows.size[row] ?? 1));
         const sumNs = members.reduce((sum, member) => sum + (trace.durationNs[member] ?? 0), 0);
         const gap = rows.gaps.get(row);
-        const failed = members.filter((member) => trace.isError[member] === 1).length;
+        const errorCount = members.filter((member) => trace.isError[member] === 1).length;
         return (
           <li key={row}>
             <span style={{ 'padding-left': `${Math.min(rows.depth[row] ?? 0, 16) * 9}px` }}>
               <span class="quiet">{gap === undefined ? getServiceName(trace, span) : describeGap(gap)}</span>{' '}
               {gap === undefined ? formatCall(trace, span) : ''}
               {members.length > 1 ? `×${formatCount(members.length)}` : ''}
-              {failed > 0 ? <span class="error"> ✕ {formatCount(failed)}</span> : null}
+              {errorCount > 0 ? <span class="error"> ✕ {formatCount(errorCount)}</span> : null}
             </span>
             <span class="number">{gap === undefined ? formatDuration(sumNs) : ''}</span>
             <span>

@@ -59,8 +59,8 @@ export class RowElements {
   }
 
   #isMatch({ rows, matches }: Scene, row: number): boolean {
-    const from = rows.from[row] as number;
-    for (let memberIndex = from; memberIndex < from + (rows.size[row] as number); memberIndex += 1)
+    const firstMember = rows.from[row] as number;
+    for (let memberIndex = firstMember; memberIndex < firstMember + (rows.size[row] as number); memberIndex += 1)
       if (matches?.[rows.members[memberIndex] as number] === 1) return true;
     return false;
   }
@@ -116,21 +116,24 @@ function renderRow(
   setText(expander, isOpen === null ? '' : isOpen ? '▾' : '▸');
   const gap = rows.gaps.get(row);
   element.classList.toggle('gap', gap !== undefined);
-  const level = depth > maxIndentLevels ? `${depth} ` : '';
-  setText(service, level + (gap === undefined ? getServiceName(trace, span) : ''));
+  const depthPrefix = depth > maxIndentLevels ? `${depth} ` : '';
+  setText(service, depthPrefix + (gap === undefined ? getServiceName(trace, span) : ''));
   setText(name, gap === undefined ? formatCall(trace, span) : describeGap(gap));
   setText(times, size > 1 ? `×${formatCount(size)}` : '');
-  let ownErrors = 0;
+  let ownErrorCount = 0;
   let descendantErrors = 0;
-  const from = rows.from[row] as number;
-  for (let memberIndex = from; memberIndex < from + size; memberIndex += 1) {
-    ownErrors += trace.isError[rows.members[memberIndex] as number] as number;
+  const firstMember = rows.from[row] as number;
+  for (let memberIndex = firstMember; memberIndex < firstMember + size; memberIndex += 1) {
+    ownErrorCount += trace.isError[rows.members[memberIndex] as number] as number;
     descendantErrors += trace.descendantErrors[rows.members[memberIndex] as number] as number;
   }
   // A collapsed row always shows the number of errors that it hides.
-  const hiddenErrors = isOpen === false ? descendantErrors : 0;
-  const errorCount = ownErrors + hiddenErrors;
-  setText(failed, errorCount === 0 ? '' : errorCount === 1 && ownErrors === 1 ? '✕' : `✕${formatCount(errorCount)}`);
-  failed.title = hiddenErrors > 0 ? `${formatCount(hiddenErrors)} failed below` : '';
+  const hiddenErrorCount = isOpen === false ? descendantErrors : 0;
+  const errorCount = ownErrorCount + hiddenErrorCount;
+  setText(
+    failed,
+    errorCount === 0 ? '' : errorCount === 1 && ownErrorCount === 1 ? '✕' : `✕${formatCount(errorCount)}`,
+  );
+  failed.title = hiddenErrorCount > 0 ? `${formatCount(hiddenErrorCount)} failed below` : '';
   setText(bar, describeRow(scene, row));
 }

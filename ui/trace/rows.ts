@@ -31,8 +31,8 @@ export interface Rows {
   /** The row of the parent span or enclosing group, or -1. */
   readonly parent: readonly number[];
   /**
-   * The spans of row r are the `size[r]` elements of `members` starting at `from[r]`. Size 1 is a single span. Size 0
-   * is a gap, whose `span` is the span that contains it.
+   * The spans of row r are the `size[r]` elements of `members` starting at `firstMember[r]`. Size 1 is a single span.
+   * Size 0 is a gap, whose `span` is the span that contains it.
    */
   readonly from: readonly number[];
   readonly size: readonly number[];
@@ -43,7 +43,7 @@ export interface Rows {
   readonly gaps: ReadonlyMap<number, Gap>;
 }
 
-/** The spans of one row: `size` elements of `members`, starting at `from`. */
+/** The spans of one row: `size` elements of `members`, starting at `firstMember`. */
 interface RowEntry {
   readonly from: number;
   readonly size: number;
@@ -69,8 +69,8 @@ class SiblingGrouper {
   groupChildren(span: number): RowEntry[] {
     const { isGrouped, visible } = this.#expansion;
     const { operation } = this.#trace;
-    const count = this.#countByOperation;
-    const next = this.#nextSlotByOperation;
+    const countByOperation = this.#countByOperation;
+    const nextSlotByOperation = this.#nextSlotByOperation;
     const { members } = this;
     const calls: number[] = [];
     for (const call of iterateChildren(this.#trace, span))
@@ -79,29 +79,29 @@ class SiblingGrouper {
       return calls.map((call) => ({ from: members.push(call) - 1, size: 1 }));
     for (const call of calls) {
       const operationId = operation[call] as number;
-      count[operationId] = (count[operationId] as number) + 1;
+      countByOperation[operationId] = (countByOperation[operationId] as number) + 1;
     }
     const entries: RowEntry[] = [];
     for (const call of calls) {
       const operationId = operation[call] as number;
-      const size = count[operationId] as number;
+      const size = countByOperation[operationId] as number;
       if (size < minGroupSize) {
         entries.push({ from: members.push(call) - 1, size: 1 });
         continue;
       }
-      if (next[operationId] === none) {
+      if (nextSlotByOperation[operationId] === none) {
         entries.push({ from: members.length, size });
-        next[operationId] = members.length;
+        nextSlotByOperation[operationId] = members.length;
         members.length += size;
       }
-      const slot = next[operationId] as number;
+      const slot = nextSlotByOperation[operationId] as number;
       members[slot] = call;
-      next[operationId] = slot + 1;
+      nextSlotByOperation[operationId] = slot + 1;
     }
     for (const call of calls) {
       const operationId = operation[call] as number;
-      count[operationId] = 0;
-      next[operationId] = none;
+      countByOperation[operationId] = 0;
+      nextSlotByOperation[operationId] = none;
     }
     return entries;
   }
@@ -114,7 +114,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
   const span: number[] = [];
   const depth: number[] = [];
   const parent: number[] = [];
-  const from: number[] = [];
+  const firstMember: number[] = [];
   const size: number[] = [];
   const isOpen: (boolean | null)[] = [];
   /** Entries still to be emitted, for an iterative depth-first traversal. */
@@ -142,37 +142,37 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
   push(getChildEntries(none), 0, none);
   for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     const { entry } = next;
-    const first = (entry.gap?.span ?? members[entry.from]) as number;
-    const row = span.push(first) - 1;
+    const firstSpan = (entry.gap?.span ?? members[entry.from]) as number;
+    const row = span.push(firstSpan) - 1;
     depth.push(next.depth);
     parent.push(next.parent);
-    from.push(entry.from);
+    firstMember.push(entry.from);
     size.push(entry.size);
     if (entry.gap !== undefined) {
       gaps.set(row, entry.gap);
       isOpen.push(null);
     } else if (entry.size > 1) {
-      const isShown = openGroups.has(first);
-      isOpen.push(isShown);
-      if (isShown)
+      const isGroupOpen = openGroups.has(firstSpan);
+      isOpen.push(isGroupOpen);
+      if (isGroupOpen)
         push(
           Array.from({ length: entry.size }, (_, index) => ({ from: entry.from + index, size: 1 })),
           next.depth + 1,
           row,
         );
-    } else if (hasVisibleChildren(first) || gapsBySpan.has(first)) {
-      isOpen.push(open[first] === 1);
-      if (open[first] === 1) push(getChildEntries(first), next.depth + 1, row);
+    } else if (hasVisibleChildren(firstSpan) || gapsBySpan.has(firstSpan)) {
+      isOpen.push(open[firstSpan] === 1);
+      if (open[firstSpan] === 1) push(getChildEntries(firstSpan), next.depth + 1, row);
     } else isOpen.push(null);
   }
-  return { count: span.length, span, depth, parent, from, size, members, isOpen, gaps };
+  return { count: span.length, span, depth, parent, from: firstMember, size, members, isOpen, gaps };
 }
 
 const initialRowBudget = 80;
 
 /**
- * Chooses what to expand when a trace opens: greedily the spans with the most critical-path time or with errors below
- * them, until the row budget is used. Groups stay collapsed, so there are never more rows than spans.
+ * Chooses which spans to expand when a trace opens. It greedily expands those with the most critical-path time or with
+ * errors below them, until the row budget is exhausted. Groups stay collapsed, so there are never more rows than spans.
  */
 export function computeInitialExpansion(
   trace: Trace,
@@ -182,11 +182,11 @@ export function computeInitialExpansion(
   const { firstChild, descendantErrors, lengthNs } = trace;
   const open = new Uint8Array(trace.count);
   const grouper = new SiblingGrouper(trace, { isGrouped, visible: null });
-  let rows = 0;
+  let rowCount = 0;
   /** Collapsed spans that could be expanded next. */
   const candidates: { readonly span: number; readonly weight: number }[] = [];
   const addCandidates = (entries: readonly RowEntry[]): void => {
-    rows += entries.length;
+    rowCount += entries.length;
     for (const { from, size } of entries) {
       const span = grouper.members[from] as number;
       if (size > 1 || firstChild[span] === none) continue;
@@ -196,14 +196,14 @@ export function computeInitialExpansion(
     }
   };
   addCandidates(grouper.groupChildren(none));
-  while (candidates.length > 0 && rows < initialRowBudget) {
-    let best = 0;
+  while (candidates.length > 0 && rowCount < initialRowBudget) {
+    let bestIndex = 0;
     for (let index = 1; index < candidates.length; index += 1)
-      if ((candidates[index]?.weight ?? 0) > (candidates[best]?.weight ?? 0)) best = index;
-    const [{ span } = { span: none }] = candidates.splice(best, 1);
+      if ((candidates[index]?.weight ?? 0) > (candidates[bestIndex]?.weight ?? 0)) bestIndex = index;
+    const [{ span } = { span: none }] = candidates.splice(bestIndex, 1);
     const children = grouper.groupChildren(span);
     // The root is always expanded.
-    if (rows + children.length > initialRowBudget && rows > 1) continue;
+    if (rowCount + children.length > initialRowBudget && rowCount > 1) continue;
     open[span] = 1;
     addCandidates(children);
   }
@@ -272,7 +272,7 @@ export function findRowForSpan({ count, from, size, members }: Rows, span: numbe
   return -1;
 }
 
-function sliceIncludes(members: readonly number[], from: number, size: number, span: number): boolean {
-  for (let index = from; index < from + size; index += 1) if (members[index] === span) return true;
+function sliceIncludes(members: readonly number[], offset: number, size: number, span: number): boolean {
+  for (let index = offset; index < offset + size; index += 1) if (members[index] === span) return true;
   return false;
 }

@@ -74,16 +74,16 @@ export async function findNextTrace(
   nowNs: bigint,
   search: SearchFunction = createSearch(root),
 ): Promise<string | null> {
-  let from = root.startNs + 1n;
-  let length = secondNs;
-  while (from <= nowNs) {
-    const { traces, next } = await search({ from, to: from + length - 1n, limit: pageSize });
+  let fromNs = root.startNs + 1n;
+  let rangeNs = secondNs;
+  while (fromNs <= nowNs) {
+    const { traces, next } = await search({ from: fromNs, to: fromNs + rangeNs - 1n, limit: pageSize });
     const isLastPage = next === null;
     if (isLastPage && traces.length > 0) return traces.at(-1)?.traceId ?? null;
     if (isLastPage) {
-      from += length;
-      length *= 8n;
-    } else if (length > 1n) length = length / 16n + 1n;
+      fromNs += rangeNs;
+      rangeNs *= 8n;
+    } else if (rangeNs > 1n) rangeNs = rangeNs / 16n + 1n;
     // More than a page of traces started at the same instant, so any of them will do.
     else return traces.at(-1)?.traceId ?? null;
   }

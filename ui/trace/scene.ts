@@ -35,15 +35,15 @@ export function describeRow({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row:
   const gap = rows.gaps.get(row);
   if (gap !== undefined) return `after ${formatDuration(gap.fromNs)}`;
   const size = rows.size[row] as number;
-  const from = rows.from[row] as number;
+  const firstMember = rows.from[row] as number;
   let sumNs = 0;
-  let failed = 0;
-  for (let index = from; index < from + size; index += 1) {
+  let errorCount = 0;
+  for (let index = firstMember; index < firstMember + size; index += 1) {
     sumNs += trace.durationNs[rows.members[index] as number] as number;
-    failed += trace.isError[rows.members[index] as number] as number;
+    errorCount += trace.isError[rows.members[index] as number] as number;
   }
   const startOffset = formatDuration(trace.startNs[rows.span[row] as number] as number);
   if (size > 1)
-    return `${pluralize(size, 'call')}, ${formatDuration(sumNs)} in all, the first after ${startOffset}${failed > 0 ? `, ${failed} failed` : ''}`;
-  return `${formatDuration(sumNs)}, after ${startOffset}${failed > 0 ? ', failed' : ''}`;
+    return `${pluralize(size, 'call')}, ${formatDuration(sumNs)} in all, the first after ${startOffset}${errorCount > 0 ? `, ${errorCount} failed` : ''}`;
+  return `${formatDuration(sumNs)}, after ${startOffset}${errorCount > 0 ? ', failed' : ''}`;
 }

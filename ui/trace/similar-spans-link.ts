@@ -19,7 +19,7 @@ export function buildSimilarSpansLink(
   nowMs = Date.now(),
 ): string {
   const q = `service:${formatQueryValue(service)} operation:${formatQueryValue(operation)}${kind === '' ? '' : ` kind:${kind}`}`;
-  const from = minuteMs * Math.floor((startMs - hourMs / 2) / minuteMs);
-  const time = nowMs - startMs < hourMs ? {} : { from: toNs(from), to: toNs(from + hourMs) };
-  return formatUrl({ path: '/ui/groups', parameters: { q, by: formatQueryKey(key), ...time } });
+  const fromMs = minuteMs * Math.floor((startMs - hourMs / 2) / minuteMs);
+  const timeRange = nowMs - startMs < hourMs ? {} : { from: toNs(fromMs), to: toNs(fromMs + hourMs) };
+  return formatUrl({ path: '/ui/groups', parameters: { q, by: formatQueryKey(key), ...timeRange } });
 }

@@ -10,27 +10,27 @@ import { findCalledAddress } from './called-address.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 import { bytesEqual, StringTable } from './string-table.ts';
 
-const bytesTag = (field: number): number => makeTag(field, wireTypes.bytes);
+const makeBytesTag = (field: number): number => makeTag(field, wireTypes.bytes);
 /**
  * `resource_spans` of TracesData, `resource` of ResourceSpans, `scope` of ScopeSpans, `attributes` of Resource, and
  * `key` of KeyValue.
  */
-const field1Tag = bytesTag(1);
+const field1Tag = makeBytesTag(1);
 /**
  * `scope_spans` of ResourceSpans, `spans` of ScopeSpans, `value` of KeyValue, `span_id` of Span, and `message` of
  * Status.
  */
-const field2Tag = bytesTag(2);
-const parentTag = bytesTag(4);
-const nameTag = bytesTag(5);
-const attributesTag = bytesTag(9);
+const field2Tag = makeBytesTag(2);
+const parentTag = makeBytesTag(4);
+const nameTag = makeBytesTag(5);
+const attributesTag = makeBytesTag(9);
 const kindTag = makeTag(6, wireTypes.varint);
 const startTag = makeTag(7, wireTypes.fixed64);
 const endTag = makeTag(8, wireTypes.fixed64);
-const statusTag = bytesTag(15);
+const statusTag = makeBytesTag(15);
 const statusCodeTag = makeTag(3, wireTypes.varint);
 /** The field number that SDKs from 2022 and earlier use for `scope_spans`. */
-const legacyScopeSpansTag = bytesTag(1000);
+const legacyScopeSpansTag = makeBytesTag(1000);
 
 export const spanKindNames = ['', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
 export const isClient = (kind: number): boolean => spanKindNames[kind] === 'client';
@@ -170,14 +170,14 @@ export class SpanColumns {
       if (tag === attributesTag) reader.advance(reader.readLength());
       else if (tag === field2Tag) {
         const length = reader.readLength();
-        if (length === idLength) {
+        if (length === spanIdBytes) {
           idHigh = readUint32BigEndian(page, reader.offset);
           idLow = readUint32BigEndian(page, reader.offset + 4);
         }
         reader.advance(length);
       } else if (tag === parentTag) {
         const length = reader.readLength();
-        if (length === idLength) {
+        if (length === spanIdBytes) {
           parentHigh = readUint32BigEndian(page, reader.offset);
           parentLow = readUint32BigEndian(page, reader.offset + 4);
         }
@@ -263,7 +263,7 @@ function readStatusCode(reader: WireReader): number {
   return code;
 }
 
-const idLength = 8;
+const spanIdBytes = 8;
 
 const readUint32BigEndian = (bytes: Uint8Array, offset: number): number =>
   (((bytes[offset] as number) << 24) |

@@ -84,23 +84,23 @@ const decodeAttributes = (message: Message): Attribute[] =>
 
 /** Formats an OTLP AnyValue. Maps and arrays become JSON, without loss of numeric precision. */
 export function formatAnyValue(value: Message | undefined): string {
-  const [[kind, inner] = ['', '']] = Object.entries(value ?? {});
+  const [[kind, payload] = ['', '']] = Object.entries(value ?? {});
   switch (kind) {
     case 'arrayValue':
-      return `[${getMessages(inner as Message, 'values')
+      return `[${getMessages(payload as Message, 'values')
         .map(formatAsJson)
         .join(',')}]`;
     case 'kvlistValue':
-      return `{${getMessages(inner as Message, 'values')
+      return `{${getMessages(payload as Message, 'values')
         .map(
           (entry) =>
             `${JSON.stringify(getString(entry, 'key'))}:${formatAsJson(entry['value'] as Message | undefined)}`,
         )
         .join(',')}}`;
     case 'bytesValue':
-      return Array.from(inner as Uint8Array, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
+      return Array.from(payload as Uint8Array, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
     default:
-      return typeof inner === 'object' ? '' : String(inner);
+      return typeof payload === 'object' ? '' : String(payload);
   }
 }
 

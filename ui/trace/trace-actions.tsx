@@ -45,20 +45,20 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   };
   const withErrorToast = (action: () => Promise<void>) => (): void =>
     void action().catch((reason: unknown) => showToast(reason instanceof Error ? reason.message : String(reason)));
-  const [before, after, compare] = [
+  const [openPrevious, openNext, compare] = [
     withErrorToast(() => openRelated('before')),
     withErrorToast(() => openRelated('after')),
     withErrorToast(() => openRelated('typical')),
   ];
-  useShortcuts({ previousTrace: before, nextTrace: after, compare });
+  useShortcuts({ previousTrace: openPrevious, nextTrace: openNext, compare });
   return (
     <>
       <span role="group" aria-label="Others like this trace">
         Same operation:
-        <button class="bare" title="The previous trace of the same operation" onClick={before}>
+        <button class="bare" title="The previous trace of the same operation" onClick={openPrevious}>
           previous <kbd aria-hidden="true">[</kbd>
         </button>
-        <button class="bare" title="The next trace of the same operation" onClick={after}>
+        <button class="bare" title="The next trace of the same operation" onClick={openNext}>
           next <kbd aria-hidden="true">]</kbd>
         </button>
         <button class="bare" title="Compare with the median trace of this operation" onClick={compare}>

@@ -4,7 +4,7 @@
  *
  * This bypasses Preact: the page supplies a scene, which is drawn at most once per frame.
  */
-import { chartFont, prepareCanvas, oncePerFrame } from '../charts/canvas.ts';
+import { chartFont, prepareCanvas, createFrameScheduler } from '../charts/canvas.ts';
 import { rangeLength, computeTicks } from '../charts/range.ts';
 import type { Palette } from '../colors.ts';
 import { formatDuration, formatTick } from '../format.ts';
@@ -35,7 +35,7 @@ export class Waterfall {
   readonly #dom: WaterfallElements;
   readonly #rowElements: RowElements;
   readonly #minimap: Minimap | null;
-  readonly #frame = oncePerFrame(() => this.#draw());
+  readonly #frame = createFrameScheduler(() => this.#draw());
   readonly #resizeObserver = new ResizeObserver(() => this.#resize());
   #scene: Scene | null = null;
   /** Height of the scroller, in px. */

@@ -1,7 +1,7 @@
 /** Tests the layout of the flame graph. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { hitTest, getStem } from '../../../ui/trace/flame/draw-flame.ts';
+import { hitTest, getConnector } from '../../../ui/trace/flame/draw-flame.ts';
 import { boxHeight, computeFlameLayout } from '../../../ui/trace/flame/flame-layout.ts';
 import { type ExpansionState, buildRows } from '../../../ui/trace/rows.ts';
 import { getEndNs, getSpanName, none, type Trace } from '../../../ui/trace/trace.ts';
@@ -25,7 +25,7 @@ test('draws a call directly below its caller, and separates concurrent calls wit
   const boxes = rows.span.map((span, row) => [
     getSpanName(trace, span),
     layout.top[row],
-    getStem({ rows, layout }, row),
+    getConnector({ rows, layout }, row),
   ]);
   expect(boxes).toEqual([
     ['order', 0, null],

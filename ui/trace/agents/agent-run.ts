@@ -1,6 +1,6 @@
 /**
  * The transcript of the AI agents in a trace, ready to display. It is built in the worker and embedded as JSON in saved
- * traces, which keeps their viewer small.
+ * traces, which keeps their viewer small. The field names are part of that file format.
  */
 export interface AgentRun {
   /** A summary of the agent's calls and token usage. */
@@ -25,6 +25,7 @@ export interface RunStep {
 export interface TranscriptLine {
   /** The speaker, or empty for an annotation. */
   readonly who: string;
+  /** The content of the line. */
   readonly said: readonly LineContent[];
   /** Formatted duration and token counts. */
   readonly numbers: string;

@@ -16,7 +16,7 @@ const valueTag = makeTag(2, wireTypes.bytes);
 
 interface CallMarker {
   readonly key: Uint8Array;
-  /** The values that identify a model or tool call. Null if any value does. */
+  /** The attribute values that identify a model or tool call. Null if the key alone identifies one. */
   readonly values: ReadonlySet<string> | null;
 }
 
@@ -52,8 +52,10 @@ export function hasAgentCalls({ count, envelopes, arrays }: SpanColumns): boolea
 function isCallAttribute(page: Uint8Array, start: number, end: number): boolean {
   // Fast path: the key is the first field, and its length rules out nearly all attributes.
   if (page[start] === keyTag && !callMarkersByKeyLength.has(page[start + 1] as number)) return false;
-  const [from, to] = findLastField(new WireReader(page, start, end), keyTag);
-  const marker = callMarkersByKeyLength.get(to - from)?.find(({ key }) => bytesEqual(key, page, from, to));
+  const [keyStart, keyEnd] = findLastField(new WireReader(page, start, end), keyTag);
+  const marker = callMarkersByKeyLength
+    .get(keyEnd - keyStart)
+    ?.find(({ key }) => bytesEqual(key, page, keyStart, keyEnd));
   if (marker === undefined) return false;
   const value = readMessage(
     anyValue,
@@ -71,17 +73,17 @@ export interface AgentSpans {
 /** Decodes spans in start order, up to `maxBytes`. The limit is needed because each model call repeats the history. */
 export function decodeAgentSpans(columns: SpanColumns, maxBytes: number): AgentSpans {
   const { count, arrays } = columns;
-  const ordered = Array.from({ length: count }, (_, span) => span).sort(
+  const spansByStart = Array.from({ length: count }, (_, span) => span).sort(
     (a, b) =>
       (arrays.startHigh[a] as number) - (arrays.startHigh[b] as number) ||
       (arrays.startLow[a] as number) - (arrays.startLow[b] as number) ||
       a - b,
   );
   const spans: TurnSpan[] = [];
-  let bytes = 0;
-  for (const span of ordered) {
-    bytes += (arrays.end[span] as number) - (arrays.start[span] as number);
-    if (bytes > maxBytes && spans.length > 0) break;
+  let totalBytes = 0;
+  for (const span of spansByStart) {
+    totalBytes += (arrays.end[span] as number) - (arrays.start[span] as number);
+    if (totalBytes > maxBytes && spans.length > 0) break;
     spans.push(decodeSpan(columns, span));
   }
   return { spans, unreadCount: count - spans.length };
@@ -115,7 +117,7 @@ const decodeAttributes = (message: Message, fieldName: string): [string, Attribu
   ]);
 
 function decodeValue(value: Message | undefined): AttributeValue {
-  const [[kind, inner] = ['', null]] = Object.entries(value ?? {});
-  if (kind === 'arrayValue') return getMessages(inner as Message, 'values').map(decodeValue);
-  return kind === 'kvlistValue' ? new Map(decodeAttributes(inner as Message, 'values')) : (inner as AttributeValue);
+  const [[kind, payload] = ['', null]] = Object.entries(value ?? {});
+  if (kind === 'arrayValue') return getMessages(payload as Message, 'values').map(decodeValue);
+  return kind === 'kvlistValue' ? new Map(decodeAttributes(payload as Message, 'values')) : (payload as AttributeValue);
 }

@@ -17,8 +17,10 @@ export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun 
   const parsed = runToCompletion(new Conversation().readSteps(spans));
   const { steps, tokens, conversation } = parsed;
   if (steps.length === 0) return null;
-  const byId = new Map(spans.map((span) => [span.spanId, span]));
-  const tools = new Map(steps.flatMap(({ spanId, tool }, stepIndex) => (tool === null ? [] : [[spanId, stepIndex]])));
+  const spansById = new Map(spans.map((span) => [span.spanId, span]));
+  const toolStepBySpanId = new Map(
+    steps.flatMap(({ spanId, tool }, stepIndex) => (tool === null ? [] : [[spanId, stepIndex]])),
+  );
   let activeAgent: string | undefined;
   /** Returns the step's agent if it differs from the previous one, and otherwise null. */
   const detectHandoff = ({ agents }: Pick<Step, 'agents'>): string | null => {
@@ -33,17 +35,17 @@ export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun 
     notes: getWarnings(parsed),
     left: unreadCount,
     steps: Array.from(toTurnSteps(spans, steps), (step, index) => {
-      const enclosing = findEnclosingTool(step.spanId, byId, tools);
+      const enclosingTool = findEnclosingTool(step.spanId, spansById, toolStepBySpanId);
       // A step always follows its enclosing tool, unless the parent links form a cycle.
-      const inside = enclosing < index ? enclosing : none;
+      const parentStep = enclosingTool < index ? enclosingTool : none;
       const history =
-        step.earlier === 0 ? [] : serializeMessages(getEarlierMessages(byId.get(step.spanId), step.earlier));
+        step.earlier === 0 ? [] : serializeMessages(getEarlierMessages(spansById.get(step.spanId), step.earlier));
       return {
         spanId: step.spanId,
-        inside,
+        inside: parentStep,
         lines: buildStepLines(step, {
           history,
-          handoffTo: inside === none && step.tool === null ? detectHandoff(step) : null,
+          handoffTo: parentStep === none && step.tool === null ? detectHandoff(step) : null,
           executedCallIds,
         }),
       };
@@ -51,18 +53,18 @@ export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun 
   };
 }
 
-function runToCompletion<Result>(job: Generator<void, Result, void>): Result {
+function runToCompletion<Result>(generator: Generator<void, Result, void>): Result {
   for (;;) {
-    const { done, value } = job.next();
+    const { done, value } = generator.next();
     if (done === true) return value;
   }
 }
 
 function getWarnings({ steps, isPartial }: TraceSteps): string[] {
   const modelCalls = steps.filter(({ model }) => model !== null);
-  const lacksMessages = modelCalls.length > 0 && modelCalls.every(({ said }) => said.length === 0);
+  const hasNoMessages = modelCalls.length > 0 && modelCalls.every(({ said }) => said.length === 0);
   return [
-    ...(lacksMessages
+    ...(hasNoMessages
       ? [
           'The calls of models came without messages. Many SDKs send them only if they are told to: those of OpenTelemetry by OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT=SPAN_ONLY.',
         ]
@@ -74,13 +76,17 @@ function getWarnings({ steps, isPartial }: TraceSteps): string[] {
 /** Returns the step index of the span's nearest tool ancestor, or `none`. */
 function findEnclosingTool(
   spanId: string,
-  byId: ReadonlyMap<string, TurnSpan>,
-  tools: ReadonlyMap<string, number>,
+  spansById: ReadonlyMap<string, TurnSpan>,
+  toolStepBySpanId: ReadonlyMap<string, number>,
 ): number {
   // Malformed spans can be their own ancestors.
   const seen = new Set([spanId]);
-  for (let id = byId.get(spanId)?.parentSpanId; id !== undefined && !seen.has(id); id = byId.get(id)?.parentSpanId) {
-    const stepIndex = tools.get(id);
+  for (
+    let id = spansById.get(spanId)?.parentSpanId;
+    id !== undefined && !seen.has(id);
+    id = spansById.get(id)?.parentSpanId
+  ) {
+    const stepIndex = toolStepBySpanId.get(id);
     if (stepIndex !== undefined) return stepIndex;
     seen.add(id);
   }

@@ -32,25 +32,26 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
   const { steps } = run;
   const containerRef = useRef<HTMLDivElement>(null);
   /** The tool steps whose nested steps are visible. */
-  const [expanded, setExpanded] = useState<ReadonlySet<number>>(new Set());
+  const [expandedSteps, setExpandedSteps] = useState<ReadonlySet<number>>(new Set());
   const stepsByParent = useMemo(
     () => Map.groupBy(steps.keys(), (stepIndex) => steps[stepIndex]?.inside ?? none),
     [steps],
   );
-  const selected = state.selected.value;
-  const current = useMemo(() => findStepForSpan(run, trace, selected), [run, trace, selected]);
-  const find = state.find.value;
-  const pattern = useMemo(() => compileFilter(find), [find]);
+  const selectedSpan = state.selected.value;
+  const currentStep = useMemo(() => findStepForSpan(run, trace, selectedSpan), [run, trace, selectedSpan]);
+  const searchText = state.find.value;
+  const pattern = useMemo(() => compileFilter(searchText), [searchText]);
   const selectSpanId = (spanId = ''): void => state.select(findSpanById(trace, spanId));
   // Expand the ancestors of the selected step, even if it belongs to a subagent.
   useEffect(
-    () => setExpanded((previous) => new Set([...previous, ...getEnclosingTools(run, current)])),
-    [run, current],
+    () => setExpandedSteps((previous) => new Set([...previous, ...getEnclosingTools(run, currentStep)])),
+    [run, currentStep],
   );
-  const isShown = (stepIndex: number): boolean => getEnclosingTools(run, stepIndex).every((tool) => expanded.has(tool));
+  const isShown = (stepIndex: number): boolean =>
+    getEnclosingTools(run, stepIndex).every((tool) => expandedSteps.has(tool));
   useEffect(
     () => containerRef.current?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest' }),
-    [current, isShown(current)],
+    [currentStep, isShown(currentStep)],
   );
   useEffect(() => {
     const { current: list } = containerRef;
@@ -66,35 +67,35 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
   }, [state, trace]);
 
   const toggle = (stepIndex: number): void => {
-    const next = new Set(expanded);
+    const next = new Set(expandedSteps);
     if (!next.delete(stepIndex)) next.add(stepIndex);
-    setExpanded(next);
+    setExpandedSteps(next);
   };
-  const select = (stepIndex = none): void => selectSpanId(steps[stepIndex]?.spanId);
-  const move = (delta: number): void => {
-    const shown = [...steps.keys()].filter(isShown);
-    const position = shown.findLastIndex((stepIndex) => stepIndex <= current) + delta;
-    select(shown[Math.min(Math.max(position, 0), shown.length - 1)]);
+  const selectStep = (stepIndex = none): void => selectSpanId(steps[stepIndex]?.spanId);
+  const moveSelection = (delta: number): void => {
+    const visibleSteps = [...steps.keys()].filter(isShown);
+    const position = visibleSteps.findLastIndex((stepIndex) => stepIndex <= currentStep) + delta;
+    selectStep(visibleSteps[Math.min(Math.max(position, 0), visibleSteps.length - 1)]);
   };
-  const nextMatch = (delta: 1 | -1): void => {
+  const selectNextMatch = (delta: 1 | -1): void => {
     const matchingSteps = [...steps.keys()].filter((stepIndex) => pattern?.test(JSON.stringify(steps[stepIndex])));
     if (matchingSteps.length === 0)
-      showToast(find === '' ? 'Type something to find into the box first: /' : `Nobody said “${find}”.`);
+      showToast(searchText === '' ? 'Type something to find into the box first: /' : `Nobody said “${searchText}”.`);
     // Wrap around at either end.
-    else if (delta === 1) select(matchingSteps.find((stepIndex) => stepIndex > current) ?? matchingSteps[0]);
-    else select(matchingSteps.findLast((stepIndex) => stepIndex < current) ?? matchingSteps.at(-1));
+    else if (delta === 1) selectStep(matchingSteps.find((stepIndex) => stepIndex > currentStep) ?? matchingSteps[0]);
+    else selectStep(matchingSteps.findLast((stepIndex) => stepIndex < currentStep) ?? matchingSteps.at(-1));
   };
   useShortcuts({
-    nextRow: () => move(1),
-    previousRow: () => move(-1),
-    first: () => move(-Infinity),
-    last: () => move(Infinity),
-    open: () => toggle(current),
-    nextMatch: () => nextMatch(1),
-    previousMatch: () => nextMatch(-1),
+    nextRow: () => moveSelection(1),
+    previousRow: () => moveSelection(-1),
+    first: () => moveSelection(-Infinity),
+    last: () => moveSelection(Infinity),
+    open: () => toggle(currentStep),
+    nextMatch: () => selectNextMatch(1),
+    previousMatch: () => selectNextMatch(-1),
     nextError: () => state.nextError(1),
     previousError: () => state.nextError(-1),
-    back: () => (selected === none ? leave() : state.select(none)),
+    back: () => (selectedSpan === none ? leave() : state.select(none)),
   });
 
   const renderSteps = (parentStep: number) => (
@@ -108,7 +109,7 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
             key={stepIndex}
             class="step"
             data-span={spanId}
-            {...(stepIndex === current ? { 'aria-current': 'true' } : {})}
+            {...(stepIndex === currentStep ? { 'aria-current': 'true' } : {})}
           >
             <button class="bare when" title="Show the span" onClick={() => selectSpanId(spanId)}>
               {startNs === 0 ? '0 s' : formatDuration(startNs)}
@@ -128,10 +129,14 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
             ))}
             {childCount === 0 ? null : (
               <>
-                <button class="fold what" aria-expanded={expanded.has(stepIndex)} onClick={() => toggle(stepIndex)}>
+                <button
+                  class="fold what"
+                  aria-expanded={expandedSteps.has(stepIndex)}
+                  onClick={() => toggle(stepIndex)}
+                >
                   {pluralize(childCount, 'step')} of another agent
                 </button>
-                {expanded.has(stepIndex) ? renderSteps(stepIndex) : null}
+                {expandedSteps.has(stepIndex) ? renderSteps(stepIndex) : null}
               </>
             )}
           </li>

@@ -44,33 +44,33 @@ export function Cost(props: TraceSelection) {
   return <>{value === null ? null : describeCost(value.usage, value.isPartial)}</>;
 }
 
-const lacksTokens = ({ read, written }: PricedUsage['unpriced']): boolean => read === 0 && written === 0;
+const hasNoTokens = ({ read, written }: PricedUsage['unpriced']): boolean => read === 0 && written === 0;
 
 /**
  * Returns a sentence such as `The tokens cost about $0.0071.` With `isPartial`, the cost is stated as a lower bound.
  */
 export function describeCost(usage: readonly PricedUsage[], isPartial = false): string {
   const costs = usage.flatMap(({ cost }) => cost ?? []);
-  const unpriced = [
+  const unpricedModels = [
     ...new Set(
       usage.flatMap(({ model, unpriced: unpricedUsage }) =>
-        unpricedUsage.calls > 0 && !lacksTokens(unpricedUsage) ? (model ?? 'a model') : [],
+        unpricedUsage.calls > 0 && !hasNoTokens(unpricedUsage) ? (model ?? 'a model') : [],
       ),
     ),
   ];
-  const hasUncounted = usage.some(
-    ({ unpriced: unpricedUsage }) => unpricedUsage.calls > 0 && lacksTokens(unpricedUsage),
+  const hasCallsWithoutTokens = usage.some(
+    ({ unpriced: unpricedUsage }) => unpricedUsage.calls > 0 && hasNoTokens(unpricedUsage),
   );
   const cost = costs.reduce((sum, amount) => sum + amount, 0);
   return [
     ...(costs.length === 0
       ? []
       : [
-          `The tokens cost ${unpriced.length === 0 && !isPartial && !hasUncounted ? 'about' : 'more than'} ${formatDollars(cost)}.`,
+          `The tokens cost ${unpricedModels.length === 0 && !isPartial && !hasCallsWithoutTokens ? 'about' : 'more than'} ${formatDollars(cost)}.`,
         ]),
-    ...(unpriced.length === 0
+    ...(unpricedModels.length === 0
       ? []
-      : [`No price is known for ${unpriced.join(', ')}: the file of --prices can have it.`]),
-    ...(hasUncounted ? ['Some calls reported no token counts.'] : []),
+      : [`No price is known for ${unpricedModels.join(', ')}: the file of --prices can have it.`]),
+    ...(hasCallsWithoutTokens ? ['Some calls reported no token counts.'] : []),
   ].join(' ');
 }

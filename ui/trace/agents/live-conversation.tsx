@@ -15,14 +15,14 @@ export function LiveConversation(props: VisualizationProps) {
       </p>
     );
   const { originNs, lengthNs } = trace;
-  const time = { from: `${originNs}`, to: `${originNs + BigInt(Math.ceil(lengthNs)) + 1n}` };
+  const timeRange = { from: `${originNs}`, to: `${originNs + BigInt(Math.ceil(lengthNs)) + 1n}` };
   return (
     <Conversation
       {...props}
       header={
         <>
           <p class="quiet">
-            <Cost traceIds={[state.traceId]} {...time} />
+            <Cost traceIds={[state.traceId]} {...timeRange} />
           </p>
           {unreadCount === 0 ? null : (
             <p class="warn">

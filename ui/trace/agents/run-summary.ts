@@ -27,15 +27,15 @@ export function summarizeRun(steps: readonly Pick<Step, 'agents' | 'model' | 'to
 }
 
 /** Returns `once`, `twice` or `4 times`. */
-export const formatTimes = (count: number): string =>
+export const formatRepeatCount = (count: number): string =>
   count === 1 ? 'once' : count === 2 ? 'twice' : pluralize(count, 'time');
 
-function formatNames(all: readonly string[]): string {
-  const names = [...new Set(all)];
-  const listed = names.slice(0, maxNames).map((name) => truncateMiddle(name, maxNameLength));
-  const omittedCount = names.length - listed.length;
-  const last = omittedCount > 0 ? `${formatCount(omittedCount)} more` : listed.pop();
-  return listed.length === 0 ? `${last}` : `${listed.join(', ')} and ${last}`;
+function formatNames(allNames: readonly string[]): string {
+  const names = [...new Set(allNames)];
+  const listedNames = names.slice(0, maxNames).map((name) => truncateMiddle(name, maxNameLength));
+  const omittedCount = names.length - listedNames.length;
+  const last = omittedCount > 0 ? `${formatCount(omittedCount)} more` : listedNames.pop();
+  return listedNames.length === 0 ? `${last}` : `${listedNames.join(', ')} and ${last}`;
 }
 
 /** Returns `only the first 3 of 17 messages came again`. */
@@ -51,24 +51,24 @@ function summarizeTokens(tokens: Tokens): string {
 
 /** Returns `read 1,323 tokens, 87 % of them from the cache, and wrote 86`. */
 export function describeTokens(tokens: Tokens): string {
-  const share = formatCachedShare(tokens);
-  const cache = share === '' ? '' : `, ${share} of them from the cache,`;
-  return `read ${pluralize(tokens.read, 'token')}${cache} and wrote ${formatCount(tokens.written)}`;
+  const cachedPercent = formatCachedPercent(tokens);
+  const cacheClause = cachedPercent === '' ? '' : `, ${cachedPercent} of them from the cache,`;
+  return `read ${pluralize(tokens.read, 'token')}${cacheClause} and wrote ${formatCount(tokens.written)}`;
 }
 
 /** Returns `read 382 tokens, 85 % cached` and `wrote 32`, or an empty list if no tokens were reported. */
 export function formatTokenCounts(tokens: Tokens): string[] {
   const { read, written } = tokens;
   if (read + written === 0) return [];
-  const share = formatCachedShare(tokens);
+  const cachedPercent = formatCachedPercent(tokens);
   return [
-    `read ${pluralize(read, 'token')}${share === '' ? '' : `, ${share} cached`}`,
+    `read ${pluralize(read, 'token')}${cachedPercent === '' ? '' : `, ${cachedPercent} cached`}`,
     `wrote ${formatCount(written)}`,
   ];
 }
 
 /** Returns `87 %`, or an empty string if nothing was cached. Never rounds up to 100%. */
-function formatCachedShare({ read, cached }: Tokens): string {
+function formatCachedPercent({ read, cached }: Tokens): string {
   if (cached === 0 || read === 0) return '';
   return `${cached >= read ? 100 : Math.min(99, Math.round((100 * cached) / read))} %`;
 }

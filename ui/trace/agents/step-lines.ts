@@ -27,13 +27,15 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
   const model = step.model ?? '';
   const responseStart = said.findLastIndex(({ role }) => role !== 'assistant') + 1;
   const responseParts = said.slice(responseStart).flatMap(({ parts }) => parts);
-  const hasRun = (part: MessagePart): boolean =>
+  const wasExecuted = (part: MessagePart): boolean =>
     part.kind === 'call' && part.id !== null && executedCallIds.has(part.id);
   // These tools appear as separate steps directly below.
-  const requestedTools = responseParts.flatMap((part) => (part.kind === 'call' && hasRun(part) ? [part.name] : []));
-  const rest = responseParts.filter((part) => !hasRun(part));
+  const requestedTools = responseParts.flatMap((part) =>
+    part.kind === 'call' && wasExecuted(part) ? [part.name] : [],
+  );
+  const remainingParts = responseParts.filter((part) => !wasExecuted(part));
   // Ignore reasoning parts, which only some SDKs send.
-  const isOnlyToolCalls = requestedTools.length > 0 && rest.every(({ kind }) => kind === 'thinking');
+  const isOnlyToolCalls = requestedTools.length > 0 && remainingParts.every(({ kind }) => kind === 'thinking');
   const inputLines = said
     .slice(0, responseStart)
     .map(({ role, parts }): TranscriptLine =>
@@ -43,7 +45,7 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
     );
   const output: LineContent[] = [
     ...(error === null ? [] : [{ kind: 'error' as const, text: `✕ ${error}` }]),
-    ...rest.flatMap(toContent),
+    ...remainingParts.flatMap(toContent),
     ...(isOnlyToolCalls ? [createNote(`asked for ${requestedTools.join(', ')}`)] : []),
     ...evaluations.map((evaluation) => createNote(formatEvaluation(evaluation))),
   ];
@@ -100,10 +102,10 @@ function toCallContent(name: string, args: string | null): LineContent[] {
   return [{ kind: 'tool', name, text: isShort ? (argsContent?.text ?? '') : '' }, ...(isShort ? [] : [argsContent])];
 }
 
-const createLine = (who: string, said: readonly LineContent[], numbers = ''): TranscriptLine => ({
-  who,
-  said,
-  numbers,
+const createLine = (speaker: string, content: readonly LineContent[], stats = ''): TranscriptLine => ({
+  who: speaker,
+  said: content,
+  numbers: stats,
 });
 const createNote = (text: string): LineContent => ({ kind: 'quiet', text });
 
@@ -125,10 +127,10 @@ function toContent(part: MessagePart): LineContent[] {
 const maxPreviewChars = 200;
 
 /** `preview` is shown next to the title while the section is collapsed. */
-const createFold = (title: string, said: readonly LineContent[], preview = said): LineContent => ({
+const createFold = (title: string, content: readonly LineContent[], preview = content): LineContent => ({
   kind: 'fold',
   title,
-  said,
+  said: content,
   text: preview
     .flatMap((item) => item.text)
     .join(' ')
@@ -137,11 +139,11 @@ const createFold = (title: string, said: readonly LineContent[], preview = said)
 
 /** Renders a message as one line prefixed with its role. Tool calls need no prefix. */
 function toHistoryContent({ role, parts }: StepMessage): LineContent[] {
-  const said = parts.flatMap(toContent);
-  if (said.some(({ kind }) => kind === 'tool')) return said;
-  const text = said.find(({ kind }) => kind === 'text');
-  if (text === undefined) return [createNote(role), ...said];
-  return said.map((item) => (item === text ? { kind: 'tool', name: role, text: item.text } : item));
+  const content = parts.flatMap(toContent);
+  if (content.some(({ kind }) => kind === 'tool')) return content;
+  const firstText = content.find(({ kind }) => kind === 'text');
+  if (firstText === undefined) return [createNote(role), ...content];
+  return content.map((item) => (item === firstText ? { kind: 'tool', name: role, text: item.text } : item));
 }
 
 /** While collapsed, the section previews the user's earlier messages. */

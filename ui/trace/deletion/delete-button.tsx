@@ -35,7 +35,7 @@ export function DeleteButton(props: DeleteProps) {
 function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [ticket, setTicket] = useState('');
-  const [typed, setTyped] = useState('');
+  const [confirmation, setConfirmation] = useState('');
   const [isSubmitting, setIsSubmitting] = useState(false);
   const [error, setError] = useState<unknown>(null);
   useEffect(() => dialog.current?.showModal(), []);
@@ -81,15 +81,15 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
         <label>
           Type {spans} to go on
           <input
-            value={typed}
+            value={confirmation}
             inputMode="numeric"
             autocomplete="off"
-            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+            onInput={({ currentTarget }) => setConfirmation(currentTarget.value)}
           />
         </label>
         {error === null ? null : <ErrorMessage error={error} />}
         <div>
-          <button type="submit" disabled={isSubmitting || typed.trim() !== String(spans)}>
+          <button type="submit" disabled={isSubmitting || confirmation.trim() !== String(spans)}>
             {isSubmitting ? 'Deleting' : 'Delete'}
           </button>{' '}
           <button type="button" onClick={close}>

@@ -26,23 +26,23 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
   ctx.fillStyle = palette.faint;
-  for (const [row, from] of rows.from.entries()) {
-    const stem = getStem(scene, row);
-    const left = toX(trace.startNs[rows.members[from] as number] as number);
-    if (stem === null || stem.from - top > height || stem.to < top || left < 0 || left > width) continue;
-    ctx.fillRect(left, stem.from - top, 1, stem.to - stem.from);
+  for (const [row, firstMember] of rows.from.entries()) {
+    const connector = getConnector(scene, row);
+    const left = toX(trace.startNs[rows.members[firstMember] as number] as number);
+    if (connector === null || connector.from - top > height || connector.to < top || left < 0 || left > width) continue;
+    ctx.fillRect(left, connector.from - top, 1, connector.to - connector.from);
   }
   for (const [row, boxTop] of layout.top.entries()) {
     const y = boxTop - top;
     if (boxTop === none || y > height || y + boxHeight < 0) continue;
-    const from = rows.from[row] as number;
-    for (const span of rows.members.slice(from, from + (rows.size[row] as number))) {
+    const firstMember = rows.from[row] as number;
+    for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number))) {
       const left = Math.max(-2, toX(trace.startNs[span] as number));
       const right = Math.min(width + 2, Math.max(left + 1, toX(getEndNs(trace, span))));
       if (right < 0 || left > width) continue;
       const color = colors[trace.service[span] as number] ?? palette.quiet;
       const box = [left, y, Math.max(1, right - left - 1), boxHeight - 1] as const;
-      // An opaque background hides the stems behind the box.
+      // An opaque background hides the connector lines behind the box.
       ctx.fillStyle = palette.ground;
       ctx.fillRect(...box);
       // A light tint keeps the label readable on every color.
@@ -73,7 +73,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
 }
 
 /** Returns the vertical line that connects a concurrent call to its caller, or null if their boxes already touch. */
-export function getStem(
+export function getConnector(
   { rows, layout }: Pick<FlameScene, 'rows' | 'layout'>,
   row: number,
 ): { readonly from: number; readonly to: number } | null {
@@ -88,8 +88,8 @@ export function getStem(
 function truncateToWidth(ctx: CanvasRenderingContext2D, text: string, width: number): string {
   const fullWidth = ctx.measureText(text).width;
   if (fullWidth <= width) return text;
-  const count = Math.floor((text.length * width) / fullWidth) - 1;
-  return count < 3 ? '' : `${text.slice(0, count).toWellFormed()}…`;
+  const charCount = Math.floor((text.length * width) / fullWidth) - 1;
+  return charCount < 3 ? '' : `${text.slice(0, charCount).toWellFormed()}…`;
 }
 
 /** Returns the row and span at a time and height, or null. Boxes are widened by `toleranceNs` on each side. */
@@ -99,8 +99,8 @@ export function hitTest(
 ): { readonly row: number; readonly span: number } | null {
   for (const [row, top] of layout.top.entries()) {
     if (top === none || y < top || y >= top + boxHeight) continue;
-    const from = rows.from[row] as number;
-    for (const span of rows.members.slice(from, from + (rows.size[row] as number)))
+    const firstMember = rows.from[row] as number;
+    for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number)))
       if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= getEndNs(trace, span) + toleranceNs)
         return { row, span };
   }

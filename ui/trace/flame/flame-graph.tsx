@@ -1,6 +1,6 @@
 /** Shows the rows of a trace as a full-width flame graph. */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { prepareCanvas, oncePerFrame } from '../../charts/canvas.ts';
+import { prepareCanvas, createFrameScheduler } from '../../charts/canvas.ts';
 import { rangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
 import { Minimap } from '../minimap.ts';
@@ -33,9 +33,9 @@ export function FlameGraph({ state, leave }: VisualizationProps) {
   const scene = useRef<FlameScene | null>(null);
   scene.current = baseScene === null || layout === null ? null : { ...baseScene, layout };
 
-  const frame = useMemo(() => {
+  const frameScheduler = useMemo(() => {
     let minimapRenderer: Minimap | null = null;
-    return oncePerFrame(() => {
+    return createFrameScheduler(() => {
       const [canvas, axis, minimapCanvas] = [bars.current, ruler.current, minimap.current];
       if (scene.current === null || canvas === null || axis === null || minimapCanvas === null) return;
       minimapRenderer ??= new Minimap(minimapCanvas);
@@ -45,14 +45,14 @@ export function FlameGraph({ state, leave }: VisualizationProps) {
       drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
     });
   }, []);
-  useEffect(() => frame.request());
+  useEffect(() => frameScheduler.request());
   useEffect(() => {
-    const observer = new ResizeObserver(() => frame.request());
+    const observer = new ResizeObserver(() => frameScheduler.request());
     if (scroller.current !== null) observer.observe(scroller.current);
     scroller.current?.focus({ preventScroll: true });
     return () => {
       observer.disconnect();
-      frame.cancel();
+      frameScheduler.cancel();
     };
   }, []);
 
@@ -94,7 +94,7 @@ export function FlameGraph({ state, leave }: VisualizationProps) {
         aria-label="Spans, as a flame graph"
         tabIndex={0}
         {...(cursor === none ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
-        onScroll={frame.request}
+        onScroll={frameScheduler.request}
       >
         {baseScene === null ? null : <ScreenReaderRow scene={baseScene} />}
         <div class="tall" style={{ height: `${(layout?.height ?? 0) + 12}px` }}>

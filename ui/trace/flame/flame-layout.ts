@@ -22,8 +22,8 @@ const gapSteps = 1;
 /** In px. */
 export const boxHeight = boxSteps * stepPx;
 
-/** A row and its visible subtree. */
-interface Block extends Range {
+/** The bounding box of a row and its visible subtree. */
+interface SubtreeBox extends Range {
   readonly row: number;
   /** In steps. */
   readonly height: number;
@@ -31,7 +31,7 @@ interface Block extends Range {
 
 export function computeFlameLayout(trace: Trace, rows: Rows): FlameLayout {
   /** Indexed by parent row. The extra last entry holds the roots. */
-  const childBlocks: Block[][] = Array.from({ length: rows.count + 1 }, () => []);
+  const childBoxes: SubtreeBox[][] = Array.from({ length: rows.count + 1 }, () => []);
   /** Each row's distance from the top of its parent row, in steps. */
   const offset = new Int32Array(rows.count);
   const isDrawn = (row: number): boolean => (rows.size[row] === 1 ? true : rows.isOpen[row] === false);
@@ -39,15 +39,15 @@ export function computeFlameLayout(trace: Trace, rows: Rows): FlameLayout {
   for (let row = rows.count - 1; row >= 0; row -= 1) {
     if (rows.size[row] === 0) continue;
     const ownSteps = isDrawn(row) ? boxSteps : 0;
-    const blocks = childBlocks[row] ?? [];
-    const height = ownSteps + stackBlocks(blocks, ownSteps, offset);
-    const extents = [...getRowIntervals(trace, rows, row), ...blocks];
+    const boxes = childBoxes[row] ?? [];
+    const height = ownSteps + stackBoxes(boxes, ownSteps, offset);
+    const extents = [...getRowIntervals(trace, rows, row), ...boxes];
     const from = extents.reduce((min, extent) => Math.min(min, extent.from), Infinity);
     const to = extents.reduce((max, extent) => Math.max(max, extent.to), 0);
     const parent = rows.parent[row] ?? none;
-    childBlocks[parent === none ? rows.count : parent]?.push({ row, from, to, height });
+    childBoxes[parent === none ? rows.count : parent]?.push({ row, from, to, height });
   }
-  const height = stackBlocks(childBlocks[rows.count] ?? [], 0, offset) * stepPx;
+  const height = stackBoxes(childBoxes[rows.count] ?? [], 0, offset) * stepPx;
   const absoluteTop = new Int32Array(rows.count);
   for (let row = 0; row < rows.count; row += 1)
     absoluteTop[row] = (offset[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? none] ?? 0);
@@ -55,23 +55,26 @@ export function computeFlameLayout(trace: Trace, rows: Rows): FlameLayout {
 }
 
 const getRowIntervals = (trace: Trace, rows: Rows, row: number): Range[] => {
-  const from = rows.from[row] as number;
+  const firstMember = rows.from[row] as number;
   return rows.members
-    .slice(from, from + (rows.size[row] as number))
+    .slice(firstMember, firstMember + (rows.size[row] as number))
     .map((span) => ({ from: trace.startNs[span] as number, to: getEndNs(trace, span) }));
 };
 
-/** First-fit packing: places each block at the highest free position from `firstStep` on. Returns the steps used. */
-function stackBlocks(blocks: Block[], firstStep: number, offset: Int32Array): number {
+/**
+ * First-fit packing: places each box at the highest free position from `firstStep` on. Returns the number of steps
+ * used.
+ */
+function stackBoxes(boxes: SubtreeBox[], firstStep: number, offset: Int32Array): number {
   /** For each step, the time until which it is occupied. */
   const busyUntil: number[] = [];
-  for (const { row, from, to, height } of blocks.toSorted((a, b) => a.from - b.from || a.row - b.row)) {
-    const needed = height + gapSteps;
+  for (const { row, from, to, height } of boxes.toSorted((a, b) => a.from - b.from || a.row - b.row)) {
+    const requiredSteps = height + gapSteps;
     let position = 0;
-    for (let step = 0; step < position + needed && step < busyUntil.length; step += 1)
+    for (let step = 0; step < position + requiredSteps && step < busyUntil.length; step += 1)
       if ((busyUntil[step] as number) > from) position = step + 1;
     offset[row] = firstStep + position;
-    for (let step = position; step < position + needed; step += 1) busyUntil[step] = to;
+    for (let step = position; step < position + requiredSteps; step += 1) busyUntil[step] = to;
   }
   return Math.max(0, busyUntil.length - gapSteps);
 }

@@ -44,8 +44,12 @@ interface LinkQuery {
 export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal): Promise<LinkedSpan[]> {
   const { traceId, spanId, fromMs, toMs: endMs } = query;
   const q = `{ link:traceID = "${traceId}" && link:spanID = "${spanId}" } | select(name, resource.service.name)`;
-  const time = { start: toNs(fromMs), end: toNs(endMs) };
-  const { traces } = await getJson<TempoSearchResponse>('/tempo/api/search', { q, ...time, limit: maxResults }, signal);
+  const timeRange = { start: toNs(fromMs), end: toNs(endMs) };
+  const { traces } = await getJson<TempoSearchResponse>(
+    '/tempo/api/search',
+    { q, ...timeRange, limit: maxResults },
+    signal,
+  );
   return traces
     .flatMap(({ traceID, spanSets = [] }) =>
       spanSets.flatMap(({ spans }) =>

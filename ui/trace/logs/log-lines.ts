@@ -45,8 +45,8 @@ function parseLokiLines(value: unknown): LogLine[] | null {
 function findEntryList(value: unknown, depth: number): readonly Entry[] | null {
   if (Array.isArray(value)) return value.every(isEntry) ? value : null;
   if (!isEntry(value) || depth === 0) return null;
-  for (const inner of Object.values(value)) {
-    const entries = findEntryList(inner, depth - 1);
+  for (const child of Object.values(value)) {
+    const entries = findEntryList(child, depth - 1);
     if (entries !== null) return entries;
   }
   return null;

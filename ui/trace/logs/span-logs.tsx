@@ -34,8 +34,8 @@ export function SpanLogs({ url }: SpanLogsProps) {
     <section>
       <h3>{lines.length === 0 ? 'No logs' : pluralize(lines.length, 'line of logs', 'lines of logs')}</h3>
       <ul class="attributes">
-        {lines.slice(0, visibleCount).map(({ timeNs, text }, line) => (
-          <li key={line}>
+        {lines.slice(0, visibleCount).map(({ timeNs, text }, index) => (
+          <li key={index}>
             {timeNs === null ? null : (
               <time class="quiet">{formatTime(Number(timeNs / nsPerMs), settings.value.zone)}</time>
             )}

@@ -2,7 +2,7 @@
 import type { Signal } from '@preact/signals';
 import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { navigate } from '../../router.ts';
-import { drawBars, drawCells, drawDecades, drawDurations } from '../../charts/draw-series.ts';
+import { drawBars, drawCells, drawDurationLabels, drawDurationLine } from '../../charts/draw-series.ts';
 import { buildHeatmapGrid, type DurationRange, getRowStartNs } from '../../charts/heatmap-grid.ts';
 import type { Range } from '../../charts/range.ts';
 import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
@@ -85,13 +85,13 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
             [0.95, area.colors.accent],
           ] as const;
           for (const [quantile, color] of lines)
-            drawDurations(
+            drawDurationLine(
               area,
               series.fineDurations.map((step) => step && computeQuantileNs(step, quantile)),
               grid,
               color,
             );
-          drawDecades(area, grid);
+          drawDurationLabels(area, grid);
         }}
         onSelect={(selected, heights) => {
           const [first, end] = [Math.floor(heights.from * grid.rows), Math.ceil(heights.to * grid.rows)];

@@ -4,7 +4,7 @@ import type { Tokens } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
-import { formatTimes } from '../../trace/agents/run-summary.ts';
+import { formatRepeatCount } from '../../trace/agents/run-summary.ts';
 
 export type StoryTrace = TurnsResponse['turns'][number];
 
@@ -81,9 +81,9 @@ export function summarizeStory(traces: readonly StoryTrace[]): string {
   const answered =
     answers === 0
       ? 'gave no answer'
-      : `answered ${answers === turns.length ? formatTimes(answers) : `${answers} of ${formatTimes(turns.length)}`}`;
+      : `answered ${answers === turns.length ? formatRepeatCount(answers) : `${answers} of ${formatRepeatCount(turns.length)}`}`;
   const agent = turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? [])[0];
-  const failures = failed === 0 ? '' : `, and a tool failed ${formatTimes(failed)}`;
+  const failures = failed === 0 ? '' : `, and a tool failed ${formatRepeatCount(failed)}`;
   return `${agent === undefined ? 'An agent' : truncateMiddle(agent, 40)} ${answered} in ${formatDuration(durationNs)}${failures}.`;
 }
 
