@@ -1,5 +1,5 @@
 /** Assembles a gateway: the same API servers as a node, backed by cells instead of a local store. */
-import { Audit } from './api/auth/audit.ts';
+import { AuditLog } from './api/auth/audit.ts';
 import { openAuth } from './api/auth/auth-files.ts';
 import { ClientWarnings } from './api/http/client-warnings.ts';
 import { deletionRoutes } from './api/deletion/deletion-routes.ts';
@@ -10,7 +10,7 @@ import { createGrpcServer } from './api/otlp/grpc-server.ts';
 import { Intake } from './api/otlp/intake.ts';
 import { createHttpServer } from './api/server.ts';
 import type { ServerOptions } from './api/api-options.ts';
-import { createServerOptions, listen } from './api/startup/servers.ts';
+import { createServerOptions, bindServers } from './api/startup/servers.ts';
 import { uiRoutes } from './api/ui/ui-routes.ts';
 import { zipkinIngestRoutes } from './api/zipkin/ingest-routes.ts';
 import { parseCellsFile } from './config/cells-file.ts';
@@ -91,7 +91,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     cells: () => cells.all,
     lookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
-  const audit = new Audit({ clock, logger });
+  const audit = new AuditLog({ clock, logger });
   const intake = new Intake({ store, json, limits, meters, warnings });
   const common = createServerOptions(config, {
     audit,
@@ -169,7 +169,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     await Promise.all([json.close(), signals.close(), cells.close()]);
   };
   try {
-    const { http, grpc } = await listen({ http: httpServer, grpc: grpcServer }, config, options);
+    const { http, grpc } = await bindServers({ http: httpServer, grpc: grpcServer }, config, options);
     for (const file of watchedFiles) file.startWatching();
     logger.info(
       { http: formatAddress(http), grpc: formatAddress(grpc), members: config.members?.join(',') ?? config.cells },

@@ -117,7 +117,7 @@ async function startOnPlatform(
     const status = openedStore?.cluster.replicaStatus;
     return status?.role === 'leader' ? status.term : null;
   };
-  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, meters, ledTerm: getLeaderTerm })] : [];
+  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, meters, getLeaderTerm })] : [];
   const store = await TraceStore.open({
     consumers,
     platform,

@@ -7,13 +7,13 @@ import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { QueryService, TraceService } from '../service/trace-store.ts';
-import type { Audit } from './auth/audit.ts';
+import type { AuditLog } from './auth/audit.ts';
 import type { ClientWarnings } from './http/client-warnings.ts';
 import type { Authorizer } from './auth/authorizer.ts';
 import type { ClientTls } from './http/tls.ts';
 import type { Intake } from './otlp/intake.ts';
 import type { JsonCodec } from './json/json-codec.ts';
-import type { LoopDelay } from './metrics/loop-delay.ts';
+import type { EventLoopMonitor } from './metrics/loop-delay.ts';
 import type { Meters } from './metrics/meters.ts';
 import type { PriceList } from './prices/prices.ts';
 import type { SelfTraces } from './self-traces/self-traces.ts';
@@ -22,7 +22,7 @@ import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
 export interface ServerOptions {
   readonly authorizer: Authorizer;
-  readonly audit: Audit;
+  readonly audit: AuditLog;
   /** Null if clients connect without TLS. */
   readonly tls: ClientTls | null;
   readonly intake: Intake;
@@ -33,7 +33,7 @@ export interface ServerOptions {
   /** Maximum number of connections. It applies separately to the HTTP port and the gRPC port. */
   readonly maxConnections: number;
   /** Returns the maximum age of a new connection. The client then reconnects, possibly to a newly added node. */
-  readonly connectionAgeMs: () => number;
+  readonly getMaxConnectionAgeMs: () => number;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Origins of the web pages that may use this node; `*` allows every origin. */
@@ -85,5 +85,5 @@ export interface QueryDeps {
 
 /** Dependencies of the routes that report the node's status. */
 export interface StatusOptions extends ApiOptions {
-  readonly loopDelay: LoopDelay;
+  readonly loopDelay: EventLoopMonitor;
 }

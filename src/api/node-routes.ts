@@ -5,8 +5,8 @@ import { clusterRoutes } from './admin/cluster-routes.ts';
 import { healthRoutes } from './admin/health-routes.ts';
 import { holdRoutes } from './admin/hold-routes.ts';
 import { proofRoutes } from './admin/proof-routes.ts';
-import { logRoute } from './admin/log-route.ts';
-import { LoopDelay } from './metrics/loop-delay.ts';
+import { backupRoutes } from './admin/log-route.ts';
+import { EventLoopMonitor } from './metrics/loop-delay.ts';
 import { metricsRoutes } from './metrics/metrics-routes.ts';
 import type { ApiOptions, QueryDeps, StatusOptions } from './api-options.ts';
 import { compressResponse } from './http/compression.ts';
@@ -36,7 +36,7 @@ import { zipkinRoutes } from './zipkin/zipkin-routes.ts';
 /** Creates the HTTP server of a node, without starting to listen. */
 export const createServer = (options: ApiOptions): Promise<HttpServer> =>
   createHttpServer(options, async (server) => {
-    const loopDelay = new LoopDelay(options.clock);
+    const loopDelay = new EventLoopMonitor(options.clock);
     server.addHook('onClose', async () => loopDelay.close());
     const statusOptions = { ...options, loopDelay };
     // The OTLP route is registered earlier and compresses its own responses.
@@ -59,7 +59,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(archiveRoutes, options);
   await server.register(holdRoutes, options);
   await server.register(proofRoutes, options);
-  await server.register(logRoute, options);
+  await server.register(backupRoutes, options);
   await server.register(deletionRoutes, { ...options, deletionBackend: createNodeDeletionBackend(options) });
 }
 

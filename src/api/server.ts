@@ -16,7 +16,7 @@ import { describeRequest } from './auth/audit.ts';
 import { ConnectionTracker } from './http/connection-tracker.ts';
 import { limitConnections } from './http/connections.ts';
 import { assertRouteHasRole } from './auth/authorizer.ts';
-import { isExport, otlpHttpRoutes, sendOtlpError, tryFastPathExport } from './otlp/otlp-http.ts';
+import { hasExportContentType, otlpHttpRoutes, sendOtlpError, tryFastPathExport } from './otlp/otlp-http.ts';
 import { runInSpan } from './self-traces/request-span.ts';
 import { requireTls } from './http/tls.ts';
 import { OriginPolicy } from './http/origin-policy.ts';
@@ -27,9 +27,9 @@ import { sendRawResponse, noSuchPathError, rejectOtherProtocol } from './http/wr
 const timeoutCheckIntervalMs = 1_000;
 
 export interface HttpServer {
-  /** See `Connections.listenAt`. */
+  /** See `Connections.listen`. */
   listen(address: Address): Promise<Address>;
-  /** Listens on an additional address, where `prefix` is prepended to every path. See `Connections.alsoListenAt`. */
+  /** Listens on an additional address, where `prefix` is prepended to every path. See `Connections.addListener`. */
   listenWithPrefix(prefix: string, address: Address): Promise<void>;
   /** See `Connections.close`. */
   close(): Promise<void>;
@@ -93,7 +93,7 @@ export async function createHttpServer(
     meters,
   });
   server.setErrorHandler((error, { is404, headers }, reply) =>
-    is404 && isExport(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
+    is404 && hasExportContentType(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
   );
   limitJsonBodies(server);
   const originPolicy = new OriginPolicy(options);
@@ -143,9 +143,9 @@ export async function createHttpServer(
     for (const listener of fastifyListeners) listener(request, response);
   });
   return {
-    listen: (address) => connections.listenAt(address, (bindAddress) => server.listen(bindAddress)),
+    listen: (address) => connections.listen(address, (bindAddress) => server.listen(bindAddress)),
     listenWithPrefix: async (prefix, address) => {
-      prefixes.set(await connections.alsoListenAt(address), prefix);
+      prefixes.set(await connections.addListener(address), prefix);
     },
     close: async () => {
       isClosing = true;

@@ -68,9 +68,9 @@ async function integrityRoutes(
         'conflict',
         'this cluster does not own its archive yet: run `quorate archive take-over` first',
       );
-    const by = request.principal.name.slice(0, limits.ticketCharactersMax);
+    const actor = request.principal.name.slice(0, limits.ticketCharactersMax);
     request.outcome = { ...outcome, result: 'unconfirmed' };
-    const replacedBy = await archive.integrity.acceptance.accept({ file, sha256, ticket, by });
+    const replacedBy = await archive.integrity.acceptance.accept({ file, sha256, ticket, by: actor });
     request.outcome = { ...outcome, result: 'accepted', replacedBy };
     return { ...inspection, replacedBy };
   });

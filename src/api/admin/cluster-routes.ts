@@ -22,7 +22,7 @@ export async function clusterRoutes(
       cluster.status;
     const { lastHandOver, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;
     const { disk, logWrites, queues } = cluster.health;
-    const current = replica?.configuration;
+    const activeConfig = replica?.configuration;
     return {
       mode: mode.mode,
       modeEpoch: mode.epoch,
@@ -40,10 +40,12 @@ export async function clusterRoutes(
       appliedIndex: replica?.applied ?? 0,
       lastIndex: replica?.last ?? 0,
       promisedIndex: replica?.lostTail?.index ?? null,
-      configurationIndex: current?.index ?? null,
-      joint: current !== undefined && isJoint(current.configuration),
+      configurationIndex: activeConfig?.index ?? null,
+      joint: activeConfig !== undefined && isJoint(activeConfig.configuration),
       voterSets:
-        current === undefined ? [] : getVoterSets(current.configuration).map((voterSet) => voterSet.map(toNodeId)),
+        activeConfig === undefined
+          ? []
+          : getVoterSets(activeConfig.configuration).map((voterSet) => voterSet.map(toNodeId)),
       stalledMs,
       acks,
       lastWrite,
@@ -82,9 +84,9 @@ export async function clusterRoutes(
 
   serve(routes.requestStopPermit, async ({ body }) => {
     const { id } = cluster.status;
-    const forMs = limits.stopPermitMs;
-    if (body.all) return { id, okToStop: true, nodes: cluster.allowAllToStop(), forMs };
-    return { id, ...(await cluster.requestStop()), forMs };
+    const permitDurationMs = limits.stopPermitMs;
+    if (body.all) return { id, okToStop: true, nodes: cluster.allowAllToStop(), forMs: permitDurationMs };
+    return { id, ...(await cluster.requestStop()), forMs: permitDurationMs };
   });
 
   serve(routes.changeMode, async ({ body }) => {

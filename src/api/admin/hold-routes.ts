@@ -27,7 +27,7 @@ export async function holdRoutes(
   });
 
   serve(routes.placeHold, async ({ body: { traceId, ticket }, principal, query }) => {
-    const seen = archive.latestEntryIndex;
+    const seenEntryIndex = archive.latestEntryIndex;
     const isMissing = !query.allowMissing && !(await isStored(traceId));
     // If there is no archive, let the leader report that instead of the missing trace.
     const { holdsBack = false, place = null } = archive.status ?? {};
@@ -36,12 +36,12 @@ export async function holdRoutes(
         'not-found',
         `no span of trace ${traceId} is stored: check the trace id; the trace may also have expired`,
       );
-    const by = principal.name.slice(0, limits.ticketCharactersMax);
-    await archive.change({ what: 'hold', traceId, ticket, by, seen }).catch((error: unknown) => {
+    const actor = principal.name.slice(0, limits.ticketCharactersMax);
+    await archive.change({ what: 'hold', traceId, ticket, by: actor, seen: seenEntryIndex }).catch((error: unknown) => {
       if (!isMissing || !(error instanceof QuorateError) || error.code !== 'conflict') throw error;
       throw new QuorateError('conflict', error.message, { details: { isStored: false } });
     });
-    // Checked afterward, because a deletion can commit between the lookup and the hold.
+    // Check for a deletion only after placing the hold, because one can commit between the lookup and the hold.
     if (cluster.isDeleted(Buffer.from(traceId, 'hex'))) {
       await archive.change({ what: 'release', traceId, ticket });
       throw new QuorateError('conflict', `trace ${traceId} was deleted, so it cannot be held`);

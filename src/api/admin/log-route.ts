@@ -6,7 +6,7 @@ import { sendStream } from '../http/streaming.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
-export async function logRoute(server: FastifyInstance, { clock, cluster }: ApiOptions): Promise<void> {
+export async function backupRoutes(server: FastifyInstance, { clock, cluster }: ApiOptions): Promise<void> {
   const serve = createRouter(server, clock);
 
   serve(routes.downloadLog, async ({ query }, reply) => {

@@ -28,10 +28,10 @@ export async function proofRoutes(
         'not-found',
         `no span of trace ${String(request.params['traceId'])} is stored: check the trace id; the trace may also have expired`,
       );
-    const unproven = new Set(readTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
+    const unprovenSpanCount = new Set(readTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
     return {
       proof,
-      unproven,
+      unproven: unprovenSpanCount,
       provableFromMs: lacksTree ? null : provableFromMs,
       ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
     };

@@ -19,7 +19,7 @@ export interface AuditedRequest {
   readonly address: string | undefined;
   /** The method and route, for example `GET /api/v1/traces/:traceId`. */
   readonly request: string;
-  /** The allowlisted parameters of the request. */
+  /** The allowlisted parameters of the request, by name. */
   readonly asked?: Readonly<Record<string, string>>;
 }
 
@@ -31,30 +31,33 @@ interface AuditRecord extends AuditedRequest {
   readonly status: number;
 }
 
-export interface AuditOptions {
+export interface AuditLogOptions {
   readonly clock: Clock;
   readonly logger: Pick<Logger, 'info'>;
 }
 
-export class Audit {
+export class AuditLog {
   readonly #clock: Clock;
   readonly #logger: Pick<Logger, 'info'>;
-  /** The rejections logged in the current minute, each with the number of repeats in `more`. */
+  /** The rejections logged in the current minute. `more` is a log field: the number of repeats that were suppressed. */
   readonly #recentRejections = new Map<string, { readonly record: AuditRecord; more: number }>();
   /** Number of rejections in the current minute that were not logged because `#recentRejections` was full. */
   #overflowCount = 0;
   #cancelTimer: () => void = () => undefined;
 
-  constructor({ clock, logger }: AuditOptions) {
+  constructor({ clock, logger }: AuditLogOptions) {
     this.#clock = clock;
     this.#logger = logger;
   }
 
   /** Returns the result of `authorize`. If that fails with a `QuorateError`, logs the rejection and rethrows. */
-  guard<Result>(describe: () => AuditedRequest, authorize: () => Result | Promise<Result>): Result | Promise<Result> {
+  guard<Result>(
+    describeAuditedRequest: () => AuditedRequest,
+    authorize: () => Result | Promise<Result>,
+  ): Result | Promise<Result> {
     const recordAndRethrow = (error: unknown): never => {
       if (error instanceof QuorateError)
-        this.logRejection({ client: error.client, ...describe(), status: errorCodes[error.code].http });
+        this.logRejection({ client: error.client, ...describeAuditedRequest(), status: errorCodes[error.code].http });
       throw error;
     };
     try {
@@ -164,16 +167,16 @@ export function describeRequest({ method, routeOptions, params, query, body, soc
     ...bodyFields,
     ...bodyFields?.params?.arguments,
   };
-  const { traceId, ...others } = allParameters as Record<string, unknown>;
-  const id = typeof traceId === 'string' ? extractTraceId(traceId) : null;
-  const names =
+  const { traceId, ...otherParameters } = allParameters as Record<string, unknown>;
+  const parsedTraceId = typeof traceId === 'string' ? extractTraceId(traceId) : null;
+  const allowedNames =
     routeOptions.url?.startsWith('/api/v1/deletions') === true ? auditedDeletionParameters : auditedParameters;
-  const parameters = Object.entries(others)
-    .filter(([name, value]) => names.includes(name) && value !== null && typeof value !== 'object')
+  const parameters = Object.entries(otherParameters)
+    .filter(([name, value]) => allowedNames.includes(name) && value !== null && typeof value !== 'object')
     .map(([name, value]): [string, string] => [name, String(value).slice(0, maxValueLength)]);
   return {
     address: socket.remoteAddress,
     request: `${method} ${routeOptions.url}`,
-    asked: { ...(id === null ? {} : { traceId: id }), ...Object.fromEntries(parameters) },
+    asked: { ...(parsedTraceId === null ? {} : { traceId: parsedTraceId }), ...Object.fromEntries(parameters) },
   };
 }

@@ -23,7 +23,7 @@ export interface Principal {
 }
 
 /** The part of an HTTP or gRPC request that is available before its body is read. */
-export interface RequestHead {
+export interface RequestMetadata {
   readonly headers: IncomingHttpHeaders;
   /** Alternating names and values as received, including the duplicates that `headers` omits. */
   readonly rawHeaders: readonly string[];
@@ -42,14 +42,14 @@ export interface Authorizer {
    * The result is a promise only when an identity provider's token or a session is not cached yet; the promise then
    * rejects instead of throwing.
    */
-  authorize(request: RequestHead, role: Role): Principal | Promise<Principal>;
+  authorize(request: RequestMetadata, role: Role): Principal | Promise<Principal>;
 }
 
 const anonymousPrincipal: Principal = { name: anonymousName, services: null, quota: null };
 
 /** The authorizer of a server without `--auth`. */
 export const allowAllAuthorizer = {
-  authorize: (_request: RequestHead, _role: Role) => anonymousPrincipal,
+  authorize: (_request: RequestMetadata, _role: Role) => anonymousPrincipal,
 } satisfies Authorizer;
 
 declare module 'fastify' {

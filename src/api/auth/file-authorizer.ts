@@ -12,8 +12,8 @@ import type { Meters } from '../metrics/meters.ts';
 import { TokenBucket } from './token-bucket.ts';
 import { getVerifiedNames } from './client-certificate.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
-import { type Authorizer, gatewayHeader, type Principal, type RequestHead, type Role } from './authorizer.ts';
-import { type UserResolver, type User, computeRights, trimUserForSession, explainMissingRole } from './users.ts';
+import { type Authorizer, gatewayHeader, type Principal, type RequestMetadata, type Role } from './authorizer.ts';
+import { type UserResolver, type User, computePermissions, trimUserForSession, explainMissingRole } from './users.ts';
 import { UserCache } from './user-cache.ts';
 
 export interface FileAuthorizerOptions {
@@ -74,7 +74,7 @@ export class FileAuthorizer implements Authorizer {
       'name',
       'quorate_client_limited_total',
       'Export requests refused because the client has sent more than its bytesPerSecond, by its name.',
-      () => this.#collectQuotaMetric(({ rejectedRequests }) => rejectedRequests),
+      () => this.#collectQuotaMetric(({ rejectedRequestCount }) => rejectedRequestCount),
     );
   }
 
@@ -87,12 +87,12 @@ export class FileAuthorizer implements Authorizer {
 
   /** Evaluates the permissions of a user who is signing in. */
   evaluateAccess(user: User): AccessDecision {
-    const entries = this.#userCache?.entries ?? [];
-    const roles = [...computeRights(user, entries).roles];
+    const rules = this.#userCache?.entries ?? [];
+    const roles = [...computePermissions(user, rules).roles];
     return {
-      sessionUser: trimUserForSession(user, entries),
+      sessionUser: trimUserForSession(user, rules),
       roles,
-      denialReason: roles.length === 0 ? explainMissingRole(user, entries) : null,
+      denialReason: roles.length === 0 ? explainMissingRole(user, rules) : null,
     };
   }
 
@@ -101,7 +101,7 @@ export class FileAuthorizer implements Authorizer {
     this.#userCache?.clear();
   }
 
-  authorize(request: RequestHead, role: Role): Principal | Promise<Principal> {
+  authorize(request: RequestMetadata, role: Role): Principal | Promise<Principal> {
     if (role === 'open') return this.#clients.anonymous.principal;
     try {
       const client = this.#authenticate(request, role);
@@ -114,7 +114,7 @@ export class FileAuthorizer implements Authorizer {
     }
   }
 
-  #reject(error: unknown, { socket }: RequestHead, role: GrantedRole): never {
+  #reject(error: unknown, { socket }: RequestMetadata, role: GrantedRole): never {
     // Exporters do not retry a rejected export, and few of them log the reason.
     if (role === 'write' && error instanceof QuorateError && !errorCodes[error.code].retryable)
       this.#options.warnings.warn(
@@ -128,10 +128,10 @@ export class FileAuthorizer implements Authorizer {
     // A token never grants less than anonymous access does.
     if (identity.roles.has(role) || this.#clients.anonymous.identity.roles.has(role)) return principal;
     const grantedRoles = [...identity.roles].join(', ') || 'none';
-    const advice = denialReason ?? 'use another token, or add the role in the file of --auth';
+    const hint = denialReason ?? 'use another token, or add the role in the file of --auth';
     throw new QuorateError(
       'forbidden',
-      `this needs the role ${role}, and ${identity.name} has ${grantedRoles}: ${advice}`,
+      `this needs the role ${role}, and ${identity.name} has ${grantedRoles}: ${hint}`,
       {
         client: identity.name,
       },
@@ -140,7 +140,7 @@ export class FileAuthorizer implements Authorizer {
 
   /** Identifies the client. A token takes precedence over a client certificate. */
   #authenticate(
-    { headers, rawHeaders, socket }: RequestHead,
+    { headers, rawHeaders, socket }: RequestMetadata,
     role: GrantedRole,
   ): AuthenticatedClient | Promise<AuthenticatedClient> {
     const { authorization } = headers;

@@ -10,7 +10,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { CertificateFiles } from '../../platform/real/certificate-files.ts';
 import { PeerTls } from '../../platform/real/peer-tls.ts';
 
-interface Options {
+interface CertificateOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly meters: Pick<Meters, 'counters' | 'gauges'>;
@@ -28,36 +28,38 @@ interface NodeCertificates {
 /** Reads the configured certificate files. Rejects with a one-line error if they are invalid. */
 export async function openCertificates(
   config: Pick<NodeConfig, 'id' | 'tls' | 'peerTls'>,
-  options: Options,
+  options: CertificateOptions,
 ): Promise<NodeCertificates> {
   const { tls, peerTls } = config;
   const trusts = tls?.clientCertificates === 'none' ? 'nobody' : 'clients';
   const node = peerTls?.san == null ? config.id : null;
-  const clients = tls && (await CertificateFiles.open({ ...options, ...tls, flag: '--tls', trusts, node: null }));
-  const peers =
+  const clientFiles = tls && (await CertificateFiles.open({ ...options, ...tls, flag: '--tls', trusts, node: null }));
+  const peerFiles =
     peerTls && (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trusts: 'peers', node }));
-  const certificates = Object.entries({ clients, peers }).flatMap(([use, files]) => (files ? [{ use, files }] : []));
-  const byUse = (read: (files: CertificateFiles) => number) => () =>
+  const certificates = Object.entries({ clients: clientFiles, peers: peerFiles }).flatMap(([use, files]) =>
+    files ? [{ use, files }] : [],
+  );
+  const createCollectorByUse = (read: (files: CertificateFiles) => number) => () =>
     Object.fromEntries(certificates.map(({ use, files }) => [use, read(files)]));
   options.meters.gauges(
     'use',
     'quorate_tls_certificate_not_after_timestamp_seconds',
     'Unix time, in seconds, at which the certificate of this node expires, by its use: clients or peers.',
-    byUse(({ expiresMs }) => expiresMs / 1_000),
+    createCollectorByUse(({ expiresMs }) => expiresMs / 1_000),
   );
   options.meters.counters(
     'use',
     'quorate_tls_reload_failures_total',
     'How many times new certificate files were wrong, so that the old ones stayed in force. The log says what is wrong.',
-    byUse(({ failures }) => failures),
+    createCollectorByUse(({ failures }) => failures),
   );
   return {
     tls: tls &&
-      clients && {
-        createServer: (serverOptions) => clients.createServer(serverOptions),
+      clientFiles && {
+        createServer: (serverOptions) => clientFiles.createServer(serverOptions),
         allowsPlaintext: tls.mode === 'prefer',
       },
-    peerTls: peerTls && peers && new PeerTls({ ...peerTls, certificates: peers }),
+    peerTls: peerTls && peerFiles && new PeerTls({ ...peerTls, certificates: peerFiles }),
     files: certificates.map(({ files }) => files),
   };
 }

@@ -17,7 +17,7 @@ export class TokenBucket {
   /** Total uncompressed bytes that the client has sent. */
   sentBytes = 0;
   /** Number of requests rejected by the limit. */
-  rejectedRequests = 0;
+  rejectedRequestCount = 0;
 
   constructor(clientName: string, clock: Clock) {
     this.#clientName = clientName;
@@ -44,13 +44,13 @@ export class TokenBucket {
     );
     this.#lastRefillMs = nowMs;
     // A request larger than the burst size is admitted when the bucket is full. Otherwise it could never be admitted.
-    const missingBytes = Math.min(declaredBytes, burstBytes) - this.#availableBytes;
-    if (missingBytes > 0) {
-      this.rejectedRequests += 1;
+    const deficitBytes = Math.min(declaredBytes, burstBytes) - this.#availableBytes;
+    if (deficitBytes > 0) {
+      this.rejectedRequestCount += 1;
       throw new QuorateError(
         'overloaded',
         `${this.#clientName} has sent more than its ${bytesPerSecond} bytes a second: send less, or ask for a higher limit`,
-        { client: this.#clientName, retryAfterSeconds: Math.ceil(missingBytes / bytesPerSecond) },
+        { client: this.#clientName, retryAfterSeconds: Math.ceil(deficitBytes / bytesPerSecond) },
       );
     }
     this.#availableBytes -= declaredBytes;

@@ -7,7 +7,7 @@ import type { UserRule } from '../../config/user-rules.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { TokenBucket } from './token-bucket.ts';
 import type { Principal } from './authorizer.ts';
-import { type UserResolver, computeRights, explainMissingRole } from './users.ts';
+import { type UserResolver, computePermissions, explainMissingRole } from './users.ts';
 
 export interface AuthenticatedUser {
   readonly identity: Permissions & { readonly name: string };
@@ -34,7 +34,7 @@ export class UserCache {
   readonly #byCredential = new Map<string, CacheEntry>();
   /**
    * One bucket per user. It has no rate limit or metric, but identifies the user to admission control, so that one user
-   * cannot take all the memory for exports.
+   * cannot reserve all the memory for exports.
    */
   readonly #quotas = new Map<string, TokenBucket>();
 
@@ -44,8 +44,8 @@ export class UserCache {
   }
 
   /** Applies a new version of the `people` list. */
-  load(entries: readonly UserRule[]): void {
-    this.entries = entries;
+  load(rules: readonly UserRule[]): void {
+    this.entries = rules;
     this.clear();
   }
 
@@ -64,22 +64,22 @@ export class UserCache {
    * token.
    */
   resolve(token: string, credential: string): Promise<AuthenticatedUser> | null {
-    const entries = this.entries;
+    const rules = this.entries;
     return (
       this.#resolver.resolveUser(token)?.then((user) => {
-        const rights = computeRights(user, entries);
+        const permissions = computePermissions(user, rules);
         const { name, issuer, expiresAtMs } = user;
-        const principal = { name, issuer, services: rights.services, quota: this.#getQuota(name, issuer) };
-        const denialReason = rights.roles.size === 0 ? explainMissingRole(user, entries) : null;
-        const get = { identity: { name, ...rights }, principal, denialReason };
+        const principal = { name, issuer, services: permissions.services, quota: this.#getQuota(name, issuer) };
+        const denialReason = permissions.roles.size === 0 ? explainMissingRole(user, rules) : null;
+        const authenticated = { identity: { name, ...permissions }, principal, denialReason };
         if (this.#byCredential.size >= maxEntries) this.#byCredential.clear();
         // Do not cache the result if the `--auth` file was reloaded in the meantime.
-        if (entries === this.entries)
+        if (rules === this.entries)
           this.#byCredential.set(credential, {
-            authenticated: get,
+            authenticated,
             expiresAtMs: Math.min(expiresAtMs, this.#clock.nowMs() + ttlMs),
           });
-        return get;
+        return authenticated;
       }) ?? null
     );
   }

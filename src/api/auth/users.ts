@@ -7,7 +7,7 @@ import type { UserRule } from '../../config/user-rules.ts';
 export interface User {
   readonly name: string;
   readonly issuer: string;
-  /** Entries that specify no issuer apply only to users of the first one. */
+  /** Rules that specify no issuer apply only to users of the first configured issuer. */
   readonly isFromFirstIssuer: boolean;
   /** The name of the claim that lists groups. */
   readonly groupsClaim: string;
@@ -31,14 +31,14 @@ export interface UserResolver {
   resolveUser(token: string): Promise<User> | null;
 }
 
-/** Returns the union of the rights of all matching entries. A matching entry without roles revokes all access. */
-export function computeRights(user: User, entries: readonly UserRule[]): Permissions {
-  const matching = entries.filter((entry) => matchesEntry(user, entry));
-  if (matching.some(isRevocation)) return { roles: new Set(), services: null };
-  const readScopes = matching.filter(({ roles }) => roles.has('read')).map(({ services }) => services);
+/** Returns the union of the permissions of all matching rules. A matching rule without roles revokes all access. */
+export function computePermissions(user: User, rules: readonly UserRule[]): Permissions {
+  const matchingRules = rules.filter((rule) => matchesRule(user, rule));
+  if (matchingRules.some(isRevocation)) return { roles: new Set(), services: null };
+  const readScopes = matchingRules.filter(({ roles }) => roles.has('read')).map(({ services }) => services);
   const isRestricted = readScopes.length > 0 && !readScopes.includes(null);
   return {
-    roles: new Set(matching.flatMap(({ roles }) => [...roles])),
+    roles: new Set(matchingRules.flatMap(({ roles }) => [...roles])),
     services: isRestricted ? new Set(readScopes.flatMap((services) => [...(services ?? [])])) : null,
   };
 }
@@ -48,17 +48,17 @@ const isRevocation = ({ roles }: UserRule): boolean => roles.size === 0;
 /** Claims that can identify a user. A revocation matches any of them, and sessions always keep them. */
 const identityClaims = ['sub', 'oid', 'email', 'preferred_username', 'upn'];
 
-const foldSpelling = (value: string): string => value.normalize('NFKC').trim().toLowerCase();
+const normalizeIdentifier = (value: string): string => value.normalize('NFKC').trim().toLowerCase();
 
-/** Providers send the flag as a boolean, a string or a number. Without it, the address counts as verified. */
+/** Providers send `email_verified` as a boolean, a string or a number. Without it, the address counts as verified. */
 export function isEmailUnverified(claims: Claims): boolean {
   const values = toClaimStrings(claims['email_verified']);
-  return values !== null && !['true', '1'].includes(foldSpelling(values.join()));
+  return values !== null && !['true', '1'].includes(normalizeIdentifier(values.join()));
 }
 
-function matchesEntry(user: User, entry: UserRule): boolean {
-  if (entry.issuer === null ? !user.isFromFirstIssuer : entry.issuer !== user.issuer) return false;
-  return isRevocation(entry) ? matchesRevocation(user, entry) : matchesGrant(user, entry);
+function matchesRule(user: User, rule: UserRule): boolean {
+  if (rule.issuer === null ? !user.isFromFirstIssuer : rule.issuer !== user.issuer) return false;
+  return isRevocation(rule) ? matchesRevocation(user, rule) : matchesGrant(user, rule);
 }
 
 /** A grant requires the exact spelling, and never matches an unverified email address. */
@@ -74,39 +74,41 @@ function matchesGrant(user: User, { names, groups, claims }: UserRule): boolean 
 /** A revocation fails closed: it matches any spelling of any identity claim, whether verified or not. */
 function matchesRevocation(user: User, { names, groups, claims }: UserRule): boolean {
   const identities = [user.name, ...identityClaims.flatMap((name) => toClaimStrings(user.claims[name]) ?? [])];
-  if (names !== null && !hasAnySpelling(names, identities)) return false;
-  if (groups !== null && !hasAnySpelling(groups, user.groups)) return false;
-  return [...claims].every(([name, values]) => hasAnySpelling(values, toClaimStrings(getClaim(user.claims, name))));
+  if (names !== null && !hasNormalizedMatch(names, identities)) return false;
+  if (groups !== null && !hasNormalizedMatch(groups, user.groups)) return false;
+  return [...claims].every(([name, values]) => hasNormalizedMatch(values, toClaimStrings(getClaim(user.claims, name))));
 }
 
-/** The folded values of each list in the `--auth` file, computed once per version of the file. */
-const foldedLists = new WeakMap<ReadonlySet<string>, ReadonlySet<string>>();
+/** The normalized values of each list in the `--auth` file, computed once per version of the file. */
+const normalizedListCache = new WeakMap<ReadonlySet<string>, ReadonlySet<string>>();
 
-function hasAnySpelling(listed: ReadonlySet<string>, actual: readonly string[] | null): boolean {
-  const folded = foldedLists.get(listed) ?? new Set([...listed].map(foldSpelling));
-  foldedLists.set(listed, folded);
-  return actual?.some((value) => folded.has(foldSpelling(value))) === true;
+function hasNormalizedMatch(listedValues: ReadonlySet<string>, actual: readonly string[] | null): boolean {
+  const normalized = normalizedListCache.get(listedValues) ?? new Set([...listedValues].map(normalizeIdentifier));
+  normalizedListCache.set(listedValues, normalized);
+  return actual?.some((value) => normalized.has(normalizeIdentifier(value))) === true;
 }
 
 /** Explains why a user has no role, as a clause for an error message. */
-export function explainMissingRole(user: User, entries: readonly UserRule[]): string {
+export function explainMissingRole(user: User, rules: readonly UserRule[]): string {
   const { name, groups, groupsClaim } = user;
-  if (entries.some((entry) => isRevocation(entry) && matchesEntry(user, entry)))
+  if (rules.some((rule) => isRevocation(rule) && matchesRule(user, rule)))
     return `an entry without roles in "people" in the file of --auth has ended the access of ${name}`;
   const { email, _claim_names: referencedClaims } = user.claims;
-  const listedNames = entries.flatMap(({ names }) => [...(names ?? [])]);
+  const listedNames = rules.flatMap(({ names }) => [...(names ?? [])]);
   const findListed = (values: readonly string[]): string | undefined =>
-    listedNames.find((listed) => values.some((value) => foldSpelling(value) === foldSpelling(listed)));
+    listedNames.find((listedName) =>
+      values.some((value) => normalizeIdentifier(value) === normalizeIdentifier(listedName)),
+    );
   if (isEmailUnverified(user.claims) && findListed(toClaimStrings(email) ?? []) !== undefined)
     return 'the identity provider has not verified the email address: verify it there, then sign in again';
-  const similar = findListed([name]);
-  if (similar !== undefined && similar !== name)
+  const similarName = findListed([name]);
+  if (similarName !== undefined && similarName !== name)
     return `"people" in the --auth file lists ${name} with different capitalization, and a grant needs the exact spelling`;
   // Entra ID replaces more than 200 groups with a reference.
   if (groups === null && getClaim({ referencedClaims }, `referencedClaims.${groupsClaim}`) !== undefined)
     return `the provider omitted the claim "${groupsClaim}" because the user is in too many groups: use app roles, or emit only the groups assigned to the application`;
-  const hasGroupEntries = entries.some((entry) => entry.groups !== null);
-  if (groups === null && hasGroupEntries)
+  const hasGroupRules = rules.some((rule) => rule.groups !== null);
+  if (groups === null && hasGroupRules)
     return `the token has no claim "${groupsClaim}": let the issuer add it, or add ${name} to "people" in the file of --auth`;
   const groupsClause =
     groups === null || groups.length === 0
@@ -116,16 +118,17 @@ export function explainMissingRole(user: User, entries: readonly UserRule[]): st
 }
 
 /**
- * Keeps the identity claims, and only the groups and other claims that an entry refers to, so that the user fits in a
+ * Keeps the identity claims, and only the groups and other claims that a rule refers to, so that the user fits in a
  * cookie.
  */
-export function trimUserForSession(user: User, entries: readonly UserRule[]): User {
-  const groups = new Set(entries.flatMap((entry) => [...(entry.groups ?? [])]));
-  const names = new Set(entries.flatMap(({ claims }) => [...claims.keys()]));
+export function trimUserForSession(user: User, rules: readonly UserRule[]): User {
+  const groups = new Set(rules.flatMap((rule) => [...(rule.groups ?? [])]));
+  const names = new Set(rules.flatMap(({ claims }) => [...claims.keys()]));
   const claims = [...names].flatMap((name) => {
-    const referenced = new Set(entries.flatMap((entry) => [...(entry.claims.get(name) ?? [])]));
-    const retained = toClaimStrings(getClaim(user.claims, name))?.filter((value) => referenced.has(value)) ?? [];
-    return retained.length === 0 ? [] : [[name, retained] as const];
+    const referencedValues = new Set(rules.flatMap((rule) => [...(rule.claims.get(name) ?? [])]));
+    const retainedValues =
+      toClaimStrings(getClaim(user.claims, name))?.filter((value) => referencedValues.has(value)) ?? [];
+    return retainedValues.length === 0 ? [] : [[name, retainedValues] as const];
   });
   const identity = identityClaims.flatMap((name) => {
     const values = toClaimStrings(user.claims[name]);

@@ -12,7 +12,7 @@ import type { Meters } from '../metrics/meters.ts';
 
 export interface ChangeAlertsOptions {
   readonly changes: Pick<ChangeService, 'read'>;
-  readonly notifier: Pick<ChangePublisher, 'publish'>;
+  readonly publisher: Pick<ChangePublisher, 'publish'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly meters: Pick<Meters, 'gauges' | 'counter'>;
@@ -29,7 +29,7 @@ export class ChangeAlerts {
   #currentChanges: readonly DetectedChange[] = [];
   #publishedCount = 0;
   #isClosed = false;
-  #cancel: () => void;
+  #cancelTimer: () => void;
 
   constructor(options: ChangeAlertsOptions) {
     this.#options = options;
@@ -47,11 +47,11 @@ export class ChangeAlerts {
       'Changes that this node has told since its start. Only the leader tells them.',
       () => this.#publishedCount,
     );
-    this.#cancel = clock.after(warmUpPollIntervalMs, () => void this.#poll());
+    this.#cancelTimer = clock.after(warmUpPollIntervalMs, () => void this.#poll());
   }
 
   close(): void {
-    this.#cancel();
+    this.#cancelTimer();
     this.#isClosed = true;
   }
 
@@ -66,15 +66,15 @@ export class ChangeAlerts {
         await this.#publish(result.changes);
       }
     } catch (error) {
-      // The node has no log yet, is shutting down, or cannot reach a majority.
+      // The node has no log yet, is shutting down, or cannot reach a quorum.
       logger.debug({ error: toError(error).message }, 'this node could not look for changes, or tell them');
     }
-    if (!this.#isClosed) this.#cancel = clock.after(delayMs, () => void this.#poll());
+    if (!this.#isClosed) this.#cancelTimer = clock.after(delayMs, () => void this.#poll());
   }
 
   async #publish(changes: readonly DetectedChange[]): Promise<void> {
-    const { notifier, webhook } = this.#options;
-    for await (const { json } of notifier.publish(changes)) {
+    const { publisher, webhook } = this.#options;
+    for await (const { json } of publisher.publish(changes)) {
       this.#publishedCount += 1;
       webhook?.send(json);
     }

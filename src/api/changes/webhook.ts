@@ -16,7 +16,7 @@ interface WebhookTarget {
 
 export interface WebhookOptions {
   /** Returns the current target from the file. */
-  readonly target: () => WebhookTarget;
+  readonly getTarget: () => WebhookTarget;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -28,42 +28,42 @@ const maxQueueLength = 100;
 export class Webhook {
   readonly #options: WebhookOptions;
   readonly #fetch = createOutboundFetch();
-  readonly #closing = new AbortController();
-  readonly #pause: Sleeper;
+  readonly #shutdownController = new AbortController();
+  readonly #sleeper: Sleeper;
   readonly #queue: string[] = [];
-  #work: Promise<void> | null = null;
+  #deliveryTask: Promise<void> | null = null;
 
   constructor(options: WebhookOptions) {
     this.#options = options;
-    this.#pause = new Sleeper(options.clock);
+    this.#sleeper = new Sleeper(options.clock);
   }
 
   /** Queues a JSON body. Bodies are delivered one at a time, in order. */
   send(body: string): void {
-    if (this.#closing.signal.aborted) return;
+    if (this.#shutdownController.signal.aborted) return;
     if (this.#queue.length >= maxQueueLength) {
       this.#logDropped(`${maxQueueLength} others wait`);
       return;
     }
     this.#queue.push(body);
-    this.#work ??= this.#deliverQueue().finally(() => (this.#work = null));
+    this.#deliveryTask ??= this.#deliverQueue().finally(() => (this.#deliveryTask = null));
   }
 
   async close(): Promise<void> {
-    this.#closing.abort();
-    this.#pause.wake();
-    await this.#work;
+    this.#shutdownController.abort();
+    this.#sleeper.wake();
+    await this.#deliveryTask;
   }
 
   async #deliverQueue(): Promise<void> {
     for (let body = this.#queue.shift(); body !== undefined; body = this.#queue.shift()) {
       let failure = await this.#deliver(body);
       for (const delayMs of retryDelaysMs) {
-        if (failure === null || this.#closing.signal.aborted) break;
-        await this.#pause.sleep(delayMs);
+        if (failure === null || this.#shutdownController.signal.aborted) break;
+        await this.#sleeper.sleep(delayMs);
         failure = await this.#deliver(body);
       }
-      if (this.#closing.signal.aborted) return;
+      if (this.#shutdownController.signal.aborted) return;
       if (failure !== null) this.#logDropped(failure);
     }
   }
@@ -78,14 +78,14 @@ export class Webhook {
   /** Makes one attempt. Returns null on success, and otherwise the reason for the failure. */
   async #deliver(body: string): Promise<string | null> {
     try {
-      const { url, headers } = this.#options.target();
+      const { url, headers } = this.#options.getTarget();
       const response = await this.#fetch(url, {
         method: 'POST',
         headers: { 'content-type': 'application/json', ...headers },
         body,
         // Following a redirect could leak the secrets to another host.
         redirect: 'manual',
-        signal: AbortSignal.any([this.#closing.signal, AbortSignal.timeout(timeoutMs)]),
+        signal: AbortSignal.any([this.#shutdownController.signal, AbortSignal.timeout(timeoutMs)]),
       });
       await response.body?.cancel();
       if (response.ok) return null;
@@ -109,7 +109,7 @@ export async function openWebhook(
   let target: WebhookTarget = { url: '', headers: {} };
   const load = (content: string): void => void (target = parseTarget(content));
   const file = await WatchedFile.open(path, { ...options, flag: 'change-webhook', load });
-  return { webhook: new Webhook({ ...options, target: () => target }), file };
+  return { webhook: new Webhook({ ...options, getTarget: () => target }), file };
 }
 
 /** The first line is the URL, and each further line is a header. Error messages never quote the content. */

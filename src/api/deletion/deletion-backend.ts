@@ -5,8 +5,8 @@ import type { DeletionCriteria, DeletionCandidates } from '../../service/deletio
 import type { Principal } from '../auth/authorizer.ts';
 
 /**
- * One batch of matches. `uncopied`, `gaps` and `unfinished` are cumulative: those of the last batch apply to the whole
- * search.
+ * One batch of matches. `uncopied` (nodes with unreplicated spans), `gaps` and `unfinished` are cumulative: their
+ * values in the last batch apply to the whole search.
  */
 export type DeletionMatches = DeletionCandidates & Pick<DeletionPreview, 'uncopied' | 'gaps' | 'unfinished'>;
 

@@ -30,8 +30,8 @@ export function parseDeletionCondition(
   nowMs: number,
   errorMessage = conditionBodyMessage,
 ): DeletionCriteria {
-  const { where, from, to, ...others } = requireObject(body, errorMessage);
-  if (typeof where !== 'string' || Object.keys(others).length > 0) throw badRequest(errorMessage);
+  const { where, from, to, ...unknownFields } = requireObject(body, errorMessage);
+  if (typeof where !== 'string' || Object.keys(unknownFields).length > 0) throw badRequest(errorMessage);
   if (where.trim() === '') throw badRequest('the condition is empty, and would match every trace: say which ones');
   const parseBound = (name: string, value: unknown): bigint | null =>
     value ? parseOptionalTime(name, value, nowMs) : null;
@@ -48,8 +48,11 @@ export interface ResolvedDeletion extends Omit<DeletionCommand, 'by'> {
 
 type FindMatches = (selection: DeletionCriteria) => AsyncGenerator<DeletionMatches, void, void>;
 
-/** A tombstone applies to a trace wherever its spans are, so these gaps of a search do not affect a deletion by ID. */
-const coveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopied-spans', 'stale-read', 'expired']);
+/**
+ * A tombstone applies to a trace wherever its spans are stored, so search gaps with these reasons do not affect a
+ * deletion by ID.
+ */
+const gapsCoveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopied-spans', 'stale-read', 'expired']);
 
 export interface DeletionRequest {
   /** Null for a deletion by condition. */
@@ -67,13 +70,13 @@ export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequ
   if (!isById && (traceId !== undefined || confirm === undefined)) throw badRequest(deletionBodyMessage);
   if (confirm !== undefined && !Number.isSafeInteger(confirm)) throw badRequest(deletionBodyMessage);
   const id = isById ? parseTraceId(traceId) : null;
-  const where = id === null ? condition : { ...condition, where: `trace:${id}` };
-  const reason = parseOptionalTicket(ticket ?? null);
+  const conditionBody = id === null ? condition : { ...condition, where: `trace:${id}` };
+  const parsedTicket = parseOptionalTicket(ticket ?? null);
   return {
     id,
-    selection: parseDeletionCondition(where, nowMs, deletionBodyMessage),
+    selection: parseDeletionCondition(conditionBody, nowMs, deletionBodyMessage),
     confirm: confirm as number | undefined,
-    ticket: reason,
+    ticket: parsedTicket,
   };
 }
 
@@ -84,9 +87,12 @@ export async function resolveDeletion(
 ): Promise<ResolvedDeletion> {
   const traceIds = new TraceIdList();
   const totals = await collectTotals(accumulateMatches(find(selection), traceIds));
-  // A trace that has expired from the cluster can still exist in backups, and only a tombstone removes it from those.
+  // A trace that has expired from the cluster can still exist in backups, and only a tombstone removes it from the
+  // backups.
   if (id !== null && traceIds.size === 0) traceIds.add([id]);
-  const coverage = summarizeGaps(readGaps(totals).filter((gap) => id === null || !coveredByTombstone.has(gap.reason)));
+  const coverage = summarizeGaps(
+    readGaps(totals).filter((gap) => id === null || !gapsCoveredByTombstone.has(gap.reason)),
+  );
   if (traceIds.size === 0 && totals.unfinished === undefined) throw noMatchError(coverage);
   if (confirm === undefined || confirm === traceIds.size || confirm === totals.unfinished?.confirm)
     return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps };
@@ -127,13 +133,13 @@ export async function* accumulateMatches(
   traceIds: TraceIdList | null = null,
 ): AsyncGenerator<DeletionPreviewChunk, void, void> {
   let [traces, spans, matching] = [0, 0, 0];
-  for await (const part of batches) {
-    traceIds?.add(part.traceIds);
-    traces += part.traceIds.length;
-    spans += part.spans;
-    matching += part.matching;
-    const searchedTo = part.searchedToNs === null ? null : String(part.searchedToNs);
-    yield { traceIds: part.traceIds, ...pickTotals({ ...part, traces, spans, matching }), searchedTo };
+  for await (const batch of batches) {
+    traceIds?.add(batch.traceIds);
+    traces += batch.traceIds.length;
+    spans += batch.spans;
+    matching += batch.matching;
+    const searchedTo = batch.searchedToNs === null ? null : String(batch.searchedToNs);
+    yield { traceIds: batch.traceIds, ...pickTotals({ ...batch, traces, spans, matching }), searchedTo };
     if (traces > limits.deletionTracesMax)
       throw new QuorateError(
         'too-large',
@@ -144,10 +150,12 @@ export async function* accumulateMatches(
 }
 
 /** Consumes all batches, and returns the final totals. */
-export async function collectTotals(parts: AsyncGenerator<DeletionPreviewChunk, void, void>): Promise<DeletionPreview> {
-  let last: DeletionPreview = { traces: 0, spans: 0, matching: 0, uncopied: [] };
-  for await (const part of parts) last = pickTotals(part);
-  return last;
+export async function collectTotals(
+  batches: AsyncGenerator<DeletionPreviewChunk, void, void>,
+): Promise<DeletionPreview> {
+  let totals: DeletionPreview = { traces: 0, spans: 0, matching: 0, uncopied: [] };
+  for await (const batch of batches) totals = pickTotals(batch);
+  return totals;
 }
 
 export function pickTotals(preview: DeletionPreview): DeletionPreview {

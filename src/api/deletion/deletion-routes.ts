@@ -8,7 +8,7 @@ import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../../common/api-types.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { ndjson, sendStream, onCancel } from '../http/streaming.ts';
+import { ndjsonContentType, sendStream, onCancel } from '../http/streaming.ts';
 import type { DeletionBackend } from './deletion-backend.ts';
 import { accumulateMatches, collectTotals, resolveDeletion, pickTotals } from './deletion-request.ts';
 import { createRouter, checkServiceScope } from '../v1/route.ts';
@@ -23,41 +23,41 @@ export async function deletionRoutes(
     authorizer,
   }: Pick<ApiOptions, 'clock' | 'authorizer'> & { readonly deletionBackend: DeletionBackend },
 ): Promise<void> {
-  // The CLI sends the IDs of all traces that it has previewed in binary, because JSON would take twice the space.
+  // The CLI sends the IDs of the previewed traces as a binary body, because JSON would be twice as large.
   server.addContentTypeParser('application/octet-stream', { parseAs: 'buffer' }, (_request, ids, done) =>
     done(null, ids),
   );
   const serve = createRouter(server, clock);
 
   serve(routes.previewDeletion, async ({ body: selection, request }, reply) => {
-    const parts = accumulateMatches(deletionBackend.find(selection, request.principal, createCancelSignal(reply)));
-    const finish = (preview: DeletionPreview): DeletionPreview => {
+    const batches = accumulateMatches(deletionBackend.find(selection, request.principal, createCancelSignal(reply)));
+    const recordTotals = (preview: DeletionPreview): DeletionPreview => {
       const totals = pickTotals(preview);
       request.outcome = { traces: totals.traces, spans: totals.spans };
       return totals;
     };
-    if (request.headers.accept?.includes(ndjson) !== true) return finish(await collectTotals(parts));
+    if (request.headers.accept?.includes(ndjsonContentType) !== true) return recordTotals(await collectTotals(batches));
     // Read the first batch before responding, so that an invalid condition gets an error response instead of an aborted
     // connection.
-    const first = await parts.next();
-    return sendStream(reply.type(ndjson), formatLines(first, parts, finish));
+    const firstResult = await batches.next();
+    return sendStream(reply.type(ndjsonContentType), formatLines(firstResult, batches, recordTotals));
   });
 
   serve(routes.deleteTraces, async ({ body, query, principal, request }, reply): Promise<DeletionResult> => {
-    const by = principal.name === anonymousName ? null : principal.name;
+    const actor = principal.name === anonymousName ? null : principal.name;
     const { gaps, ...resolved } =
       body instanceof Uint8Array
         ? { traceIds: body, spans: query.spans, ticket: query.ticket, gaps: [] }
         : await resolveDeletion(body, (selection) =>
             deletionBackend.find(selection, principal, createCancelSignal(reply)),
           );
-    const traces = resolved.traceIds.length / traceIdBytes;
+    const traceCount = resolved.traceIds.length / traceIdBytes;
     // A node rejects an empty list. A gateway treats it as a request to complete an unfinished deletion.
-    if (!Number.isInteger(traces)) throw badRequest('the body must be trace ids of 16 bytes each');
+    if (!Number.isInteger(traceCount)) throw badRequest('the body must be trace ids of 16 bytes each');
     if (resolved.spans < 0) throw badRequest('spans must be the number of spans in these traces, so at least 0');
-    request.outcome = { traces, spans: resolved.spans };
-    const deletion = await deletionBackend.deleteTraces({ ...resolved, by }, principal);
-    request.outcome = { deletion: deletion.deletion, traces, spans: resolved.spans };
+    request.outcome = { traces: traceCount, spans: resolved.spans };
+    const deletion = await deletionBackend.deleteTraces({ ...resolved, by: actor }, principal);
+    request.outcome = { deletion: deletion.deletion, traces: traceCount, spans: resolved.spans };
     return { ...deletion, ...summarizeGaps([...gaps, ...readGaps(deletion)]) };
   });
 
@@ -102,14 +102,14 @@ function createCancelSignal(reply: FastifyReply): AbortSignal {
 }
 
 async function* formatLines(
-  first: IteratorResult<DeletionPreviewChunk, void>,
-  parts: AsyncGenerator<DeletionPreviewChunk, void, void>,
-  finish: (last: DeletionPreviewChunk) => DeletionPreview,
+  firstResult: IteratorResult<DeletionPreviewChunk, void>,
+  batches: AsyncGenerator<DeletionPreviewChunk, void, void>,
+  recordTotals: (lastBatch: DeletionPreviewChunk) => DeletionPreview,
 ): AsyncGenerator<string, void, void> {
-  let last: DeletionPreviewChunk | null = null;
-  for (let step = first; step.done !== true; step = await parts.next()) {
-    last = step.value;
-    yield `${JSON.stringify(last)}\n`;
+  let lastBatch: DeletionPreviewChunk | null = null;
+  for (let step = firstResult; step.done !== true; step = await batches.next()) {
+    lastBatch = step.value;
+    yield `${JSON.stringify(lastBatch)}\n`;
   }
-  if (last !== null) yield `${JSON.stringify(finish(last))}\n`;
+  if (lastBatch !== null) yield `${JSON.stringify(recordTotals(lastBatch))}\n`;
 }

@@ -28,17 +28,17 @@ export function findBarrierGaps({ isStale, undrainedMembers }: SearchBarrier): D
   return gaps;
 }
 
-/** `behind` lists the connected nodes that have not applied the deletion. */
-export function findNodeGaps(nodes: readonly NodePurgeStatus[], behind: readonly string[]): DeletionGap[] {
+/** `laggingNodeIds` lists the connected nodes that have not applied the deletion. */
+export function findNodeGaps(nodes: readonly NodePurgeStatus[], laggingNodeIds: readonly string[]): DeletionGap[] {
   const gaps: DeletionGap[] = [];
-  if (behind.length > 0) {
-    const message = `The deletion is not yet applied on ${behind.join(', ')}, where stale reads can return the traces until then. Check \`quorate deletions\`.`;
-    gaps.push(createGap('node-behind', behind, message));
+  if (laggingNodeIds.length > 0) {
+    const message = `The deletion is not yet applied on ${laggingNodeIds.join(', ')}, where stale reads can return the traces until then. Check \`quorate deletions\`.`;
+    gaps.push(createGap('node-behind', laggingNodeIds, message));
   }
-  const down = nodes.filter(({ state }) => state === 'away').map(({ id }) => id);
-  if (down.length > 0) {
-    const message = `Not connected: ${down.join(', ')}. A node keeps the traces until it reconnects, and then applies the deletion.`;
-    gaps.push(createGap('node-down', down, message));
+  const downNodeIds = nodes.filter(({ state }) => state === 'away').map(({ id }) => id);
+  if (downNodeIds.length > 0) {
+    const message = `Not connected: ${downNodeIds.join(', ')}. A node keeps the traces until it reconnects, and then applies the deletion.`;
+    gaps.push(createGap('node-down', downNodeIds, message));
   }
   return gaps;
 }

@@ -32,11 +32,16 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         archive: archive.getPurgeProgress(index),
       }))
       .toReversed();
-  /** A search reads only the files whose log entries have expired, but the other files have to be rewritten too. */
+  /**
+   * A search reads only the archive files whose log entries have expired. Returns the faults of the remaining files,
+   * which a deletion must rewrite too.
+   */
   const listUnsearchedFaults = (): readonly FileFault[] => {
     const { trimmedTo } = cluster.status.retention;
-    const unsearched = archive.files.filter(({ first }) => first > trimmedTo);
-    return archive.integrity.faults.filter((fault) => unsearched.some(({ name }) => fault.name.includes(`/${name}.`)));
+    const unsearchedFiles = archive.files.filter(({ first }) => first > trimmedTo);
+    return archive.integrity.faults.filter((fault) =>
+      unsearchedFiles.some(({ name }) => fault.name.includes(`/${name}.`)),
+    );
   };
   return {
     async *find({ query, time }, _client, signal) {
@@ -57,40 +62,41 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         ...findBarrierGaps(barrier),
         ...findArchiveGaps(archive.status),
       ];
-      const uncopied = barrier.undrainedMembers.filter((id) => id !== store.id);
-      for await (const { skippedFiles, hasExpired, ...part } of findTracesToDelete(
+      const undrainedPeers = barrier.undrainedMembers.filter((id) => id !== store.id);
+      for await (const { skippedFiles, hasExpired, ...batch } of findTracesToDelete(
         searches,
         { query: plan.query, time },
         signal,
       ))
         yield {
-          ...part,
-          uncopied,
+          ...batch,
+          uncopied: undrainedPeers,
           gaps: [...plan.gaps, ...gaps, ...findFileGaps(skippedFiles), ...findTimeGaps(time, hasExpired), backupsGap],
         };
     },
     deleteTraces: async (request) => {
-      const number = await deletions.deleteTraces(request);
-      const index = deletions.all.find(({ deletion }) => deletion === number)?.index;
-      const recorded = listDeletions().find(({ deletion }) => deletion === number);
-      if (recorded === undefined || index === undefined) throw bug(`deletion ${number} is not in the log`);
+      const deletionNumber = await deletions.deleteTraces(request);
+      const index = deletions.all.find(({ deletion }) => deletion === deletionNumber)?.index;
+      const recordedDeletion = listDeletions().find(({ deletion }) => deletion === deletionNumber);
+      if (recordedDeletion === undefined || index === undefined)
+        throw bug(`deletion ${deletionNumber} is not in the log`);
       // The operator may have just restored a file, and be repeating the deletion as its result advised.
       await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [
-        ...findNodeGaps(recorded.nodes, deletions.listLaggingNodes(index)),
+        ...findNodeGaps(recordedDeletion.nodes, deletions.listLaggingNodes(index)),
         ...findArchiveGaps(archive.status),
         ...findFileGaps(listUnsearchedFaults()),
         backupsGap,
       ];
-      return { ...recorded, gaps };
+      return { ...recordedDeletion, gaps };
     },
     list: async () => listDeletions(),
   };
 }
 
 /**
- * Looks for hashed values in one page of the newest spans, because the redaction flags of other nodes and earlier runs
- * are not recorded.
+ * Searches the newest spans for values that appear to be hashed, because the redaction flags of other nodes and earlier
+ * runs are not recorded.
  */
 async function probeForeignHashes(
   { foreignHashProbe: probe }: SearchPlan,

@@ -31,12 +31,12 @@ import { createGap } from './gaps.ts';
 /** A condition on a value that redaction can change. */
 type ValueCondition = Extract<LeafCondition, { readonly test: unknown } | { readonly text: string }>;
 
-const always: SpanCondition = { kind: 'and', of: [] };
-const never: SpanCondition = { kind: 'or', of: [] };
+const matchAll: SpanCondition = { kind: 'and', of: [] };
+const matchNone: SpanCondition = { kind: 'or', of: [] };
 const hashPattern = '^[0-9a-f]{16}$';
-const looksHashed: PatternTest = { kind: 'pattern', pattern: hashPattern };
+const hashFormatTest: PatternTest = { kind: 'pattern', pattern: hashPattern };
 /** A masked card number consists of groups of at least three asterisks. */
-const mask = '***';
+const cardMask = '***';
 /** Represents all attributes in the names of a gap, as in the query `*=4711`. */
 const anyAttribute = '*';
 /**
@@ -63,10 +63,10 @@ export class SearchPlan {
 
   /** Grows while the query runs, because a pattern limit is reported only once a value has exceeded it. */
   get gaps(): DeletionGap[] {
-    return [...this.#namesByReason].map(([reason, set]) => {
-      const names = [...set];
+    return [...this.#namesByReason].map(([reason, nameSet]) => {
+      const names = [...nameSet];
       const list = names.map((name) => (name === anyAttribute ? 'any attribute' : name)).join(', ');
-      return createGap(reason, names, messages[reason](list));
+      return createGap(reason, names, gapMessageFormatters[reason](list));
     });
   }
 
@@ -77,17 +77,17 @@ export class SearchPlan {
   get foreignHashProbe(): { readonly query: Query; readonly gap: DeletionGap } | null {
     const keys = [...this.#plainKeys];
     if (keys.length === 0) return null;
-    const isHash = (key: string): SpanCondition => ({
+    const buildHashCondition = (key: string): SpanCondition => ({
       kind: 'and',
       of: [
-        { kind: 'attribute', key, test: looksHashed },
+        { kind: 'attribute', key, test: hashFormatTest },
         // Numbers with 16 digits are far more common than hashes without a letter.
         { kind: 'attribute', key, test: { kind: 'pattern', pattern: '[a-f]' } },
       ],
     });
     const message = `Some values of ${keys.join(', ')} look like --redact-hash output, but this node does not hash them. If they are hashes, repeat the deletion on a node with the flags and key that stored them, or delete by the hash.`;
     return {
-      query: { traces: { kind: 'some', spans: { kind: 'or', of: keys.map(isHash) } }, lastMs: null },
+      query: { traces: { kind: 'some', spans: { kind: 'or', of: keys.map(buildHashCondition) } }, lastMs: null },
       gap: createGap('hashed-attribute', keys, message),
     };
   }
@@ -130,54 +130,62 @@ export class SearchPlan {
     const hashing = this.#classifyHashing(condition);
     const value = getExactValue(condition);
     const rules = this.#rules;
-    const stored = this.#extendPattern(condition, isNegated);
+    const storedValueCondition = this.#extendPattern(condition, isNegated);
     if (condition.kind === 'attribute' && condition.key !== null && hashing === 'none')
       if (value !== null && !new RegExp(hashPattern).test(value)) this.#plainKeys.add(condition.key);
-    if (rules === null) return stored;
+    if (rules === null) return storedValueCondition;
 
-    /** Spans that are known to pass the test, and spans for which it cannot be decided. */
-    const passing: SpanCondition[] = [];
-    const undecided: SpanCondition[] = [];
+    /** Conditions for the spans that are known to pass the test, and for the spans on which it cannot be decided. */
+    const passingConditions: SpanCondition[] = [];
+    const undecidedConditions: SpanCondition[] = [];
     const isExistence = condition.kind === 'attribute' && condition.test.kind === 'exists';
     if (hashing !== 'none' && !isExistence && !isDecidedByHash(condition)) {
-      this.#report('hashed-attribute', name);
-      undecided.push(withTest(condition, looksHashed));
+      this.#reportGap('hashed-attribute', name);
+      undecidedConditions.push(withTest(condition, hashFormatTest));
     }
     if (hashing === 'whole' && value === null && !isExistence)
       // A prefix, pattern or comparison would match the hashes of unrelated values by chance.
-      passing.push({ kind: 'and', of: [stored, { kind: 'not', of: withTest(condition, looksHashed) }] });
-    else passing.push(stored);
+      passingConditions.push({
+        kind: 'and',
+        of: [storedValueCondition, { kind: 'not', of: withTest(condition, hashFormatTest) }],
+      });
+    else passingConditions.push(storedValueCondition);
     const hashInput = condition.kind === 'text' && condition.by === undefined ? condition.text : value;
     // Any attribute can be a map with a hashed entry, so this does not depend on the name.
     if (hashInput !== null && rules.hash.length > 0 && condition.kind !== 'operation') {
-      passing.push(withTest(condition, { kind: 'equals', text: hashValue(rules.hashKey, Buffer.from(hashInput)) }));
-      if (hashing !== 'none') this.#report('hash-key', name);
+      passingConditions.push(
+        withTest(condition, { kind: 'equals', text: hashValue(rules.hashKey, Buffer.from(hashInput)) }),
+      );
+      if (hashing !== 'none') this.#reportGap('hash-key', name);
     }
     // A value is hashed before card numbers are masked.
     if (rules.cards && hashing !== 'whole' && mayOverlapCard(condition)) {
-      this.#report('masked-value', name);
-      undecided.push(
+      this.#reportGap('masked-value', name);
+      undecidedConditions.push(
         condition.kind === 'text'
-          ? { kind: 'text', text: mask }
-          : withTest(condition, { kind: 'pattern', pattern: RegExp.escape(mask) }),
+          ? { kind: 'text', text: cardMask }
+          : withTest(condition, { kind: 'pattern', pattern: RegExp.escape(cardMask) }),
       );
     }
     if (mayBeRemoved(condition, rules)) {
-      this.#report('removed-attribute', name);
-      if (isNegated) return always;
+      this.#reportGap('removed-attribute', name);
+      if (isNegated) return matchAll;
       // `service:""` would match every span whose service name was removed.
-      if (passesWhenAbsent(condition)) return never;
+      if (passesWhenAbsent(condition)) return matchNone;
     }
-    return { kind: 'or', of: isNegated ? [...passing, ...undecided] : passing };
+    return { kind: 'or', of: isNegated ? [...passingConditions, ...undecidedConditions] : passingConditions };
   }
 
-  /** `whole`: the value that the condition tests is stored as a hash. `part`: some of the values that it tests may be. */
+  /**
+   * Returns `whole` if the value that the condition tests is stored as a hash, and `part` if only some of the tested
+   * values may be.
+   */
   #classifyHashing(condition: ValueCondition): 'none' | 'part' | 'whole' {
     const rules = this.#rules?.hash ?? [];
     const keys = getAttributeKeys(condition);
     if (keys === null) return rules.length > 0 ? 'part' : 'none';
     if (keys.some((key) => this.#hashedNames.has(Buffer.from(key)))) return 'whole';
-    return keys.some((key) => hasRuleInside(rules, key)) ? 'part' : 'none';
+    return keys.some((key) => hasNestedRule(rules, key)) ? 'part' : 'none';
   }
 
   /**
@@ -186,20 +194,20 @@ export class SearchPlan {
   #extendPattern(condition: ValueCondition, isNegated: boolean): ValueCondition {
     if (condition.kind === 'text' || condition.test.kind !== 'pattern') return condition;
     const onUndecided = (): boolean => {
-      this.#report('pattern-limit', getConditionName(condition));
+      this.#reportGap('pattern-limit', getConditionName(condition));
       return isNegated;
     };
     return { ...condition, test: { ...condition.test, scan: { workFactor: patternWorkFactor, onUndecided } } };
   }
 
-  #report(reason: PlanReason, name: string): void {
+  #reportGap(reason: PlanReason, name: string): void {
     this.#namesByReason.set(reason, (this.#namesByReason.get(reason) ?? new Set<string>()).add(name));
   }
 }
 
-type PlanReason = keyof typeof messages;
+type PlanReason = keyof typeof gapMessageFormatters;
 
-const messages = {
+const gapMessageFormatters = {
   'hashed-attribute': (names: string) =>
     `The condition on ${names} cannot be checked against values that --redact-hash stores as a hash. Use key="exact value", without a pattern, prefix or comparison.`,
   'hash-key': (names: string) =>
@@ -234,7 +242,7 @@ const getConditionName = (condition: ValueCondition): string =>
   condition.kind === 'attribute' ? (condition.key ?? anyAttribute) : `${condition.kind}:`;
 
 /** Whether a rule such as `login.password` names an entry of the map `key`. */
-const hasRuleInside = (rules: readonly string[], key: string): boolean =>
+const hasNestedRule = (rules: readonly string[], key: string): boolean =>
   rules.some((rule) => rule.startsWith(`${key}.`));
 
 const getExactValue = (condition: ValueCondition): string | null =>
@@ -263,7 +271,7 @@ function mayBeRemoved(condition: ValueCondition, rules: RedactionRules): boolean
   if (condition.kind === 'operation') return mayReplaceSpanName(rules, value);
   const keys = getAttributeKeys(condition);
   if (keys === null) return mayRemoveAttribute(rules, null);
-  return keys.some((key) => mayRemoveAttribute(rules, key, value) || hasRuleInside(rules.remove, key));
+  return keys.some((key) => mayRemoveAttribute(rules, key, value) || hasNestedRule(rules.remove, key));
 }
 
 function passesWhenAbsent(condition: ValueCondition): boolean {

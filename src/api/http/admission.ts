@@ -1,9 +1,10 @@
 /**
  * Admission control: one memory budget for all requests that are being read, decompressed and stored. When it is
- * exhausted, requests are rejected before their body is read (rule C6). A named client may reserve at most half of the
- * budget. Otherwise it could starve all others by declaring a few large bodies and never sending them.
+ * exhausted, requests are rejected before their body is read (rule C6 in docs/protocol.md). A named client may reserve
+ * at most half of the budget. Otherwise it could starve all others by declaring a few large bodies and never sending
+ * them.
  */
-export class Admission {
+export class AdmissionController {
   readonly #maxBytes: number;
   #reservedBytes = 0;
   readonly #bytesByClient = new Map<object, number>();
@@ -18,33 +19,36 @@ export class Admission {
 
   /** Reserves `bytes`, or returns null if they are not available. `client` is null for a client without a name. */
   admit(bytes: number, client: object | null = null): Reservation | null {
-    let reserved = 0;
+    let requestBytes = 0;
     const grow = (total: number): boolean => {
-      const extraBytes = Math.max(0, total - reserved);
-      if (this.#reservedBytes + extraBytes > this.#maxBytes || !this.#isWithinClientShare(client, reserved, extraBytes))
+      const extraBytes = Math.max(0, total - requestBytes);
+      if (
+        this.#reservedBytes + extraBytes > this.#maxBytes ||
+        !this.#isWithinClientLimit(client, requestBytes, extraBytes)
+      )
         return false;
       this.#adjust(extraBytes, client);
-      reserved += extraBytes;
+      requestBytes += extraBytes;
       return true;
     };
     if (!grow(bytes)) return null;
     return {
       get bytes() {
-        return reserved;
+        return requestBytes;
       },
       grow,
       release: () => {
-        this.#adjust(-reserved, client);
-        reserved = 0;
+        this.#adjust(-requestBytes, client);
+        requestBytes = 0;
       },
     };
   }
 
   /** A client's only request is exempt from the per-client limit. */
-  #isWithinClientShare(client: object | null, reserved: number, extraBytes: number): boolean {
+  #isWithinClientLimit(client: object | null, requestBytes: number, extraBytes: number): boolean {
     if (client === null) return true;
     const clientBytes = this.#bytesByClient.get(client) ?? 0;
-    return clientBytes === reserved || clientBytes + extraBytes <= this.#maxBytes / 2;
+    return clientBytes === requestBytes || clientBytes + extraBytes <= this.#maxBytes / 2;
   }
 
   #adjust(bytes: number, client: object | null): void {

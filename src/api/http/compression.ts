@@ -55,6 +55,6 @@ export function negotiateCoding<Name extends Coding>(
   }
   // `*` matches only gzip, because an old client that sends it may not support zstd.
   const getWeight = (name: Name): number => weights.get(name) ?? (name === 'gzip' ? weights.get('*') : undefined) ?? 0;
-  const [best] = codings.toSorted((a, b) => getWeight(b) - getWeight(a));
-  return best !== undefined && getWeight(best) > 0 ? best : null;
+  const [preferredCoding] = codings.toSorted((a, b) => getWeight(b) - getWeight(a));
+  return preferredCoding !== undefined && getWeight(preferredCoding) > 0 ? preferredCoding : null;
 }

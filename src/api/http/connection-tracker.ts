@@ -17,10 +17,10 @@ interface ConnectionState {
 }
 
 export class ConnectionTracker {
-  readonly #options: Pick<ServerOptions, 'clock' | 'connectionAgeMs' | 'meters'>;
+  readonly #options: Pick<ServerOptions, 'clock' | 'getMaxConnectionAgeMs' | 'meters'>;
   readonly #states = new WeakMap<Socket, ConnectionState>();
 
-  constructor(options: Pick<ServerOptions, 'clock' | 'connectionAgeMs' | 'meters'>) {
+  constructor(options: Pick<ServerOptions, 'clock' | 'getMaxConnectionAgeMs' | 'meters'>) {
     this.#options = options;
   }
 
@@ -35,10 +35,10 @@ export class ConnectionTracker {
   admitRequest({ method, url = '', socket }: IncomingMessage, response: ServerResponse): boolean {
     // An earlier request in the same packet was rejected.
     if (socket.destroyed) return false;
-    const { clock, connectionAgeMs, meters } = this.#options;
+    const { clock, getMaxConnectionAgeMs, meters } = this.#options;
     const nowMs = clock.monotonicMs();
     const state = this.#states.get(socket) ?? {
-      expiresAtMs: nowMs + connectionAgeMs(),
+      expiresAtMs: nowMs + getMaxConnectionAgeMs(),
       pipelinedRequests: 0,
       isExporter: false,
     };

@@ -21,12 +21,12 @@ export interface ConnectionsOptions {
 /** The connections of one server. */
 export interface Connections {
   /**
-   * Binds `address` by calling `listen`. `localhost` binds both 127.0.0.1 and ::1, because some clients try only one of
+   * Binds `address` by calling `bind`. `localhost` binds both 127.0.0.1 and ::1, because some clients try only one of
    * them. Resolves with the address and the bound port. Rejects if the port is in use.
    */
-  readonly listenAt: (address: Address, listen: (address: Address) => Promise<unknown>) => Promise<Address>;
+  readonly listen: (address: Address, bind: (address: Address) => Promise<unknown>) => Promise<Address>;
   /** Accepts connections on an additional address. Resolves with the bound port. Rejects if the port is in use. */
-  readonly alsoListenAt: (address: Address) => Promise<number>;
+  readonly addListener: (address: Address) => Promise<number>;
   /**
    * Calls `closeServer` and closes the additional listeners. Requests in progress may finish, but the remaining
    * connections are destroyed after `timeoutMs`. Node.js does not enforce its request timeout while a server is
@@ -86,21 +86,21 @@ export function limitConnections(
       if (code !== 'EADDRNOTAVAIL' && code !== 'EAFNOSUPPORT') throw error;
     });
   return {
-    listenAt: async (address, listen) => {
+    listen: async (address, bind) => {
       const isLocalhost = address.host === 'localhost';
-      await listen(isLocalhost ? { ...address, host: '127.0.0.1' } : address);
+      await bind(isLocalhost ? { ...address, host: '127.0.0.1' } : address);
       const { port } = server.address() as AddressInfo;
       if (isLocalhost) await addIpv6(port);
       return { host: address.host, port };
     },
-    alsoListenAt: async ({ host, port }) => {
+    addListener: async ({ host, port }) => {
       if (host !== 'localhost') return addListener({ host, port });
       const boundPort = await addListener({ host: '127.0.0.1', port });
       await addIpv6(boundPort);
       return boundPort;
     },
     close: async (closeServer, timeoutMs = limits.stopPatienceMs) => {
-      const cancel = clock.after(timeoutMs, () => {
+      const cancelTimeout = clock.after(timeoutMs, () => {
         for (const socket of sockets) socket.destroy();
       });
       // A client that has sent nothing is not waiting for a response.
@@ -108,7 +108,7 @@ export function limitConnections(
       const closed = extraListeners.map((listener) => once(listener, 'close'));
       for (const listener of extraListeners) listener.close();
       await Promise.all([closeServer(), ...closed]);
-      cancel();
+      cancelTimeout();
     },
   };
 }

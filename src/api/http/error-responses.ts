@@ -54,13 +54,13 @@ interface ExportRejection {
 /** Converts an error to the response for an exporter, over HTTP or gRPC. */
 export function toExportRejection(error: QuorateError): ExportRejection {
   const { code, client, retryAfterSeconds: requestedSeconds } = error;
-  const { http, grpc } = getExportStatuses(code);
+  const { http: httpStatus, grpc: grpcCode } = getExportStatuses(code);
   const hasUsableDelay =
     errorCodes[code].retryable && requestedSeconds !== null && requestedSeconds <= exportRetryAfterSeconds.max;
   const retryAfterSeconds = hasUsableDelay ? Math.max(requestedSeconds, exportRetryAfterSeconds.min) : null;
   return {
-    http,
-    status: { ...toRpcStatus(error), code: grpc, retryAfterSeconds },
+    http: httpStatus,
+    status: { ...toRpcStatus(error), code: grpcCode, retryAfterSeconds },
     headers: {
       ...(errorCodes[code].retryable ? {} : buildErrorHeaders(error)),
       ...(retryAfterSeconds === null ? {} : { 'retry-after': String(retryAfterSeconds) }),
@@ -100,13 +100,13 @@ export function sendError(
   reply: FastifyReply,
   thrown: unknown,
   logger: Logger,
-  formatBody?: (message: string, http: number) => object | string,
+  formatBody?: (message: string, httpStatus: number) => object | string,
 ): FastifyReply {
   const error = asQuorateError(thrown, logger);
-  const { http } = errorCodes[error.code];
-  const body = formatBody?.(error.message, http) ?? buildErrorBody(error, reply.request.span);
+  const { http: httpStatus } = errorCodes[error.code];
+  const body = formatBody?.(error.message, httpStatus) ?? buildErrorBody(error, reply.request.span);
   return reply
-    .code(http)
+    .code(httpStatus)
     .headers(buildErrorHeaders(error))
     .type(typeof body === 'string' ? 'text/plain' : 'application/json')
     .send(body);
@@ -114,6 +114,6 @@ export function sendError(
 
 /** Returns a Fastify error handler for a compatibility API. */
 export const createErrorHandler =
-  (logger: Logger, formatBody: (message: string, http: number) => object | string) =>
+  (logger: Logger, formatBody: (message: string, httpStatus: number) => object | string) =>
   (thrown: unknown, _request: FastifyRequest, reply: FastifyReply): FastifyReply =>
     sendError(reply, thrown, logger, formatBody);

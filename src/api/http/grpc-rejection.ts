@@ -6,30 +6,33 @@ import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from '
 import type { Socket } from 'node:net';
 import { failCall, canRespond } from '../otlp/grpc-framing.ts';
 
-const unimplemented = 12;
-const unavailable = 14;
+const unimplementedCode = 12;
+const unavailableCode = 14;
 /** An idle client is disconnected after this time. */
 const idleTimeoutMs = 5_000;
 
 /** Returns the error message for a Tempo gRPC call from Grafana or Kiali, or null for any other path. */
-export const getTempoStreamingAdvice = (path: string): string | null =>
+export const getTempoStreamingHint = (path: string): string | null =>
   path.startsWith('/tempopb.')
     ? 'Quorate streams no results: switch off Streaming in the settings of the Tempo data source, or gRPC in those of Kiali'
     : null;
 
 /**
- * `firstBytes` is what the client has sent so far. `advice` is the message for all calls other than Tempo's, which can
- * be retried on the correct port.
+ * `firstBytes` is what the client has sent so far. Tempo calls fail permanently. All other calls get `wrongPortMessage`
+ * and a retryable status, since they can succeed on the correct port.
  */
-export function rejectGrpc(socket: Socket, firstBytes: Uint8Array, advice: string): void {
+export function rejectGrpc(socket: Socket, firstBytes: Uint8Array, wrongPortMessage: string): void {
   const respond = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {
-    const tempoAdvice = getTempoStreamingAdvice(headers[':path'] ?? '');
+    const tempoHint = getTempoStreamingHint(headers[':path'] ?? '');
     stream.on('error', () => undefined);
     if (headers['content-type']?.startsWith('application/grpc') === true)
-      failCall(stream, { code: tempoAdvice === null ? unavailable : unimplemented, message: tempoAdvice ?? advice });
+      failCall(stream, {
+        code: tempoHint === null ? unavailableCode : unimplementedCode,
+        message: tempoHint ?? wrongPortMessage,
+      });
     else if (canRespond(stream)) {
       stream.respond({ ':status': 400, 'content-type': 'text/plain' });
-      stream.end(`${advice}\n`);
+      stream.end(`${wrongPortMessage}\n`);
     }
     stream.resume();
   };

@@ -10,7 +10,7 @@ import type { FastifyRequest } from 'fastify';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import { buildErrorBody } from './error-responses.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { wantsWebSocket } from './web-sockets.ts';
+import { isWebSocketRequest } from './web-sockets.ts';
 
 /** The wildcard in `--cors-origins`. It lets every origin export and read, but not change the cluster. */
 const anyOrigin = '*';
@@ -78,7 +78,7 @@ export class OriginPolicy {
    * preflight, so their permission to read is checked here too.
    */
   checkOrigin({ method, raw, routeOptions }: FastifyRequest): void {
-    if (wantsWebSocket(raw) && !this.#origins.has(anyOrigin))
+    if (isWebSocketRequest(raw) && !this.#origins.has(anyOrigin))
       return this.#requireTrustedOrigin(raw, 'read from this node');
     const isMutation = method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS';
     if (isMutation && routeOptions.url?.startsWith('/v1/') !== true)
@@ -97,14 +97,14 @@ export class OriginPolicy {
   #createRejection({ socket, headers }: IncomingMessage, action: string): QuorateError {
     const { origin = 'null' } = headers;
     // Browsers send `null` for a page opened from a file, for example. `--cors-origins` cannot list such a page.
-    const [page, advice] =
+    const [page, hint] =
       origin === 'null'
         ? [
             'without an address',
             'open it from a web server, not from a file, and start the nodes with --cors-origins and the address of that server',
           ]
         : [`of ${origin}`, `start the nodes with --cors-origins ${origin}`];
-    const message = `a web page ${page} tried to ${action}, which does not allow it. If you trust the page, ${advice}`;
+    const message = `a web page ${page} tried to ${action}, which does not allow it. If you trust the page, ${hint}`;
     this.#warnings.warn(socket.remoteAddress ?? '', message.slice(0, 500));
     return new QuorateError('foreign-page', message.slice(0, 500));
   }

@@ -32,7 +32,7 @@ export const sendStream = (reply: FastifyReply, chunks: AsyncIterable<string | U
   reply.send(Readable.from(chunks, { objectMode: false }));
 
 /** The content type of newline-delimited JSON. */
-export const ndjson = 'application/x-ndjson';
+export const ndjsonContentType = 'application/x-ndjson';
 
 /**
  * Streams NDJSON: one line for each partial result that `compute` passes to `onPartial`, then the final result. Rejects
@@ -56,7 +56,7 @@ export async function sendPartialResults(
   );
   await Promise.race([firstLine.promise, pending]);
   onDisconnect(reply, () => lines.destroy());
-  return reply.type(ndjson).send(lines);
+  return reply.type(ndjsonContentType).send(lines);
 }
 
 /** Streams JSON that is generated from stored traces, and calls `release` to free them once the response has closed. */

@@ -22,14 +22,14 @@ interface Upgrade {
 const upgrades = new WeakMap<IncomingMessage, Upgrade>();
 
 /** Other upgrade offers, such as HTTP/2 from Java's HTTP client, are ignored. */
-export const wantsWebSocket = ({ headers }: Pick<IncomingMessage, 'headers'>): boolean =>
+export const isWebSocketRequest = ({ headers }: Pick<IncomingMessage, 'headers'>): boolean =>
   headers.upgrade?.toLowerCase() === 'websocket';
 
 /** Returns true if the request has all the headers required for a WebSocket upgrade. */
 export const isUpgrade = (request: IncomingMessage): boolean => upgrades.has(request);
 
 export function acceptWebSockets(server: Server): void {
-  Object.assign(server, { shouldUpgradeCallback: wantsWebSocket });
+  Object.assign(server, { shouldUpgradeCallback: isWebSocketRequest });
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     upgrades.set(request, { socket, head });
     socket.on('error', () => socket.destroy());

@@ -30,9 +30,9 @@ export function noSuchPathError(
   if (path.startsWith('/api/'))
     return new QuorateError('no-such-path', `${message}: ${manualPage('http')} lists the paths`);
   const isGrpc = path.includes('/opentelemetry.proto.');
-  const advice = `${message}: send traces to /v1/traces${isGrpc ? `, or gRPC to port ${ports.grpc}` : ''}`;
-  warnings.warn(ip, advice);
-  return new QuorateError('no-such-path', advice);
+  const hint = `${message}: send traces to /v1/traces${isGrpc ? `, or gRPC to port ${ports.grpc}` : ''}`;
+  warnings.warn(ip, hint);
+  return new QuorateError('no-such-path', hint);
 }
 
 /** Rejects input that is not HTTP/1. HTTP/2 clients get an HTTP/2 error, and all others an HTTP/1 error. */
@@ -44,9 +44,9 @@ export function rejectOtherProtocol(
   const client = socket.remoteAddress ?? '';
   const protocol = detectProtocol(firstBytes);
   if (protocol === 'http/2') {
-    const advice = `gRPC goes to port ${ports.grpc}, and OTLP over HTTP takes HTTP/1.1`;
-    warnings.warn(client, `a client sent HTTP/2 to the HTTP port: ${advice}`);
-    rejectGrpc(socket, firstBytes, `this port takes HTTP/1.1: ${advice}`);
+    const hint = `gRPC goes to port ${ports.grpc}, and OTLP over HTTP takes HTTP/1.1`;
+    warnings.warn(client, `a client sent HTTP/2 to the HTTP port: ${hint}`);
+    rejectGrpc(socket, firstBytes, `this port takes HTTP/1.1: ${hint}`);
     return;
   }
   if (protocol === 'tls')

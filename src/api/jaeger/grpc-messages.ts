@@ -11,7 +11,7 @@ import {
 
 const empty = defineMessage('Empty', []);
 /** `google.protobuf.Timestamp` and `google.protobuf.Duration`, which have the same fields. */
-const time = defineMessage('Timestamp', [scalarField(1, 'seconds', 'int64'), scalarField(2, 'nanos', 'enum')]);
+const timeMessage = defineMessage('Timestamp', [scalarField(1, 'seconds', 'int64'), scalarField(2, 'nanos', 'enum')]);
 
 const stringMapEntry = defineMessage('AttributesEntry', [
   scalarField(1, 'key', 'string'),
@@ -25,10 +25,10 @@ const defineQueryParameters = (attribute: MessageSchema, extraFields: MessageSch
     scalarField(1, 'serviceName', 'string'),
     scalarField(2, 'operationName', 'string'),
     repeatedMessageField(3, 'attributes', attribute),
-    messageField(4, 'startTimeMin', time),
-    messageField(5, 'startTimeMax', time),
-    messageField(6, 'durationMin', time),
-    messageField(7, 'durationMax', time),
+    messageField(4, 'startTimeMin', timeMessage),
+    messageField(5, 'startTimeMax', timeMessage),
+    messageField(6, 'durationMin', timeMessage),
+    messageField(7, 'durationMax', timeMessage),
     scalarField(8, 'searchDepth', 'enum'),
     ...extraFields,
   ]);
@@ -71,8 +71,8 @@ export const jaegerRequests = {
     scalarField(2, 'spanKind', 'string'),
   ]),
   dependencies: defineMessage('GetDependenciesRequest', [
-    messageField(1, 'startTime', time),
-    messageField(2, 'endTime', time),
+    messageField(1, 'startTime', timeMessage),
+    messageField(2, 'endTime', timeMessage),
   ]),
 } as const;
 
@@ -128,8 +128,8 @@ export const jaegerResponses = {
       'traceIds',
       defineMessage('FoundTraceID', [
         scalarField(1, 'traceId', 'id'),
-        messageField(2, 'start', time),
-        messageField(3, 'end', time),
+        messageField(2, 'start', timeMessage),
+        messageField(3, 'end', timeMessage),
       ]),
     ),
   ]),

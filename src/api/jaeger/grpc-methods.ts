@@ -111,7 +111,7 @@ async function* listOperations(
   const params = decodeRequest(jaegerRequests.operations, request);
   const [service, kind] = [getStringField(params, 'service'), getStringField(params, 'spanKind')];
   const allOperations =
-    service === '' ? [] : await new Listings(reads, clock).operations(fromJaegerServiceName(service));
+    service === '' ? [] : await new Listings(reads, clock).listOperations(fromJaegerServiceName(service));
   const operations = allOperations
     .filter((operation) => kind === '' || operation.kind === kind)
     .map((operation) => ({ name: operation.name, spanKind: operation.kind }));
@@ -124,9 +124,9 @@ async function* listDependencies(
   { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
   const params = decodeRequest(jaegerRequests.dependencies, request);
-  const [from, to] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
-  if (from === null || to === null) throw badRequest('start_time and end_time are missing: give both');
-  const links = await new Listings(reads, clock).dependencies(Number(from / nsPerMs), Number(to / nsPerMs));
+  const [fromNs, toNs] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
+  if (fromNs === null || toNs === null) throw badRequest('start_time and end_time are missing: give both');
+  const links = await new Listings(reads, clock).listDependencies(Number(fromNs / nsPerMs), Number(toNs / nsPerMs));
   const dependencies = links.map(({ parent, child, calls }) => ({
     parent: toJaegerServiceName(parent),
     child: toJaegerServiceName(child),
@@ -171,20 +171,20 @@ function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number):
   const query = getObjectField(message, 'query');
   for (const name of ['filter', 'pagination'])
     if (query[name] !== undefined) throw badRequest(`this node does not know ${name} of a query: leave it out`);
-  const [from, to] = [getTimeFieldNs(query, 'startTimeMin'), getTimeFieldNs(query, 'startTimeMax')];
-  if (schema === jaegerRequests.querySearch && (from === null || to === null))
+  const [fromNs, toNs] = [getTimeFieldNs(query, 'startTimeMin'), getTimeFieldNs(query, 'startTimeMax')];
+  if (schema === jaegerRequests.querySearch && (fromNs === null || toNs === null))
     throw badRequest('start_time_min and start_time_max are missing: give the time to search');
   return {
     isV1: false,
     service: getStringField(query, 'serviceName') || null,
     operation: getStringField(query, 'operationName') || null,
-    minNs: getTimeFieldNs(query, 'durationMin'),
-    maxNs: getTimeFieldNs(query, 'durationMax'),
+    minDurationNs: getTimeFieldNs(query, 'durationMin'),
+    maxDurationNs: getTimeFieldNs(query, 'durationMax'),
     tags: getObjectArrayField(query, 'attributes').map((attribute) => [
       getStringField(attribute, 'key'),
       formatValue(attribute),
     ]),
-    time: { fromNs: from ?? 0n, toNs: to ?? BigInt(Math.floor(nowMs + 60_000)) * nsPerMs },
+    time: { fromNs: fromNs ?? 0n, toNs: toNs ?? BigInt(Math.floor(nowMs + 60_000)) * nsPerMs },
     limit: Math.max(0, Number(query['searchDepth'] ?? 0)) || defaultSearchDepth,
   };
 }

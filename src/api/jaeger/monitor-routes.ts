@@ -36,19 +36,23 @@ interface WindowTotals {
 }
 
 /** Computes a data point. Returns null if the value is undefined because the window has no calls. */
-type Measure = (totals: WindowTotals) => number | null;
+type PointFunction = (totals: WindowTotals) => number | null;
 
 export async function jaegerMonitorRoutes(
   server: FastifyInstance,
   { store, clock }: Pick<ApiOptions, 'clock'> & QueryDeps,
 ): Promise<void> {
-  const addMetricRoute = (path: string, name: string, createMeasure: (query: RawParameters) => Measure): void => {
+  const addMetricRoute = (
+    path: string,
+    name: string,
+    createPointFunction: (query: RawParameters) => PointFunction,
+  ): void => {
     server.get<{ Querystring: RawParameters }>(
       `/api/metrics/${path}`,
       readRoute,
       async ({ query, principal }, reply) => {
         const service = getRequiredParameter(query, 'service', 'the name of a service');
-        const measure = createMeasure(query);
+        const computePoint = createPointFunction(query);
         const isByOperation = getBooleanParameter(query, 'groupByOperation');
         const toMs = getIntegerParameter(query, 'endTs') ?? Math.floor(clock.nowMs());
         const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? hourMs);
@@ -79,7 +83,7 @@ export async function jaegerMonitorRoutes(
             labels: isByOperation ? [{ name: 'operation', value: series.name }, serviceLabel] : [serviceLabel],
             metricPoints: sumSlidingWindows(series, stepsPerWindow, stepMs).map((totals, index) => ({
               // Jaeger encodes a missing value as the string "NaN".
-              gaugeValue: { doubleValue: measure(totals) ?? 'NaN' },
+              gaugeValue: { doubleValue: computePoint(totals) ?? 'NaN' },
               // oxlint-disable-next-line no-restricted-globals -- Formats a given time; does not read the clock.
               timestamp: new Date(getStepsEndMs({ ...steps, count: stepsPerWindow + index })).toISOString(),
             })),
@@ -104,8 +108,8 @@ export async function jaegerMonitorRoutes(
   }));
 }
 
-const computeCallRate: Measure = ({ calls, seconds }) => calls / seconds;
-const computeErrorRate: Measure = ({ calls, errors }) => (calls === 0 ? null : errors / calls);
+const computeCallRate: PointFunction = ({ calls, seconds }) => calls / seconds;
+const computeErrorRate: PointFunction = ({ calls, errors }) => (calls === 0 ? null : errors / calls);
 
 /** Returns the requested OTLP span kind numbers. Defaults to server spans. */
 function parseSpanKinds(query: RawParameters): ReadonlySet<number> {

@@ -24,8 +24,8 @@ export interface JaegerSearch {
   readonly service: string | null;
   readonly operation: string | null;
   /** Inclusive bounds of the span duration. Null means unbounded. */
-  readonly minNs: bigint | null;
-  readonly maxNs: bigint | null;
+  readonly minDurationNs: bigint | null;
+  readonly maxDurationNs: bigint | null;
   readonly tags: readonly (readonly [key: string, value: string])[];
   readonly time: TimeRangeNs;
   /** Maximum number of traces to return. */
@@ -74,8 +74,8 @@ function buildCondition({
   isV1,
   service,
   operation,
-  minNs,
-  maxNs,
+  minDurationNs,
+  maxDurationNs,
   tags,
 }: Omit<JaegerSearch, 'time' | 'limit'>): SpanCondition {
   return {
@@ -83,8 +83,8 @@ function buildCondition({
     of: [
       ...(service === null ? [] : [buildServiceCondition(service)]),
       ...(operation === null ? [] : [{ kind: 'operation', test: { kind: 'equals', text: operation } } as const]),
-      ...(minNs === null ? [] : [{ kind: 'duration', compare: '>=', ns: minNs } as const]),
-      ...(maxNs === null ? [] : [{ kind: 'duration', compare: '<=', ns: maxNs } as const]),
+      ...(minDurationNs === null ? [] : [{ kind: 'duration', compare: '>=', ns: minDurationNs } as const]),
+      ...(maxDurationNs === null ? [] : [{ kind: 'duration', compare: '<=', ns: maxDurationNs } as const]),
       ...tags.map(([key, value]) => buildTagCondition(key, value, isV1)),
     ],
   };
@@ -104,10 +104,10 @@ const fieldTagGetters: Readonly<Record<string, (span: DecodedSpan) => readonly s
   event: ({ events }) => events.map(({ name }) => name),
 };
 const spansPerYield = 256;
-export const anySpan: SpanCondition = { kind: 'and', of: [] };
+export const anySpanCondition: SpanCondition = { kind: 'and', of: [] };
 
 function buildTagCondition(key: string, value: string, isV1: boolean): SpanCondition {
-  if (key === 'error' && !isV1 && /^(0|f|false)$/i.test(value)) return { kind: 'not', of: failedSpan };
+  if (key === 'error' && !isV1 && /^(0|f|false)$/i.test(value)) return { kind: 'not', of: failedSpanCondition };
   const resourceKey = isV1 ? undefined : /^resource\.(.+)$/s.exec(key)?.[1];
   const alternatives = [
     buildFieldCondition(key, value),
@@ -121,13 +121,13 @@ function buildTagCondition(key: string, value: string, isV1: boolean): SpanCondi
  * Jaeger presents some span fields as tags. Returns the condition on that field, or null if the tag is not one of them.
  */
 function buildFieldCondition(key: string, value: string): SpanCondition | null {
-  if (key === 'error' && /^(1|t|true)$/i.test(value)) return failedSpan;
+  if (key === 'error' && /^(1|t|true)$/i.test(value)) return failedSpanCondition;
   if (key === 'otel.status_code' || key === 'span.status') {
     const status = ['UNSET', 'OK', 'ERROR'].indexOf(value.toUpperCase());
     return status === -1 ? null : { kind: 'status', value: status };
   }
   const getValues = Object.hasOwn(fieldTagGetters, key) ? fieldTagGetters[key] : undefined;
-  if (getValues !== undefined) return withSpanPredicate(anySpan, (span) => getValues(span).includes(value));
+  if (getValues !== undefined) return withSpanPredicate(anySpanCondition, (span) => getValues(span).includes(value));
   if (key !== 'span.kind') return null;
   const kind = (spanKinds as readonly string[]).indexOf(value.toLowerCase());
   return kind === -1 ? null : { kind: 'span-kind', value: kind };
@@ -143,15 +143,15 @@ export const withSpanPredicate = (
   passes: (scope, bytes, { start, end }) => predicate(decodeStoredSpan({ scope, bytes, start, end })),
 });
 
-const attributeEquals = (key: string, text: string): SpanCondition => ({
+const buildEqualsCondition = (key: string, text: string): SpanCondition => ({
   kind: 'attribute',
   key,
   test: { kind: 'equals', text, isString: false },
 });
 
-const failedSpan: SpanCondition = {
+const failedSpanCondition: SpanCondition = {
   kind: 'or',
-  of: [{ kind: 'status', value: statusCode.error }, attributeEquals('error', 'true')],
+  of: [{ kind: 'status', value: statusCode.error }, buildEqualsCondition('error', 'true')],
 };
 
 /**
@@ -161,13 +161,13 @@ const failedSpan: SpanCondition = {
 const isJsonOrBase64 = (text: string): boolean => /^(\[.*\]|\{.*\}|[\w+/]+==?)$/s.test(text);
 
 function buildAttributeCondition(key: string, text: string): SpanCondition {
-  if (!isJsonOrBase64(text)) return attributeEquals(key, text);
+  if (!isJsonOrBase64(text)) return buildEqualsCondition(key, text);
   const formattedMatch = withSpanPredicate(
     { kind: 'attribute', key, test: { kind: 'exists' } },
     ({ resource, scope, ...span }) =>
       [resource, scope, span, ...span.events, ...span.links].some((holder) => hasTag(holder.attributes, key, text)),
   );
-  return { kind: 'or', of: [attributeEquals(key, text), formattedMatch] };
+  return { kind: 'or', of: [buildEqualsCondition(key, text), formattedMatch] };
 }
 
 /** `resource.KEY` matches resource attributes only. */

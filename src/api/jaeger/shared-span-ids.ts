@@ -63,12 +63,12 @@ function assignServerSpanIds(
 ): ReadonlyMap<string, string> {
   const getIdsByKind = (spanKind: number): Set<string> =>
     new Set(spans.filter(({ kind }) => kind === spanKind).map(({ id }) => id));
-  const shared = getIdsByKind(otlpKinds.server).intersection(getIdsByKind(otlpKinds.client));
+  const sharedIds = getIdsByKind(otlpKinds.server).intersection(getIdsByKind(otlpKinds.client));
   const newIds = new Map<string, string>();
-  if (shared.size === 0) return newIds;
+  if (sharedIds.size === 0) return newIds;
   const usedIds = new Set(spans.map(({ id }) => id));
   let counter = 0;
-  for (const id of shared) {
+  for (const id of sharedIds) {
     let newId: string;
     do {
       counter += 1;

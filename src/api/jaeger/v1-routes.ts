@@ -41,7 +41,7 @@ const truncationWarning = 'the search took too long, so there can be more traces
 
 export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
   server.setErrorHandler(
-    createErrorHandler(logger, (message, http) => buildV1Body(null, [{ code: http, msg: message }])),
+    createErrorHandler(logger, (message, httpStatus) => buildV1Body(null, [{ code: httpStatus, msg: message }])),
   );
   for (const [route, message] of Object.entries(unsupportedRoutes)) {
     const [method = '', url = ''] = route.split(' ');
@@ -68,24 +68,24 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const [, service] = /^(.+)\/operations$/s.exec(params['*']) ?? [];
     if (service === undefined)
       throw new QuorateError('no-such-path', 'there is nothing here: ask for /api/services/SERVICE/operations');
-    const operations = await createListings(principal, reply).operations(fromJaegerServiceName(service));
+    const operations = await createListings(principal, reply).listOperations(fromJaegerServiceName(service));
     return buildV1Body([...new Set(operations.map(({ name }) => name))]);
   });
 
   server.get<CompatibilityRequest>('/api/operations', readRoute, async ({ query, principal }, reply) => {
     const kind = getStringParameter(query, 'spanKind');
-    const operations = await createListings(principal, reply).operations(
+    const operations = await createListings(principal, reply).listOperations(
       fromJaegerServiceName(getRequiredService(query)),
     );
-    const matching = operations.filter((operation) => kind === null || operation.kind === kind);
-    return buildV1Body(matching.map((operation) => ({ name: operation.name, spanKind: operation.kind })));
+    const matchingOperations = operations.filter((operation) => kind === null || operation.kind === kind);
+    return buildV1Body(matchingOperations.map((operation) => ({ name: operation.name, spanKind: operation.kind })));
   });
 
   server.get<CompatibilityRequest>('/api/dependencies', readRoute, async ({ query, principal }, reply) => {
     const toMs = getIntegerParameter(query, 'endTs') ?? clock.nowMs();
     const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? defaultDependenciesLookbackMs);
     const service = getStringParameter(query, 'service');
-    const dependencies = await createListings(principal, reply).dependencies(fromMs, toMs);
+    const dependencies = await createListings(principal, reply).listDependencies(fromMs, toMs);
     const links = dependencies.map(({ parent, child, calls }) => ({
       parent: toJaegerServiceName(parent),
       child: toJaegerServiceName(child),
@@ -136,17 +136,17 @@ function parseSearch(query: RawParameters, nowMs: number): JaegerSearch {
   const service = getRequiredService(query);
   const endUs = getIntegerParameter(query, 'end') ?? Math.floor(nowMs) * 1_000;
   const startUs = getIntegerParameter(query, 'start') ?? endUs - defaultLookbackMs * 1_000;
-  const minNs = getDurationParameter(query, 'minDuration');
-  const maxNs = getDurationParameter(query, 'maxDuration');
-  if (minNs !== null && maxNs !== null && maxNs < minNs)
+  const minDurationNs = getDurationParameter(query, 'minDuration');
+  const maxDurationNs = getDurationParameter(query, 'maxDuration');
+  if (minDurationNs !== null && maxDurationNs !== null && maxDurationNs < minDurationNs)
     throw badRequest('maxDuration must not be shorter than minDuration: correct one of them');
   const limit = getPositiveParameter(query, 'limit') ?? defaultLimit;
   return {
     isV1: true,
     service,
     operation: getStringParameter(query, 'operation'),
-    minNs,
-    maxNs,
+    minDurationNs,
+    maxDurationNs,
     tags: [...getStringMapParameter(query, 'tags'), ...getRepeatedParameter(query, 'tag').map(parseTag)],
     time: { fromNs: BigInt(startUs) * nsPerUs, toNs: BigInt(endUs) * nsPerUs },
     limit,

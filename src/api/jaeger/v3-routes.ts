@@ -34,7 +34,9 @@ const readRoute = { config: { role: 'read' } } as const;
 const defaultSearchDepth = 100;
 
 export async function jaegerV3Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
-  server.setErrorHandler(createErrorHandler(logger, (message, http) => ({ error: { httpCode: http, message } })));
+  server.setErrorHandler(
+    createErrorHandler(logger, (message, httpStatus) => ({ error: { httpCode: httpStatus, message } })),
+  );
 
   server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => {
     const services = await new Listings(store.getScopedReads(principal.services), clock, reply).services();
@@ -47,11 +49,14 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const service = getStringParameter(parameters, 'service');
     if (service === null) return { operations: [] };
     const listings = new Listings(store.getScopedReads(principal.services), clock, reply);
-    const operations = await listings.operations(fromJaegerServiceName(service));
-    const matching = operations.filter((operation) => kind === null || operation.kind === kind);
+    const operations = await listings.listOperations(fromJaegerServiceName(service));
+    const matchingOperations = operations.filter((operation) => kind === null || operation.kind === kind);
     // The UI rejects the whole response if any operation lacks a kind.
     return {
-      operations: matching.map((operation) => ({ name: operation.name, spanKind: operation.kind || 'internal' })),
+      operations: matchingOperations.map((operation) => ({
+        name: operation.name,
+        spanKind: operation.kind || 'internal',
+      })),
     };
   });
 
@@ -131,10 +136,16 @@ function normalizeParameters(query: RawParameters): RawParameters {
 function parseSearch(query: RawParameters): JaegerSearch {
   if (getStringParameter(query, 'filter') !== null)
     throw badRequest('this node does not know query.filter: leave it out, and use query.attributes');
-  const [min, max] = [getStringParameter(query, 'startTimeMin'), getStringParameter(query, 'startTimeMax')];
-  if (min === null || max === null)
+  const [startTimeMin, startTimeMax] = [
+    getStringParameter(query, 'startTimeMin'),
+    getStringParameter(query, 'startTimeMax'),
+  ];
+  if (startTimeMin === null || startTimeMax === null)
     throw badRequest('query.startTimeMin and query.startTimeMax are missing: give the time to search');
-  const time = { fromNs: parseTime('query.startTimeMin', min), toNs: parseTime('query.startTimeMax', max) };
+  const time = {
+    fromNs: parseTime('query.startTimeMin', startTimeMin),
+    toNs: parseTime('query.startTimeMax', startTimeMax),
+  };
   if (time.toNs <= time.fromNs) throw badRequest('query.startTimeMin must be before query.startTimeMax');
   const limit = getIntegerParameter(query, 'searchDepth') ?? defaultSearchDepth;
   if (limit < 1) throw badRequest('query.searchDepth must be a number above 0');
@@ -142,8 +153,8 @@ function parseSearch(query: RawParameters): JaegerSearch {
     isV1: false,
     service: getStringParameter(query, 'serviceName'),
     operation: getStringParameter(query, 'operationName'),
-    minNs: getDurationParameter(query, 'durationMin'),
-    maxNs: getDurationParameter(query, 'durationMax'),
+    minDurationNs: getDurationParameter(query, 'durationMin'),
+    maxDurationNs: getDurationParameter(query, 'durationMax'),
     tags: getStringMapParameter(query, 'attributes'),
     time,
     limit,

@@ -1,8 +1,8 @@
 /**
- * Converts spans to and from JSON (rule D4). Small payloads are converted on the main thread, and large ones on two
- * worker threads, one for encoding and one for decoding. The workers start on demand and stop when idle. JSON costs
- * about ten times as much CPU as protobuf, so a large response on the main thread would delay heartbeats and other
- * lookups.
+ * Converts spans to and from JSON (rule D4 in docs/protocol.md). Small payloads are converted on the main thread, and
+ * large ones on two worker threads, one for encoding and one for decoding. The workers start on demand and stop when
+ * idle. JSON costs about ten times as much CPU as protobuf, so a large response on the main thread would delay
+ * heartbeats and other lookups.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -114,22 +114,22 @@ class LazyThread {
         'the thread that converts JSON failed. The node starts a new one by itself; only the requests in progress have failed',
       );
     };
-    const get = new JsonThread(onFailure, { nice: this.#nice, url: this.#options.workerUrl });
-    this.#thread = get;
-    this.#stopWhenIdle(get);
-    return get;
+    const thread = new JsonThread(onFailure, { nice: this.#nice, url: this.#options.workerUrl });
+    this.#thread = thread;
+    this.#stopWhenIdle(thread);
+    return thread;
   }
 
   /** Stops the thread, freeing its heap, if it was not used between two checks. */
-  #stopWhenIdle(get: JsonThread): void {
+  #stopWhenIdle(thread: JsonThread): void {
     this.#cancelIdleCheck = this.#options.clock.after(limits.jsonThreadIdleMs, () => {
-      if (this.#wasUsed || get.isInUse) {
+      if (this.#wasUsed || thread.isInUse) {
         this.#wasUsed = false;
-        this.#stopWhenIdle(get);
+        this.#stopWhenIdle(thread);
         return;
       }
       this.#thread = null;
-      void get.close();
+      void thread.close();
     });
   }
 

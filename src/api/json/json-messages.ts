@@ -10,7 +10,7 @@ export interface WorkerData {
   readonly nice: number;
 }
 
-export type ToWorker =
+export type JsonWorkerRequest =
   /** Starts encoding a stream, and requests its first chunk. */
   | { readonly kind: 'encode'; readonly requestId: number; readonly streamId: number; readonly traces: Uint8Array }
   | { readonly kind: 'more'; readonly requestId: number; readonly streamId: number }
@@ -28,7 +28,7 @@ export interface Chunk {
   readonly isLast: boolean;
 }
 
-export type FromWorker =
+export type JsonWorkerResponse =
   | { readonly kind: 'chunk'; readonly requestId: number; readonly chunk: Chunk }
   | { readonly kind: 'decoded'; readonly requestId: number; readonly decoded: DecodedExport }
   | {

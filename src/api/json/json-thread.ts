@@ -10,9 +10,9 @@ import { PendingRequests } from '../../platform/pending-requests.ts';
 import {
   type Chunk,
   type DecodeLimits,
-  type FromWorker,
+  type JsonWorkerResponse,
   toTransferable,
-  type ToWorker,
+  type JsonWorkerRequest,
   type WorkerData,
 } from './json-messages.ts';
 
@@ -28,7 +28,7 @@ export class JsonThread {
   readonly #worker: Worker;
   readonly #pending = new PendingRequests();
   #lastStreamId = 0;
-  #activeStreams = 0;
+  #activeStreamCount = 0;
   #failure: Error | null = null;
 
   /** `onFailure` is called once if the thread exits unexpectedly. `nice` lowers the thread's priority on Linux. */
@@ -45,7 +45,7 @@ export class JsonThread {
       this.#markFailed(error);
       onFailure(error);
     };
-    this.#worker.on('message', (message: FromWorker) => this.#receive(message));
+    this.#worker.on('message', (message: JsonWorkerResponse) => this.#receive(message));
     this.#worker.on('error', (error) => fail(toError(error)));
     this.#worker.on('messageerror', fail);
     this.#worker.on('exit', (code) => fail(new Error(`the thread that converts JSON ended with exit code ${code}`)));
@@ -53,7 +53,7 @@ export class JsonThread {
 
   /** True while a request is pending or a stream is incomplete. */
   get isInUse(): boolean {
-    return this.#activeStreams > 0 || this.#pending.size > 0;
+    return this.#activeStreamCount > 0 || this.#pending.size > 0;
   }
 
   /**
@@ -64,26 +64,26 @@ export class JsonThread {
     this.#lastStreamId += 1;
     const streamId = this.#lastStreamId;
     const bytes = toTransferable(traces);
-    let next = this.#requestChunk(
+    let nextChunk = this.#requestChunk(
       (requestId) => ({ kind: 'encode', requestId, streamId, traces: bytes }),
       [bytes.buffer],
     );
-    this.#activeStreams += 1;
+    this.#activeStreamCount += 1;
     let isLast = false;
     try {
       while (!isLast) {
-        const chunk = await next;
+        const chunk = await nextChunk;
         isLast = chunk.isLast;
         if (!isLast) {
-          next = this.#requestChunk((requestId) => ({ kind: 'more', requestId, streamId }));
+          nextChunk = this.#requestChunk((requestId) => ({ kind: 'more', requestId, streamId }));
           // Avoid an unhandled rejection if the caller stops iterating here.
-          next.catch(() => undefined);
+          nextChunk.catch(() => undefined);
         }
         yield chunk.bytes;
       }
     } finally {
-      if (!isLast) this.#worker.postMessage({ kind: 'cancel', streamId } satisfies ToWorker, []);
-      this.#activeStreams -= 1;
+      if (!isLast) this.#worker.postMessage({ kind: 'cancel', streamId } satisfies JsonWorkerRequest, []);
+      this.#activeStreamCount -= 1;
     }
   }
 
@@ -107,18 +107,18 @@ export class JsonThread {
     await this.#worker.terminate();
   }
 
-  async #requestChunk(createMessage: (id: number) => ToWorker, buffers: ArrayBuffer[] = []): Promise<Chunk> {
+  async #requestChunk(createMessage: (id: number) => JsonWorkerRequest, buffers: ArrayBuffer[] = []): Promise<Chunk> {
     const response = await this.#request(createMessage, buffers);
     if (response.kind !== 'chunk') throw bug(`The thread that converts JSON answered ${response.kind}`);
     return response.chunk;
   }
 
-  #request(createMessage: (id: number) => ToWorker, buffers: ArrayBuffer[]): Promise<FromWorker> {
+  #request(createMessage: (id: number) => JsonWorkerRequest, buffers: ArrayBuffer[]): Promise<JsonWorkerResponse> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     return this.#pending.add((id) => this.#worker.postMessage(createMessage(id), buffers));
   }
 
-  #receive(message: FromWorker): void {
+  #receive(message: JsonWorkerResponse): void {
     const request = this.#pending.take(message.requestId);
     if (message.kind !== 'failed') request?.resolve(message);
     else if (message.name === 'JsonError') request?.reject(new JsonError(message.message, message.field));

@@ -1,6 +1,7 @@
 /**
- * The worker thread that encodes and decodes large JSON payloads (rule D4) for json-thread.ts. It encodes each chunk
- * only on request, so concurrent streams are interleaved, and a client that stops reading costs no CPU.
+ * The worker thread behind json-thread.ts, which encodes and decodes large JSON payloads off the main thread (rule D4
+ * in docs/protocol.md). It encodes each chunk only on request, so concurrent streams are interleaved, and a client that
+ * stops reading costs no CPU.
  */
 import { getPriority, platform, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -8,7 +9,13 @@ import { bug } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { streamTracesJson } from '../../otlp/json/json-encode.ts';
-import { type Chunk, type FromWorker, toTransferable, type ToWorker, type WorkerData } from './json-messages.ts';
+import {
+  type Chunk,
+  type JsonWorkerResponse,
+  toTransferable,
+  type JsonWorkerRequest,
+  type WorkerData,
+} from './json-messages.ts';
 
 if (parentPort === null) throw bug('json-worker.ts was not started as a worker thread');
 const port = parentPort;
@@ -31,7 +38,7 @@ function lowerPriority(increment: number): void {
   }
 }
 
-port.on('message', (message: ToWorker) => {
+port.on('message', (message: JsonWorkerRequest) => {
   if (message.kind === 'cancel') {
     closeStream(message.streamId);
     return;
@@ -45,7 +52,7 @@ port.on('message', (message: ToWorker) => {
   }
 });
 
-function handleRequest(message: Exclude<ToWorker, { kind: 'cancel' }>): void {
+function handleRequest(message: Exclude<JsonWorkerRequest, { kind: 'cancel' }>): void {
   const { requestId } = message;
   if (message.kind === 'decode') {
     const { decoded, buffers } = prepareTransfer(decodeAndFree(message));
@@ -56,20 +63,20 @@ function handleRequest(message: Exclude<ToWorker, { kind: 'cancel' }>): void {
     const { streamId, traces } = message;
     streams.set(streamId, { pieces: streamTracesJson(traces), traces });
   }
-  const chunk = nextChunk(message.streamId);
+  const chunk = encodeNextChunk(message.streamId);
   post({ kind: 'chunk', requestId, chunk }, [chunk.bytes.buffer as ArrayBuffer]);
 }
 
 /** Frees the input before the result is copied, because holding both would take twice the memory. */
-function decodeAndFree({ body, limits: decodeLimits }: Extract<ToWorker, { kind: 'decode' }>): DecodedExport {
+function decodeAndFree({ body, limits: decodeLimits }: Extract<JsonWorkerRequest, { kind: 'decode' }>): DecodedExport {
   try {
     return decodeJsonExport(body, decodeLimits);
   } finally {
-    free(body);
+    freeBuffer(body);
   }
 }
 
-function nextChunk(streamId: number): Chunk {
+function encodeNextChunk(streamId: number): Chunk {
   const stream = streams.get(streamId);
   if (stream === undefined) throw bug(`The JSON text ${streamId} is unknown to the thread that converts JSON`);
   let chunk = '';
@@ -92,7 +99,7 @@ function nextChunk(streamId: number): Chunk {
 function closeStream(streamId: number): void {
   const stream = streams.get(streamId);
   streams.delete(streamId);
-  if (stream !== undefined) free(stream.traces);
+  if (stream !== undefined) freeBuffer(stream.traces);
 }
 
 function encodeUtf8(text: string): Uint8Array {
@@ -105,7 +112,7 @@ function prepareTransfer({ request, ...rest }: DecodedExport): { decoded: Decode
   return { decoded: { request: bytes, ...rest }, buffers: [bytes.buffer] };
 }
 
-function post(message: FromWorker, buffers: ArrayBuffer[]): void {
+function post(message: JsonWorkerResponse, buffers: ArrayBuffer[]): void {
   port.postMessage(message, buffers);
 }
 
@@ -113,6 +120,6 @@ function post(message: FromWorker, buffers: ArrayBuffer[]): void {
  * Frees a request's buffer immediately, which is safe because each request owns its buffer. The garbage collector would
  * free large buffers late, since it cannot detect that this thread is idle.
  */
-function free({ buffer }: Uint8Array): void {
+function freeBuffer({ buffer }: Uint8Array): void {
   if (buffer instanceof ArrayBuffer) buffer.transfer(0);
 }

@@ -27,19 +27,19 @@ export function formatTraceDiff(firstSpans: readonly DecodedSpan[], secondSpans:
     })
     .filter(({ a, b, deltaNs }) => deltaNs !== 0n || a.calls !== b.calls || a.errors !== b.errors)
     .toSorted((x, y) => Number(abs(y.deltaNs) - abs(x.deltaNs)));
-  const failures = differences.filter(({ a, b }) => a.errors !== b.errors);
-  const listed = [...new Set([...failures, ...differences])].slice(0, maxOperations);
+  const failureDifferences = differences.filter(({ a, b }) => a.errors !== b.errors);
+  const listedDifferences = [...new Set([...failureDifferences, ...differences])].slice(0, maxOperations);
   return [
     `First: ${formatTotals(firstSpans)}. Second: ${formatTotals(secondSpans)}.`,
     differences.length === 0
       ? 'Both have the same calls, which took the same time.'
       : 'Own time, calls and failures of each operation, first / second:',
-    ...listed.map(
+    ...listedDifferences.map(
       ({ operation, a, b, deltaNs }) =>
         `- ${operation}: ${deltaNs < 0n ? '' : '+'}${formatDuration(deltaNs)} (${formatDuration(a.selfNs)} / ${formatDuration(b.selfNs)}), calls ${a.calls} / ${b.calls}, failed ${a.errors} / ${b.errors}`,
     ),
-    ...(differences.length > listed.length
-      ? [`… ${differences.length - listed.length} operations with smaller differences`]
+    ...(differences.length > listedDifferences.length
+      ? [`… ${differences.length - listedDifferences.length} operations with smaller differences`]
       : []),
     ...formatAttributeDiffs(firstSpans, secondSpans),
   ].join('\n');
@@ -82,6 +82,6 @@ function sumByOperation(spans: readonly DecodedSpan[]): Map<string, OperationTot
 }
 
 function formatTotals(spans: readonly DecodedSpan[]): string {
-  const longest = spans.map(computeDurationNs).reduce((maxNs, ns) => (ns > maxNs ? ns : maxNs), 0n);
-  return `${formatDuration(longest)}, ${spans.length} spans, ${spans.filter(hasFailed).length} failed`;
+  const longestNs = spans.map(computeDurationNs).reduce((maxNs, ns) => (ns > maxNs ? ns : maxNs), 0n);
+  return `${formatDuration(longestNs)}, ${spans.length} spans, ${spans.filter(hasFailed).length} failed`;
 }

@@ -24,7 +24,7 @@ const maxNameLength = 100;
 
 /** One page of the steps of one or more traces, oldest first. */
 export class ConversationPage {
-  readonly #from: number;
+  readonly #firstStep: number;
   readonly #lines: string[] = [];
   #length = 0;
   /** Number of steps seen so far, including those outside this page. */
@@ -36,9 +36,9 @@ export class ConversationPage {
   #isPartial = false;
   #isTruncated = false;
 
-  /** `from` is the number of the first step on the page. Steps are numbered from 1 across all traces. */
-  constructor(from: number) {
-    this.#from = from;
+  /** `firstStep` is the number of the first step on the page. Steps are numbered from 1 across all traces. */
+  constructor(firstStep: number) {
+    this.#firstStep = firstStep;
   }
 
   get isFull(): boolean {
@@ -66,7 +66,7 @@ export class ConversationPage {
       this.#hasMessages ||= step.said.length > 0;
       this.#hasModelCalls ||= step.tool === null;
       const span = spansById.get(step.spanId);
-      if (this.#stepCount < this.#from || this.isFull || span === undefined) continue;
+      if (this.#stepCount < this.#firstStep || this.isFull || span === undefined) continue;
       const title = hasTitle
         ? []
         : ['', `Trace ${span.traceId}${conversationLabel} at ${formatIsoTime(startNs)}: ${usageSummary}.`];
@@ -192,24 +192,24 @@ function addPart(
 /** Collects lines up to a character budget, and counts the lines that do not fit. */
 class BoundedLines {
   readonly #lines: string[] = [];
-  #remaining: number;
+  #remainingLength: number;
   #omittedCount = 0;
   /** True if any text was shortened or omitted. */
   isTruncated = false;
 
   constructor(maxLength: number) {
-    this.#remaining = maxLength;
+    this.#remainingLength = maxLength;
   }
 
   add(line: string): void {
     // Enforce the budget, since a step longer than a page could never be shown.
-    if (this.#remaining < minExcerptLength) {
+    if (this.#remainingLength < minExcerptLength) {
       this.#omittedCount += 1;
       this.isTruncated = true;
       return;
     }
     this.#lines.push(line);
-    this.#remaining -= line.length + 1;
+    this.#remainingLength -= line.length + 1;
   }
 
   addValue(title: string, value: AttributeValue): void {
@@ -218,9 +218,9 @@ class BoundedLines {
 
   /** Adds untrusted text as a quotation. */
   addText(title: string, text: string): void {
-    const maxLength = Math.min(maxTextLength, this.#remaining - title.length);
+    const maxLength = Math.min(maxTextLength, this.#remainingLength - title.length);
     if (maxLength < minExcerptLength) {
-      this.#remaining = 0;
+      this.#remainingLength = 0;
       this.add(title);
       return;
     }

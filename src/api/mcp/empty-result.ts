@@ -1,5 +1,5 @@
 /**
- * Explains an empty result. An agent takes a response literally, so the explanation states which time range was
+ * Explains an empty result. An agent interprets a response literally, so the explanation states which time range was
  * searched, which names do not exist, and what to try next.
  */
 import { findNearestName } from '../../common/nearest-name.ts';
@@ -57,10 +57,10 @@ export async function explainUnknownName(
     ? listServiceNames(reads, time)
     : listCallNames(reads, keyword, time));
   if (names.includes(text)) return null;
-  const similar = findSimilarName(text, names);
-  if (similar === undefined && !isComplete) return null;
+  const similarName = findSimilarName(text, names);
+  if (similarName === undefined && !isComplete) return null;
   const notFoundMessage = `${isComplete ? `In ${describeLookback(time)}, there is no` : 'Not found so far:'} ${keyword} ${quoteName(text)}.`;
-  if (similar !== undefined) return `${notFoundMessage} Did you mean ${keyword}:${quoteName(similar)}?`;
+  if (similarName !== undefined) return `${notFoundMessage} Did you mean ${keyword}:${quoteName(similarName)}?`;
   const alternatives = `${names.slice(0, maxAlternatives).map(quoteName).join(', ')}${names.length > maxAlternatives ? ' and others' : ''}`;
   return names.length === 0 ? notFoundMessage : `${notFoundMessage} There are ${alternatives}.`;
 }
@@ -108,11 +108,13 @@ function collectSpanNames(spans: SpanCondition): NameReference[] {
 
 /** Rewrites the query so that each condition may match a different span. Returns null if that is already the case. */
 function splitAcrossSpans({ traces, lastMs }: Query): string | null {
-  const parts = traces.kind === 'and' ? traces.of : [traces];
-  const splitParts = parts.flatMap((part): readonly TraceCondition[] =>
-    part.kind === 'some' && part.spans.kind === 'and' && part.spans.of.length > 1
-      ? part.spans.of.map((spans) => ({ kind: 'some', spans }))
-      : [part],
+  const conditions = traces.kind === 'and' ? traces.of : [traces];
+  const splitConditions = conditions.flatMap((condition): readonly TraceCondition[] =>
+    condition.kind === 'some' && condition.spans.kind === 'and' && condition.spans.of.length > 1
+      ? condition.spans.of.map((spans) => ({ kind: 'some', spans }))
+      : [condition],
   );
-  return splitParts.length === parts.length ? null : formatQuery({ traces: { kind: 'and', of: splitParts }, lastMs });
+  return splitConditions.length === conditions.length
+    ? null
+    : formatQuery({ traces: { kind: 'and', of: splitConditions }, lastMs });
 }

@@ -42,12 +42,12 @@ export function formatOperation(span: DecodedSpan): string {
 /** The equivalent of `readPeerAddress` for a decoded span. */
 function findPeerAddress({ kind, attributes }: DecodedSpan): string {
   if (!hasAddress(kind)) return '';
-  let [best, bestRank] = ['', Infinity];
+  let [bestAddress, bestRank] = ['', Infinity];
   for (const [key, value] of attributes) {
     const rank = typeof value === 'string' ? rankAddress(kind, key, value) : null;
-    if (rank !== null && rank <= bestRank) [best, bestRank] = [value as string, rank];
+    if (rank !== null && rank <= bestRank) [bestAddress, bestRank] = [value as string, rank];
   }
-  return best;
+  return bestAddress;
 }
 
 export const shortenSpanId = ({ spanId }: Pick<DecodedSpan, 'spanId'>): string => spanId.slice(0, shortIdLength);
@@ -61,31 +61,31 @@ export function computeSelfTimes(spans: readonly DecodedSpan[]): Map<DecodedSpan
       let coveredNs = 0n;
       let cursorNs = startTimeUnixNano;
       const sortedChildren = (children.get(spanId) ?? []).toSorted((a, b) =>
-        compare(a.startTimeUnixNano, b.startTimeUnixNano),
+        compareBigInts(a.startTimeUnixNano, b.startTimeUnixNano),
       );
       for (const child of sortedChildren) {
-        const from = child.startTimeUnixNano > cursorNs ? child.startTimeUnixNano : cursorNs;
-        const end = child.endTimeUnixNano < endTimeUnixNano ? child.endTimeUnixNano : endTimeUnixNano;
-        if (end <= from) continue;
-        coveredNs += end - from;
-        cursorNs = end;
+        const overlapStartNs = child.startTimeUnixNano > cursorNs ? child.startTimeUnixNano : cursorNs;
+        const overlapEndNs = child.endTimeUnixNano < endTimeUnixNano ? child.endTimeUnixNano : endTimeUnixNano;
+        if (overlapEndNs <= overlapStartNs) continue;
+        coveredNs += overlapEndNs - overlapStartNs;
+        cursorNs = overlapEndNs;
       }
       return [span, computeDurationNs(span) - coveredNs];
     }),
   );
 }
 
-const compare = (a: bigint, b: bigint): number => (a === b ? 0 : a < b ? -1 : 1);
+const compareBigInts = (a: bigint, b: bigint): number => (a === b ? 0 : a < b ? -1 : 1);
 
 /** Formats the spans as an indented list. If `rootId` is given, they are all descendants of that span. */
 export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): string {
   const rows = buildRows(spans);
-  const selected = selectRows(rows);
+  const selectedRows = selectRows(rows);
   const selfTimesNs = computeSelfTimes(spans);
   const firstNs = rows[0]?.span.startTimeUnixNano ?? 0n;
   const omittedByAncestor = Map.groupBy(
-    rows.filter((row) => !selected.has(row)),
-    createAncestorFinder(selected),
+    rows.filter((row) => !selectedRows.has(row)),
+    createAncestorFinder(selectedRows),
   );
   const detailedSpans = new Set(selectDetailedSpans(rows));
   const lines: string[] = [];
@@ -100,7 +100,7 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
     }
   };
   for (const row of rows) {
-    if (!selected.has(row)) continue;
+    if (!selectedRows.has(row)) continue;
     closeRows(row.depth);
     const indent = '  '.repeat(row.depth);
     lines.push(indent + formatRow(row, firstNs, selfTimesNs.get(row.span) ?? 0n, rootId));
@@ -119,9 +119,9 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
  * failed spans.
  */
 function selectDetailedSpans(rows: readonly Row[]): DecodedSpan[] {
-  const failed = rows.filter(({ span }) => hasFailed(span));
-  const parentsOfFailed = new Set(failed.map(({ parent }) => parent));
-  const ordered = [...rows.slice(0, 1), ...failed.filter((row) => !parentsOfFailed.has(row)), ...failed];
+  const failedRows = rows.filter(({ span }) => hasFailed(span));
+  const parentsOfFailed = new Set(failedRows.map(({ parent }) => parent));
+  const ordered = [...rows.slice(0, 1), ...failedRows.filter((row) => !parentsOfFailed.has(row)), ...failedRows];
   return [...new Set(ordered.map(({ span }) => span))].slice(0, maxDetailedSpans);
 }
 
@@ -150,26 +150,26 @@ function selectRows(rows: readonly Row[]): ReadonlySet<Row> {
     siblingCounts.set(key, count + 1);
     return count < maxSimilarSiblings ? 1 : 0;
   };
-  const byDuration = rows.toSorted((a, b) => compare(computeDurationNs(b.span), computeDurationNs(a.span)));
+  const byDuration = rows.toSorted((a, b) => compareBigInts(computeDurationNs(b.span), computeDurationNs(a.span)));
   const ranks = new Map(byDuration.map((row) => [row, rankRow(row)]));
-  const selected = new Set<Row>();
+  const selectedRows = new Set<Row>();
   const isSmall = rows.length <= maxSimilarSiblings * 4;
   for (const row of byDuration.toSorted((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0))) {
-    if (selected.size >= maxRows || (ranks.get(row) === 0 && !isSmall)) break;
+    if (selectedRows.size >= maxRows || (ranks.get(row) === 0 && !isSmall)) break;
     const path: Row[] = [];
-    for (let ancestor: Row | null = row; ancestor !== null && !selected.has(ancestor); ancestor = ancestor.parent)
+    for (let ancestor: Row | null = row; ancestor !== null && !selectedRows.has(ancestor); ancestor = ancestor.parent)
       path.push(ancestor);
-    if (selected.size + path.length <= maxRows) for (const ancestor of path) selected.add(ancestor);
+    if (selectedRows.size + path.length <= maxRows) for (const ancestor of path) selectedRows.add(ancestor);
   }
-  return selected;
+  return selectedRows;
 }
 
 /** Returns a function that finds the nearest selected ancestor of a row. */
 const createAncestorFinder =
-  (selected: ReadonlySet<Row>) =>
+  (selectedRows: ReadonlySet<Row>) =>
   ({ parent }: Row): Row | null => {
     let row = parent;
-    while (row !== null && !selected.has(row)) row = row.parent;
+    while (row !== null && !selectedRows.has(row)) row = row.parent;
     return row;
   };
 
@@ -191,14 +191,14 @@ function formatRow({ span, hasChildren, depth }: Row, firstNs: bigint, selfNs: b
 /** For example, `40 more: 38 x db "SELECT" (300 ms together, 20 ms at most), 2 x ...`. */
 function summarizeOmitted(spans: readonly DecodedSpan[]): string {
   const groups = [...Map.groupBy(spans, formatOperation)].toSorted(([, a], [, b]) => b.length - a.length);
-  const shown = groups.slice(0, maxSummarizedOperations).map(([operation, group]) => {
+  const summaries = groups.slice(0, maxSummarizedOperations).map(([operation, group]) => {
     const durations = group.map(computeDurationNs);
     const maxNs = durations.reduce((longest, ns) => (ns > longest ? ns : longest), 0n);
     return `${group.length} x ${operation} (${formatDuration(sumBigInts(durations))} together, ${formatDuration(maxNs)} at most)`;
   });
   const otherOperations =
     groups.length > maxSummarizedOperations ? [`${groups.length - maxSummarizedOperations} other operations`] : [];
-  return `${spans.length} more: ${[...shown, ...otherOperations].join(', ')}`;
+  return `${spans.length} more: ${[...summaries, ...otherOperations].join(', ')}`;
 }
 
 export const sumBigInts = (numbers: readonly bigint[]): bigint => numbers.reduce((sum, number) => sum + number, 0n);

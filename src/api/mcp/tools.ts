@@ -117,7 +117,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
       const grouping = service === undefined ? byService : byOperation(service);
       const { series, summarisedFrom, more } = (await reads.statistics.callRates(null, steps, grouping)).result;
-      const coverageNote = describeCoverage(summarisedFrom) + describeLimit(more);
+      const coverageNote = describeCoverage(summarisedFrom) + describeTruncation(more);
       if (series.length === 0) {
         const reference = service === undefined ? null : ({ keyword: 'service', text: service } as const);
         const explanation =
@@ -145,9 +145,9 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const { edges, summarisedFrom, more } = (await reads.statistics.serviceMap(null, time, { at: service, hops: 1 }))
         .result;
-      const coverageNote = describeCoverage(summarisedFrom) + describeLimit(more);
-      const matching = edges.filter(({ from, to }) => service === null || from === service || to === service);
-      if (matching.length === 0) {
+      const coverageNote = describeCoverage(summarisedFrom) + describeTruncation(more);
+      const matchingEdges = edges.filter(({ from, to }) => service === null || from === service || to === service);
+      if (matchingEdges.length === 0) {
         const reference = service === null ? null : ({ keyword: 'service', text: service } as const);
         const explanation =
           reference && (await explainUnknownName(reads, reference, { lastMs: toMs - fromMs, nowMs: toMs }));
@@ -155,7 +155,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
       }
       return formatList(
         `Calls of the last ${lookback}${coverageNote}, the busiest first:`,
-        matching.map(formatEdge),
+        matchingEdges.map(formatEdge),
         maxSeries,
       );
     },
@@ -277,7 +277,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
       const parameters = bindParameters(routes.groupSpans.query, { q: queryString, by }, nowMs);
       const { result } = await findGroups(reads, parameters, nowMs, null);
       const { groups, others, without, counted, summarisedFrom } = result;
-      const remainderLines = [
+      const ungroupedLines = [
         ...(others === null ? [] : [formatGroup('other values', others)]),
         ...(without === null ? [] : [formatGroup('without it', without)]),
       ];
@@ -288,7 +288,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
         const query = parseQueryParameter(queryString);
         const isUsageKey = usageKeys.some((key) => key === by);
         const lines = [
-          ...remainderLines,
+          ...ungroupedLines,
           ...(isUsageKey ? [`list_usage counts the calls of AI agents by ${by}.`] : []),
         ];
         const explanation = without === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
@@ -304,7 +304,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
         .map((group) => formatGroup(JSON.stringify(toSingleLine(group.value)), group));
       return [
         formatList(`Spans by ${toSingleLine(by)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}:`, lines, maxSeries),
-        ...remainderLines,
+        ...ungroupedLines,
       ].join('\n');
     },
   );
@@ -435,10 +435,10 @@ function formatTurn({ conversation, asked: prompt, failed, tokens, cost }: TurnO
 const quoteExcerpt = (content: string): string =>
   quoteName(content.length > maxExcerptLength ? `${content.slice(0, maxExcerptLength)}…` : content);
 
-/** For example, `12.5 %`. A nonzero part is never shown as `0 %`. */
-function formatPercent(part: number, total: number): string {
-  if (part === 0 || total === 0) return '0 %';
-  const percent = (100 * part) / total;
+/** For example, `12.5 %`. A nonzero count is never shown as `0 %`. */
+function formatPercent(count: number, total: number): string {
+  if (count === 0 || total === 0) return '0 %';
+  const percent = (100 * count) / total;
   return percent < 0.1 ? '<0.1 %' : `${percent.toFixed(percent >= 10 ? 0 : 1)} %`;
 }
 
@@ -446,8 +446,8 @@ function formatPercent(part: number, total: number): string {
 const describeCoverage = (summarisedFrom: number | null): string =>
   summarisedFrom === null ? '' : `, but only since ${formatIsoTime(msToNs(summarisedFrom))}: ask for less time`;
 
-const describeLimit = (more: true | undefined): string =>
-  more === true ? ' (there are too many to list them all)' : '';
+const describeTruncation = (hasMore: true | undefined): string =>
+  hasMore === true ? ' (there are too many to list them all)' : '';
 
 const formatList = (title: string, lines: readonly string[], maxLines: number): string =>
   [title, ...lines.slice(0, maxLines), ...(lines.length > maxLines ? [`… ${lines.length - maxLines} more`] : [])].join(

@@ -9,14 +9,14 @@ import type { Clock } from '../../platform/clock.ts';
 const sampleIntervalMs = 50;
 const windowMs = 10_000;
 
-export class LoopDelay {
+export class EventLoopMonitor {
   readonly #clock: Clock;
-  readonly #sinceScrape = createHistogram();
-  readonly #currentWindow = createHistogram();
+  readonly #scrapeHistogram = createHistogram();
+  readonly #windowHistogram = createHistogram();
   #previousWindowP99Ms = 0;
   #lastSampleMs: number;
   #windowStartMs: number;
-  #cancel: () => void = () => undefined;
+  #cancelTimer: () => void = () => undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -25,7 +25,7 @@ export class LoopDelay {
   }
 
   #scheduleSample(): void {
-    this.#cancel = this.#clock.after(sampleIntervalMs, () => this.#sample());
+    this.#cancelTimer = this.#clock.after(sampleIntervalMs, () => this.#sample());
   }
 
   #sample(): void {
@@ -34,26 +34,26 @@ export class LoopDelay {
     const delayMs = Math.max(0, nowMs - this.#lastSampleMs - sampleIntervalMs);
     this.#lastSampleMs = nowMs;
     // The histogram accepts only integers of at least 1, so record microseconds plus 1.
-    const delayMicros = Math.round(delayMs * 1_000) + 1;
-    this.#sinceScrape.record(delayMicros);
-    this.#currentWindow.record(delayMicros);
+    const delayUs = Math.round(delayMs * 1_000) + 1;
+    this.#scrapeHistogram.record(delayUs);
+    this.#windowHistogram.record(delayUs);
     if (nowMs - this.#windowStartMs < windowMs) return;
     this.#windowStartMs = nowMs;
-    this.#previousWindowP99Ms = takeP99Ms(this.#currentWindow);
+    this.#previousWindowP99Ms = takeP99Ms(this.#windowHistogram);
   }
 
   /** Returns the p99 since the previous call. */
   takeP99Ms(): number {
-    return takeP99Ms(this.#sinceScrape);
+    return takeP99Ms(this.#scrapeHistogram);
   }
 
   /** The p99 of the last 10 to 20 seconds. */
   get recentP99Ms(): number {
-    return Math.max(this.#previousWindowP99Ms, getP99Ms(this.#currentWindow));
+    return Math.max(this.#previousWindowP99Ms, getP99Ms(this.#windowHistogram));
   }
 
   close(): void {
-    this.#cancel();
+    this.#cancelTimer();
   }
 }
 

@@ -1,4 +1,7 @@
-/** The metrics of a node, other than request metrics (rules A5, E3, F4, G3). */
+/**
+ * The metrics of a node, other than request metrics: disk space, log writes, retention, replication and repairs (rules
+ * A5, E3, F4 and G3 in docs/protocol.md).
+ */
 import { spaceLevels } from '../../platform/disk-space.ts';
 import { transferReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
@@ -113,34 +116,36 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
       () => (cluster.status.clockAlarm === null ? 0 : 1),
     ],
   });
-  const byMember = (read: (member: MemberStatus) => number | null) => () =>
+  const createCollectorByMember = (read: (member: MemberStatus) => number | null) => () =>
     Object.fromEntries(cluster.status.members.map((member) => [member.id, read(member)]));
   meters.gauges(
     'member',
     'quorate_member_match_index',
     'Index of the last log entry that each member has on disk. Only the leader reports it.',
-    byMember((member) => member.matchIndex),
+    createCollectorByMember((member) => member.matchIndex),
   );
   meters.gauges(
     'member',
     'quorate_member_lag_seconds',
     'Seconds since each member last had every committed entry; 0: it has them now. Only the leader reports it.',
-    byMember((member) => (member.lagMs === null ? null : member.lagMs / 1_000)),
+    createCollectorByMember((member) => (member.lagMs === null ? null : member.lagMs / 1_000)),
   );
   meters.gauges(
     'member',
     'quorate_member_learner',
     '1 for a learner: a new member that becomes a voter by itself once it has caught up.',
-    byMember((member) => (member.learner ? 1 : 0)),
+    createCollectorByMember((member) => (member.learner ? 1 : 0)),
   );
   meters.gauges(
     'why',
     'quorate_last_hand_over_timestamp_seconds',
     'Unix time, in seconds, at which a leader last handed over to another node, by reason; 0: the last one had another reason.',
     () => {
-      const last = cluster.status.lastHandOver;
-      const atMs = last === null ? 0 : clock.nowMs() - (clock.monotonicMs() - last.atMs);
-      return Object.fromEntries(transferReasons.map((reason) => [reason, last?.why === reason ? atMs / 1_000 : 0]));
+      const lastTransfer = cluster.status.lastHandOver;
+      const transferredAtMs = lastTransfer === null ? 0 : clock.nowMs() - (clock.monotonicMs() - lastTransfer.atMs);
+      return Object.fromEntries(
+        transferReasons.map((reason) => [reason, lastTransfer?.why === reason ? transferredAtMs / 1_000 : 0]),
+      );
     },
   );
   meters.registerAll({

@@ -62,20 +62,20 @@ export interface ServiceGraphOptions {
   readonly executor: Executor;
   readonly meters: Pick<Meters, 'registry' | 'counter'>;
   /** Returns the current term if this node is the leader, and otherwise null. */
-  readonly ledTerm: () => Term | null;
+  readonly getLeaderTerm: () => Term | null;
 }
 
 export class ServiceGraph implements LogConsumer {
   readonly name = 'service graph';
   readonly applied = null;
   readonly #options: ServiceGraphOptions;
-  #lastLedTerm: Term | null = null;
+  #lastLeaderTerm: Term | null = null;
   /** Block payloads to count. Null marks a tombstone entry. */
   readonly #queue: (Uint8Array | null)[] = [];
   #queuedBytes = 0;
-  #work: Promise<void> | null = null;
+  #processingTask: Promise<void> | null = null;
   #isClosed = false;
-  #skippedBlocks = 0;
+  #skippedBlockCount = 0;
   readonly #spanDurations = new LabeledHistogram(['service', 'span_name', 'span_kind', 'status_code']);
   readonly #serverDurations = new LabeledHistogram(['client', 'server', 'connection_type']);
   readonly #clientDurations = new LabeledHistogram(['client', 'server', 'connection_type']);
@@ -91,19 +91,19 @@ export class ServiceGraph implements LogConsumer {
 
   constructor(options: ServiceGraphOptions) {
     this.#options = options;
-    this.#register();
+    this.#registerMetrics();
   }
 
   apply({ kind, term, payload }: Entry): void {
     // Entries are applied only after the leader has committed one of its own term, so this check sees every term that
     // the node leads.
-    const currentTerm = this.#options.ledTerm();
-    if (currentTerm !== null) this.#lastLedTerm = currentTerm;
+    const currentTerm = this.#options.getLeaderTerm();
+    if (currentTerm !== null) this.#lastLeaderTerm = currentTerm;
     if (this.#isClosed) return;
     if (kind === 'erase') this.#enqueue(null);
-    if (kind !== 'block' || term !== this.#lastLedTerm) return;
+    if (kind !== 'block' || term !== this.#lastLeaderTerm) return;
     if (this.#queuedBytes + payload.length > limits.serviceGraphWaitingBytesMax) {
-      this.#skippedBlocks += 1;
+      this.#skippedBlockCount += 1;
       return;
     }
     this.#enqueue(payload);
@@ -112,14 +112,14 @@ export class ServiceGraph implements LogConsumer {
   #enqueue(payload: Uint8Array | null): void {
     this.#queue.push(payload);
     this.#queuedBytes += payload?.length ?? 0;
-    this.#start();
+    this.#startProcessing();
   }
 
-  #start(): void {
-    this.#work ??= this.#processQueue().finally(() => {
-      this.#work = null;
+  #startProcessing(): void {
+    this.#processingTask ??= this.#processQueue().finally(() => {
+      this.#processingTask = null;
       // A block may have arrived while the previous run was finishing.
-      if (this.#queue.length > 0) this.#start();
+      if (this.#queue.length > 0) this.#startProcessing();
     });
   }
 
@@ -132,7 +132,7 @@ export class ServiceGraph implements LogConsumer {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#queue.length = 0;
-    await this.#work;
+    await this.#processingTask;
   }
 
   async #processQueue(): Promise<void> {
@@ -147,7 +147,7 @@ export class ServiceGraph implements LogConsumer {
         await executor.run(this.#countBlock(new BlockReader(payload, codec)));
       } catch {
         // The scrub finds and repairs corrupt blocks.
-        this.#skippedBlocks += 1;
+        this.#skippedBlockCount += 1;
       }
       this.#flushUnpaired();
     }
@@ -229,14 +229,14 @@ export class ServiceGraph implements LogConsumer {
   #flushUnpaired(): void {
     const cutoffMs = this.#options.clock.nowMs() - pairingTimeoutMs;
     const firstUnexpired = this.#pendingCalls.findIndex(({ seenAtMs }) => seenAtMs > cutoffMs);
-    const due = this.#pendingCalls.splice(
+    const expiredCalls = this.#pendingCalls.splice(
       0,
       Math.max(
         firstUnexpired < 0 ? this.#pendingCalls.length : firstUnexpired,
         this.#pendingCalls.length - maxTrackedSpans,
       ),
     );
-    for (const caller of due) {
+    for (const caller of expiredCalls) {
       if (caller.state !== 'open') continue;
       caller.state = 'counted';
       const service = this.#serviceByAddress.get(toAddressKey(caller)) ?? null;
@@ -250,11 +250,11 @@ export class ServiceGraph implements LogConsumer {
     if (this.#serverDurations.series.length >= limits.serviceGraphSeriesMax) return;
     this.#serverDurations.add(server.durationMs, ...labels);
     this.#clientDurations.add(client.durationMs, ...labels);
-    const failed = this.#failedCalls.getSeries(labels);
-    if (client.hasFailed || server.hasFailed) failed.durations.add(0);
+    const failedSeries = this.#failedCalls.getSeries(labels);
+    if (client.hasFailed || server.hasFailed) failedSeries.durations.add(0);
   }
 
-  #register(): void {
+  #registerMetrics(): void {
     const { meters } = this.#options;
     const { registry } = meters;
     const addHistogram = (name: string, help: string, source: LabeledHistogram): void =>
@@ -284,7 +284,7 @@ export class ServiceGraph implements LogConsumer {
     meters.counter(
       'quorate_service_graph_skipped_blocks_total',
       'Blocks of spans that are not in the service graph, because this node was too busy to count them.',
-      () => this.#skippedBlocks,
+      () => this.#skippedBlockCount,
     );
   }
 }

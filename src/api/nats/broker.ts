@@ -26,15 +26,15 @@ const retryDelayMs = 1_000;
 
 export class NatsBroker {
   readonly #options: NatsBrokerOptions;
-  readonly #pause: Sleeper;
+  readonly #sleeper: Sleeper;
   #connection: NatsConnection | null = null;
   #lastError: string | null = null;
-  #running: Promise<void> = Promise.resolve();
+  #runLoop: Promise<void> = Promise.resolve();
   isClosed = false;
 
   constructor(options: NatsBrokerOptions) {
     this.#options = options;
-    this.#pause = new Sleeper(options.clock);
+    this.#sleeper = new Sleeper(options.clock);
   }
 
   /**
@@ -42,7 +42,7 @@ export class NatsBroker {
    * the log.
    */
   start(failureMessage: string, task: () => Promise<void>): void {
-    this.#running = this.#run(failureMessage, task);
+    this.#runLoop = this.#run(failureMessage, task);
   }
 
   async #run(failureMessage: string, task: () => Promise<void>): Promise<void> {
@@ -52,14 +52,14 @@ export class NatsBroker {
       } catch (error) {
         this.#logFailure(failureMessage, toError(error).message);
       }
-      if (!this.isClosed) await this.#pause.sleep(retryDelayMs);
+      if (!this.isClosed) await this.#sleeper.sleep(retryDelayMs);
     }
   }
 
-  #logFailure(failureMessage: string, why: string): void {
-    if (this.isClosed || this.#lastError === why) return;
-    this.#lastError = why;
-    this.#options.logger.warn({ why }, `${failureMessage}. This node tries again by itself`);
+  #logFailure(failureMessage: string, reason: string): void {
+    if (this.isClosed || this.#lastError === reason) return;
+    this.#lastError = reason;
+    this.#options.logger.warn({ why: reason }, `${failureMessage}. This node tries again by itself`);
   }
 
   /** Logs `message` if a failure was logged before, and clears that failure. */
@@ -82,27 +82,27 @@ export class NatsBroker {
       ...(isTls ? { tls: {} } : {}),
     }).catch((error: unknown) => {
       if (!(error instanceof AuthorizationError)) throw error;
-      const advice =
+      const hint =
         credentials === null
           ? 'write USER:PASSWORD into a file, and give it with --nats-credentials FILE'
           : `correct ${credentials}, the file of --nats-credentials`;
-      throw new Error(`NATS does not let this node in (${error.message}): ${advice}`, { cause: error });
+      throw new Error(`NATS does not let this node in (${error.message}): ${hint}`, { cause: error });
     });
     return this.#connection;
   }
 
   /** Resolves after `ms`, or when the broker is closed. */
   sleep(ms: number): Promise<void> {
-    return this.#pause.sleep(ms);
+    return this.#sleeper.sleep(ms);
   }
 
   async close(): Promise<void> {
     this.isClosed = true;
-    this.#pause.wake();
+    this.#sleeper.wake();
     // Closing the connection aborts pending requests. Close again afterward, in case a connection was still being
     // established.
     await this.#connection?.close();
-    await this.#running;
+    await this.#runLoop;
     await this.#connection?.close();
   }
 }

@@ -2,9 +2,9 @@
  * The durable consumer that all nodes of a cluster share. Its name contains the cluster's epoch, which
  * `quorate restore` and `recover` change. A work queue allows only one consumer per subject, and a stream with
  * `interest` retention keeps every message that any consumer has not read. The consumer of an earlier epoch is
- * therefore deleted once it is idle:
+ * therefore deleted once it is idle.
  *
- *   a cluster never deletes the consumer of another running cluster
+ * Invariant: a cluster never deletes the consumer of another running cluster.
  */
 import { type ConsumerConfig, type ConsumerInfo, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
@@ -44,13 +44,14 @@ export async function ensureConsumer(
       throw error;
     },
   );
-  const others: ConsumerInfo[] = [];
-  for await (const info of manager.consumers.list(stream)) if (info.name !== config.durable_name) others.push(info);
-  if (others.length === 0 && conflict === null) return;
+  const otherConsumers: ConsumerInfo[] = [];
+  for await (const info of manager.consumers.list(stream))
+    if (info.name !== config.durable_name) otherConsumers.push(info);
+  if (otherConsumers.length === 0 && conflict === null) return;
   const { retention } = (await manager.streams.info(stream)).config;
   if (retention === 'limits') return;
   const ancestorConsumers = new Set([...(await events.listAncestors()).keys()].map(getConsumerName));
-  for (const { name } of others.filter((consumer) => ancestorConsumers.has(consumer.name))) {
+  for (const { name } of otherConsumers.filter((consumer) => ancestorConsumers.has(consumer.name))) {
     if (!activeConsumers.has(name) && (await isIdle(manager, stream, name, clock))) {
       await manager.consumers.delete(stream, name).catch(ignoreApiError);
       continue;
@@ -64,7 +65,7 @@ export async function ensureConsumer(
   }
   if (conflict === null) return;
   await manager.consumers.add(stream, config).catch((error: unknown) => {
-    const names = others
+    const names = otherConsumers
       .filter(
         (consumer) =>
           !ancestorConsumers.has(consumer.name) &&

@@ -18,8 +18,8 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { BlockEvent } from '../../service/block-event.ts';
 import type { Events } from '../../service/events.ts';
 import { NatsBroker, type NatsBrokerOptions } from './broker.ts';
-import { othersHeader, SubjectReader } from './stream-end.ts';
-import { gapMs, TurnScheduler, turnMs } from './turn-scheduler.ts';
+import { otherClustersHeader, SubjectReader } from './stream-end.ts';
+import { pauseMs, TurnScheduler, turnMs } from './turn-scheduler.ts';
 
 export interface PublisherOptions extends NatsBrokerOptions {
   readonly events: Events;
@@ -31,13 +31,13 @@ const allEventsFilter = { services: null, onlyErrors: false } as const;
 const pollIntervalMs = 20;
 const ackTimeoutMs = 5_000;
 /**
- * How long this node retries conflicts with other publishers on the subject. Each of them pauses at least once per
- * turn.
+ * How long this node retries after conflicts with other publishers on the subject. Each publisher pauses at least once
+ * per turn (see turn-scheduler.ts).
  */
 const contentionTimeoutMs = 2 * turnMs;
 /** The text of an oversized change event is truncated to this length. */
 const maxChangeTextLength = 200;
-/** Bytes reserved for the message headers other than `othersHeader`. */
+/** Bytes reserved for the message headers other than `otherClustersHeader`. */
 const headerBytes = 256;
 
 export class EventPublisher {
@@ -93,21 +93,21 @@ export class EventPublisher {
     const { isLeader, subject } = this.#options;
     const connection = await this.#broker.connect();
     const manager = await jetstreamManager(connection);
-    const stream = jetstream(connection);
-    const end = await this.#reader.findEnd(manager);
-    if (end === null) return;
-    const { others, maxMessageBytes: maxBytes } = end;
-    let { position: after, sequence } = end;
+    const client = jetstream(connection);
+    const streamEnd = await this.#reader.findEnd(manager);
+    if (streamEnd === null) return;
+    const { others, maxMessageBytes: maxBytes } = streamEnd;
+    let { position: after, sequence } = streamEnd;
     while (isLeader() && !this.#broker.isClosed) {
       this.#publishedIndex = after;
       const { events: batch, upTo } = await this.#read(after);
       for (const event of batch) {
         const maxPayloadBytes =
           Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - headerBytes - others.length;
-        const header = headers();
-        header.set(othersHeader, others);
-        const ack = await stream.publish(subject, fitEventToSize(event, maxPayloadBytes), {
-          headers: header,
+        const messageHeaders = headers();
+        messageHeaders.set(otherClustersHeader, others);
+        const ack = await client.publish(subject, fitEventToSize(event, maxPayloadBytes), {
+          headers: messageHeaders,
           msgID: event.id,
           expect: { lastSubjectSequence: sequence },
           timeout: ackTimeoutMs,
@@ -115,7 +115,7 @@ export class EventPublisher {
         if (ack.duplicate) await this.#assertStored(manager, event);
         sequence = ack.seq;
         this.#scheduler.recordPublish();
-        if (this.#scheduler.needsGap) await this.#broker.sleep(gapMs);
+        if (this.#scheduler.shouldPause) await this.#broker.sleep(pauseMs);
       }
       // Report recovery only after publishing. Otherwise a message that the stream rejects would be logged again on
       // every retry.
@@ -130,8 +130,8 @@ export class EventPublisher {
    * from the stream.
    */
   async #assertStored(manager: JetStreamManager, { id }: BlockEvent): Promise<void> {
-    const end = await this.#reader.findEnd(manager);
-    if (end === null || end.position >= (this.#options.events.parseId(id) ?? 0)) return;
+    const streamEnd = await this.#reader.findEnd(manager);
+    if (streamEnd === null || streamEnd.position >= (this.#options.events.parseId(id) ?? 0)) return;
     throw new Error(
       'events were deleted from the stream, which refuses them until its duplicate window has passed (2 minutes by default). No action is needed',
     );
@@ -164,8 +164,8 @@ export class EventPublisher {
  * event keeps only the beginning of its text. Throws if even the smallest form is too large.
  */
 export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: number): string {
-  const fits = (text: string): boolean => Buffer.byteLength(text) <= maxBytes;
-  if (fits(json)) return json;
+  const isWithinLimit = (text: string): boolean => Buffer.byteLength(text) <= maxBytes;
+  if (isWithinLimit(json)) return json;
   const event = JSON.parse(json) as { readonly text?: string; readonly data: object };
   const serializeWith = (overrides: object): string =>
     JSON.stringify({ ...event, data: { ...event.data, ...overrides } });
@@ -173,7 +173,7 @@ export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: num
     event.text === undefined
       ? [serializeWith({ traceIds: null }), serializeWith({ traceIds: null, services: null })]
       : [JSON.stringify({ ...event, text: event.text.slice(0, maxChangeTextLength), data: null })];
-  const fitted = candidates.find(fits);
+  const fitted = candidates.find(isWithinLimit);
   if (fitted !== undefined) return fitted;
   throw new Error(
     'the stream takes only messages that are shorter than an event: raise its limit, for example with `nats stream edit --max-msg-size 1MB`',

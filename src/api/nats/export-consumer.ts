@@ -59,9 +59,9 @@ export class ExportConsumer {
     this.#broker.logRecovery('exports are taken from NATS again');
     while (!this.#broker.isClosed) {
       const messages = await consumer.fetch({ max_messages: batchSize, expires: retryDelayMs });
-      const stored: Promise<void>[] = [];
-      for await (const message of messages) stored.push(this.#store(message));
-      await Promise.all(stored);
+      const pendingWrites: Promise<void>[] = [];
+      for await (const message of messages) pendingWrites.push(this.#store(message));
+      await Promise.all(pendingWrites);
     }
   }
 

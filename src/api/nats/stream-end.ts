@@ -17,7 +17,7 @@ interface StreamEnd {
   readonly position: LogIndex;
   /** The sequence number of the last message on the subject, or 0 if there is none. */
   readonly sequence: number;
-  /** The value of `othersHeader`: the last event ID of each other cluster, or `noOthers`. */
+  /** The value of `otherClustersHeader`: the last event ID of each other cluster, or `noOtherClusters`. */
   readonly others: string;
   /** The stream's maximum message size, including headers. */
   readonly maxMessageBytes: number;
@@ -30,10 +30,10 @@ interface SubjectReaderOptions {
   readonly scheduler: Pick<TurnScheduler, 'isOurTurn'>;
 }
 
-export const othersHeader = 'Quorate-Other-Clusters';
+export const otherClustersHeader = 'Quorate-Other-Clusters';
 const maxOtherClusters = 16;
 /** An explicit value, because a missing header identifies version 0.3.0. */
-const noOthers = 'none';
+const noOtherClusters = 'none';
 /** Maximum number of messages to scan for an event of this cluster. */
 const maxScannedMessages = 100_000;
 const scanBatchSize = 64;
@@ -44,8 +44,8 @@ const parseEpoch = (id: string): string | undefined => /^([\da-f]{8})-\d+$/.exec
 export class SubjectReader {
   readonly #options: SubjectReaderOptions;
   /**
-   * The stream has no event of this cluster up to this sequence number. Cached because others keep publishing during a
-   * scan.
+   * The stream has no event of this cluster up to this sequence number. Cached because other clusters keep publishing
+   * during a scan.
    */
   #scannedUpTo = 0;
 
@@ -62,69 +62,77 @@ export class SubjectReader {
     const name = await findStream(manager, subject);
     const info = await manager.streams.info(name);
     const { retention, max_msg_size: maxMessageSize } = info.config;
-    // Such a stream is empty once it has been consumed, so every new leader would publish the whole log again.
+    // A stream with any other retention policy is empty once it has been consumed, so every new leader would publish
+    // the whole log again.
     if (retention !== 'limits')
       throw new Error(
         `the stream ${name} deletes events once they are read (retention ${retention}), so nobody could tell which it had: make it with \`--retention limits\``,
       );
-    const last = await manager.streams.getMessage(name, { last_by_subj: subject });
-    const base = { sequence: last?.seq ?? 0, maxMessageBytes: maxMessageSize > 0 ? maxMessageSize : Infinity };
-    const newest = await this.#findNewest(manager, info, last, (id) => parseEpoch(id) !== undefined);
-    if (newest === null) {
+    const lastMessage = await manager.streams.getMessage(name, { last_by_subj: subject });
+    const streamState = {
+      sequence: lastMessage?.seq ?? 0,
+      maxMessageBytes: maxMessageSize > 0 ? maxMessageSize : Infinity,
+    };
+    const newestEvent = await this.#findNewest(manager, info, lastMessage, (id) => parseEpoch(id) !== undefined);
+    if (newestEvent === null) {
       // A stream that was deleted and recreated restarts its sequence numbers at 1.
       this.#scannedUpTo = 0;
-      return { ...base, others: noOthers, position: await this.#findStartPosition(manager, info) };
+      return { ...streamState, others: noOtherClusters, position: await this.#findStartPosition(manager, info) };
     }
-    const id = getMessageId(newest);
-    const others = newest.header.get(othersHeader);
+    const id = getMessageId(newestEvent);
+    const otherClusters = newestEvent.header.get(otherClustersHeader);
     const position = events.parseId(id);
-    if (position !== null) return { ...base, others: others || noOthers, position };
+    if (position !== null) return { ...streamState, others: otherClusters || noOtherClusters, position };
     const ancestors = await events.listAncestors();
-    const cluster = /"source":"\/clusters\/([^"]+)"/.exec(newest.string())?.[1] ?? id;
+    const cluster = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? id;
     const isAncestor = ancestors.has(parseEpoch(id) ?? '');
-    if (!scheduler.isOurTurn({ sequence: newest.seq, cluster, isLegacy: others === '', isAncestor })) return null;
+    if (!scheduler.isOurTurn({ sequence: newestEvent.seq, cluster, isLegacy: otherClusters === '', isAncestor }))
+      return null;
     const resolvePosition = (eventId: string): LogIndex | null => {
       const [epoch = '', index] = eventId.split('-');
-      const shared = ancestors.get(epoch);
-      return events.parseId(eventId) ?? (shared === undefined ? null : asIndex(Math.min(shared, Number(index))));
+      const lastSharedIndex = ancestors.get(epoch);
+      return (
+        events.parseId(eventId) ??
+        (lastSharedIndex === undefined ? null : asIndex(Math.min(lastSharedIndex, Number(index))))
+      );
     };
-    const ids = [id, ...others.split(',')].filter((eventId) => parseEpoch(eventId) !== undefined);
-    const positions = ids.map(resolvePosition).filter((eventId) => eventId !== null);
+    const ids = [id, ...otherClusters.split(',')].filter((eventId) => parseEpoch(eventId) !== undefined);
+    const positions = ids.map(resolvePosition).filter((index) => index !== null);
     if (positions.length === 0) {
       // Version 0.3.0 does not list other clusters, but the stream may still contain an event of this one.
       const ownMessage = await this.#findNewest(
         manager,
         info,
-        newest,
+        newestEvent,
         (eventId) => resolvePosition(eventId) !== null,
         this.#scannedUpTo,
       );
-      if (ownMessage === null) this.#scannedUpTo = newest.seq;
+      if (ownMessage === null) this.#scannedUpTo = newestEvent.seq;
       positions.push(
         (ownMessage && resolvePosition(getMessageId(ownMessage))) ?? (await this.#findStartPosition(manager, info)),
       );
     }
     const otherIds = ids.filter((eventId) => events.parseId(eventId) === null).slice(0, maxOtherClusters);
-    return { ...base, others: otherIds.join(), position: asIndex(Math.max(...positions)) };
+    return { ...streamState, others: otherIds.join(), position: asIndex(Math.max(...positions)) };
   }
 
   /**
-   * Scans backward from `last` to `after`, and returns the newest message on the subject whose ID satisfies
-   * `predicate`.
+   * Scans backward from `lastMessage` to `afterSequence`, and returns the newest message on the subject whose ID
+   * satisfies `predicate`.
    */
   async #findNewest(
     manager: JetStreamManager,
     { config, state }: StreamInfo,
-    last: StoredMsg | null,
+    lastMessage: StoredMsg | null,
     predicate: (id: string) => boolean,
-    after = 0,
+    afterSequence = 0,
   ): Promise<StoredMsg | null> {
-    if (last === null || predicate(getMessageId(last))) return last;
-    const downTo = Math.max(state.first_seq, after, last.seq - maxScannedMessages);
-    for (let findEnd = last.seq; findEnd > downTo; findEnd -= scanBatchSize) {
+    if (lastMessage === null || predicate(getMessageId(lastMessage))) return lastMessage;
+    const minSequence = Math.max(state.first_seq, afterSequence, lastMessage.seq - maxScannedMessages);
+    for (let batchEnd = lastMessage.seq; batchEnd > minSequence; batchEnd -= scanBatchSize) {
       const sequences = Array.from(
-        { length: Math.min(scanBatchSize, findEnd - downTo) },
-        (_, offset) => findEnd - 1 - offset,
+        { length: Math.min(scanBatchSize, batchEnd - minSequence) },
+        (_, offset) => batchEnd - 1 - offset,
       );
       const messages = await Promise.all(
         sequences.map(async (seq) => manager.streams.getMessage(config.name, { seq })),
@@ -138,17 +146,17 @@ export class SubjectReader {
   }
 
   /**
-   * The position to start from if the stream has no event of this cluster. Older events would expire immediately, or
-   * evict those of other clusters.
+   * Returns the position to start from if the stream has no event of this cluster. Older events would expire
+   * immediately, or evict the events of other clusters.
    */
   async #findStartPosition(manager: JetStreamManager, { config, state }: StreamInfo): Promise<LogIndex> {
     const { events, clock } = this.#options;
     const { max_age: maxAgeNs, max_msgs: maxMessages, max_bytes: maxBytes } = config;
     const isFull =
       (maxMessages > 0 && state.messages >= maxMessages) || (maxBytes > 0 && state.bytes >= maxBytes * 0.9);
-    const oldest = isFull ? await manager.streams.getMessage(config.name, { seq: state.first_seq }) : null;
+    const oldestMessage = isFull ? await manager.streams.getMessage(config.name, { seq: state.first_seq }) : null;
     return events.findIndexBefore(
-      Math.max(maxAgeNs === 0 ? 0 : clock.nowMs() - maxAgeNs / 1e6, oldest?.time.getTime() ?? 0),
+      Math.max(maxAgeNs === 0 ? 0 : clock.nowMs() - maxAgeNs / 1e6, oldestMessage?.time.getTime() ?? 0),
     );
   }
 }

@@ -25,11 +25,15 @@ export const turnMs = 5_000;
  * A cluster that publishes continuously pauses this long after each turn. Otherwise other clusters would always lose
  * the race.
  */
-export const gapMs = 200;
+export const pauseMs = 200;
 
 export class TurnScheduler {
   readonly #options: { readonly clock: Clock; readonly logger: Logger; readonly subject: string };
-  #waiting: { readonly first: number; last: number; sinceMs: number } | null = null;
+  /**
+   * The range of foreign events seen since this cluster last published, and when its wait began. Null if it is not
+   * waiting.
+   */
+  #currentWait: { readonly first: number; last: number; sinceMs: number } | null = null;
   #legacySilenceMs = turnMs / 2;
   /** When the current period of uninterrupted publishing started. */
   #busySinceMs = -Infinity;
@@ -42,24 +46,24 @@ export class TurnScheduler {
 
   isOurTurn({ sequence, cluster, isLegacy, isAncestor }: ForeignEvent): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    if (this.#waiting === null) {
-      this.#waiting = { first: sequence, last: sequence, sinceMs: nowMs };
+    if (this.#currentWait === null) {
+      this.#currentWait = { first: sequence, last: sequence, sinceMs: nowMs };
       if (isLegacy) this.#legacySilenceMs *= 2;
     }
-    if (isLegacy && this.#waiting.last !== sequence) this.#waiting.sinceMs = nowMs;
-    this.#waiting.last = sequence;
-    if (!isAncestor || this.#waiting.first !== sequence) this.#warnOnce(cluster, isLegacy);
-    return nowMs - this.#waiting.sinceMs >= (isLegacy ? this.#legacySilenceMs : turnMs);
+    if (isLegacy && this.#currentWait.last !== sequence) this.#currentWait.sinceMs = nowMs;
+    this.#currentWait.last = sequence;
+    if (!isAncestor || this.#currentWait.first !== sequence) this.#warnOnce(cluster, isLegacy);
+    return nowMs - this.#currentWait.sinceMs >= (isLegacy ? this.#legacySilenceMs : turnMs);
   }
 
   recordPublish(): void {
-    this.#waiting = null;
+    this.#currentWait = null;
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.lastPublishMs >= gapMs) this.#busySinceMs = nowMs;
+    if (nowMs - this.lastPublishMs >= pauseMs) this.#busySinceMs = nowMs;
     this.lastPublishMs = nowMs;
   }
 
-  get needsGap(): boolean {
+  get shouldPause(): boolean {
     return this.lastPublishMs - this.#busySinceMs >= turnMs;
   }
 

@@ -3,8 +3,9 @@
  * trailers.
  *
  * This is implemented directly on node:http2, because @grpc/grpc-js delivers only complete messages: a thousand calls
- * of 64 MiB would be in memory before the node could reject them (rule C6). 64 calls of 24 MiB that stall before their
- * last byte take 203 MiB of memory here, and 1,652 MiB with grpc-js. Both use the same CPU time.
+ * of 64 MiB would be in memory before the node could reject them (rule C6 in docs/protocol.md). With 64 calls of 24 MiB
+ * that stall before their last byte, this implementation uses 203 MiB of memory, and grpc-js uses 1,652 MiB. Both use
+ * the same CPU time.
  */
 import { Buffer } from 'node:buffer';
 import type { ServerHttp2Stream } from 'node:http2';
@@ -24,42 +25,43 @@ export interface GrpcMessage {
 }
 
 /** Reads the message prefix, and consumes no chunk beyond the one in which it ends. */
-export async function readMessageHead(chunks: AsyncIterator<Uint8Array>): Promise<GrpcMessage> {
-  let head: Buffer = Buffer.alloc(0);
-  while (head.length < prefixBytes) {
+export async function readMessagePrefix(chunks: AsyncIterator<Uint8Array>): Promise<GrpcMessage> {
+  let buffered: Buffer = Buffer.alloc(0);
+  while (buffered.length < prefixBytes) {
     const step = await chunks.next();
     if (step.done === true) throw badRequest('the call ended without a message: send one message per call');
-    head = Buffer.concat([head, step.value]);
+    buffered = Buffer.concat([buffered, step.value]);
   }
-  const flag = head.readUInt8(0);
+  const flag = buffered.readUInt8(0);
   if (flag > compressedFlag)
     throw badRequest(
       `the message is not gRPC: it begins with the unknown flags ${flag}. Check the gRPC library of the client`,
     );
-  const length = head.readUInt32BE(1);
+  const length = buffered.readUInt32BE(1);
   return {
     isCompressed: flag === compressedFlag,
     length,
-    source: readMessageBytes(head.subarray(prefixBytes), chunks, length),
+    source: readMessageBytes(buffered.subarray(prefixBytes), chunks, length),
   };
 }
 
 async function* readMessageBytes(
-  first: Uint8Array,
+  firstChunk: Uint8Array,
   chunks: AsyncIterator<Uint8Array>,
   length: number,
 ): AsyncGenerator<Uint8Array, void, void> {
-  let remaining = length;
-  for (let chunk: Uint8Array | null = first; chunk !== null;) {
-    if (chunk.length > remaining) throw badRequest('the call has more than one message: send one message per call');
-    remaining -= chunk.length;
+  let remainingBytes = length;
+  for (let chunk: Uint8Array | null = firstChunk; chunk !== null;) {
+    if (chunk.length > remainingBytes)
+      throw badRequest('the call has more than one message: send one message per call');
+    remainingBytes -= chunk.length;
     if (chunk.length > 0) yield chunk;
     const step = await chunks.next();
     chunk = step.done === true ? null : step.value;
   }
-  if (remaining > 0)
+  if (remainingBytes > 0)
     throw badRequest(
-      `the last ${remaining} bytes of the request did not arrive, and nothing of it was stored: send it again. If this repeats, check the network and any proxy in between`,
+      `the last ${remainingBytes} bytes of the request did not arrive, and nothing of it was stored: send it again. If this repeats, check the network and any proxy in between`,
     );
 }
 

@@ -19,7 +19,7 @@ export interface HealthOptions {
   readonly services: readonly string[];
 }
 
-/** Returns the response to `SeriesPredicate`. Throws `not-found` for an unknown service. */
+/** Returns the response to `Check`. Throws `not-found` for an unknown service. */
 export function checkHealth(request: Uint8Array, options: HealthOptions): Uint8Array {
   const status = getServingStatus(decodeServiceName(request), options);
   if (status === servingStatus.serviceUnknown)
@@ -40,19 +40,19 @@ export interface HealthWatch {
 export function watchHealth(stream: ServerHttp2Stream, request: Uint8Array, options: HealthOptions): HealthWatch {
   const service = decodeServiceName(request);
   let lastStatus: ServingStatus | null = null;
-  let cancel: () => void = () => undefined;
+  let cancelTimer: () => void = () => undefined;
   const send = (): void => {
     const status = getServingStatus(service, options);
     if (status !== lastStatus && !stream.writableEnded) stream.write(encodeGrpcFrame(encodeHealthResponse(status)));
     lastStatus = status;
-    cancel = options.clock.after(pollIntervalMs, send);
+    cancelTimer = options.clock.after(pollIntervalMs, send);
   };
   startResponse(stream);
-  stream.once('close', () => cancel());
+  stream.once('close', () => cancelTimer());
   send();
   return {
     end: () => {
-      cancel();
+      cancelTimer();
       stream.end(encodeGrpcFrame(encodeHealthResponse(servingStatus.notServing)));
     },
   };

@@ -21,8 +21,8 @@ import { asQuorateError, toExportRejection, toRpcStatus, tracesOnlyMessage } fro
 import type { ServerOptions } from '../api-options.ts';
 import { limitConnections } from '../http/connections.ts';
 import { getIssuerField } from '../auth/audit.ts';
-import type { Principal, RequestHead, Role } from '../auth/authorizer.ts';
-import { getTempoStreamingAdvice } from '../http/grpc-rejection.ts';
+import type { Principal, RequestMetadata, Role } from '../auth/authorizer.ts';
+import { getTempoStreamingHint } from '../http/grpc-rejection.ts';
 import { lingerAndClose, sniffConnections, type DetectedProtocol } from '../http/protocol-detection.ts';
 import { requireTls, tlsRequiredMessage } from '../http/tls.ts';
 import { type JaegerDeps, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
@@ -33,7 +33,7 @@ import {
   failCall,
   encodeGrpcFrame,
   canRespond,
-  readMessageHead,
+  readMessagePrefix,
   parseGrpcTimeoutMs,
 } from './grpc-framing.ts';
 import { checkHealth, type HealthOptions, type HealthWatch, watchHealth } from './grpc-health.ts';
@@ -55,15 +55,15 @@ export const methodRoles: Readonly<Record<string, Role>> = {
   ...Object.fromEntries([...jaegerMethods.keys()].map((path) => [path, 'read'])),
 };
 /** The OTLP services for metrics, logs and profiles. Quorate stores traces only. */
-const otherSignals = /^\/opentelemetry\.proto\.collector\.(metrics|logs|profiles)\./;
+const otherSignalPathPattern = /^\/opentelemetry\.proto\.collector\.(metrics|logs|profiles)\./;
 /** gRPC status names, indexed by status code. */
 const statusNames =
   'OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED'.split(
     ' ',
   );
 const acceptedEncodings = `identity, ${codingNames}`;
-const deadlineExceeded = 4;
-const failedPrecondition = 9;
+const deadlineExceededCode = 4;
+const failedPreconditionCode = 9;
 /** A health check request contains only a service name. */
 const maxHealthRequestBytes = 4 * KiB;
 /** A query contains a service and some tags, or a list of trace IDs. */
@@ -77,7 +77,7 @@ const maxStreamId = 2 ** 31 - 1;
 /** Time allowed for calls that the client started before it received the GOAWAY. */
 const goawayGraceMs = 2_000;
 export interface GrpcServer {
-  /** See `Connections.listenAt`. */
+  /** See `Connections.listen`. */
   listen(address: Address): Promise<Address>;
   /** See `Connections.close`. */
   close(): Promise<void>;
@@ -102,7 +102,7 @@ export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerD
 export function createGrpcServer(options: GrpcOptions): GrpcServer {
   const { clock, limits, meters } = options;
   const watches = new Set<HealthWatch>();
-  const healthCalls = new WeakMap<Http2Session, number>();
+  const healthCallCounts = new WeakMap<Http2Session, number>();
   const sessions = new Set<ServerHttp2Session>();
   const server = createServer({
     settings: { maxConcurrentStreams: fixedLimits.streamsPerConnectionMax, initialWindowSize: streamWindowBytes },
@@ -125,7 +125,7 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
     sessions.add(session);
     session.setLocalWindowSize(connectionWindowBytes);
     session.setTimeout(fixedLimits.idleTimeoutMs, () => session.close());
-    const cancelAgeTimer = clock.after(options.connectionAgeMs(), () => drainSession(session, clock));
+    const cancelAgeTimer = clock.after(options.getMaxConnectionAgeMs(), () => drainSession(session, clock));
     session.once('close', () => {
       cancelAgeTimer();
       sessions.delete(session);
@@ -137,15 +137,15 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
     stream.on('error', () => undefined);
     // The client may have canceled the call in the packet that started it, in which case responding would throw.
     if (!canRespond(stream)) return;
-    const head = { headers, rawHeaders, socket: stream.session?.socket };
+    const metadata = { headers, rawHeaders, socket: stream.session?.socket };
     if (options.tls?.allowsPlaintext === false && stream.session?.encrypted !== true)
-      failCall(stream, { code: failedPrecondition, message: tlsRequiredMessage });
-    else if (isGrpc(headers)) void new Call(stream, head, { ...options, watches, healthCalls }).serve();
+      failCall(stream, { code: failedPreconditionCode, message: tlsRequiredMessage });
+    else if (isGrpc(headers)) void new GrpcCall(stream, metadata, { ...options, watches, healthCallCounts }).serve();
     else rejectNonGrpcRequest(stream, options);
   });
   return {
     listen: (address) =>
-      connections.listenAt(address, (bindAddress) => {
+      connections.listen(address, (bindAddress) => {
         server.listen(bindAddress);
         return once(server, 'listening');
       }),
@@ -217,13 +217,13 @@ function rejectNonHttp2Client(socket: Socket, protocol: DetectedProtocol, option
 interface CallOptions extends GrpcOptions {
   readonly watches: Set<HealthWatch>;
   /** Number of health checks in progress on each connection. */
-  readonly healthCalls: WeakMap<Http2Session, number>;
+  readonly healthCallCounts: WeakMap<Http2Session, number>;
 }
 
 /** Serves one call, from its headers to its final status. */
-class Call {
+class GrpcCall {
   readonly #stream: ServerHttp2Stream;
-  readonly #head: RequestHead;
+  readonly #metadata: RequestMetadata;
   readonly #headers: IncomingHttpHeaders;
   readonly #path: string;
   /** The request body. */
@@ -231,11 +231,11 @@ class Call {
   readonly #options: CallOptions;
   readonly #startMs: number;
 
-  constructor(stream: ServerHttp2Stream, head: RequestHead, options: CallOptions) {
+  constructor(stream: ServerHttp2Stream, metadata: RequestMetadata, options: CallOptions) {
     this.#startMs = options.clock.monotonicMs();
     this.#stream = stream;
-    this.#head = head;
-    this.#headers = head.headers;
+    this.#metadata = metadata;
+    this.#headers = metadata.headers;
     this.#path = this.#headers[':path'] ?? '';
     this.#options = options;
     this.#chunks = readChunks(stream);
@@ -286,30 +286,30 @@ class Call {
     if (role === undefined)
       throw new QuorateError(
         'method-not-allowed',
-        otherSignals.test(path)
+        otherSignalPathPattern.test(path)
           ? tracesOnlyMessage
-          : (getTempoStreamingAdvice(path) ??
+          : (getTempoStreamingHint(path) ??
               `this node has no gRPC method ${path.slice(0, 200)}: send traces to ${paths.export}`),
       );
     const principal = await audit.guard(
-      () => ({ address: this.#head.socket?.remoteAddress, request: path }),
-      () => authorizer.authorize(this.#head, role),
+      () => ({ address: this.#metadata.socket?.remoteAddress, request: path }),
+      () => authorizer.authorize(this.#metadata, role),
     );
     if (handleSignal !== undefined) {
       sendUnaryResponse(this.#stream, await handleSignal(await this.#openBody()));
       return;
     }
-    const health: HealthOptions = { clock, isReady: () => store.ready, services: [traceService] };
+    const healthOptions: HealthOptions = { clock, isReady: () => store.ready, services: [traceService] };
     if (path === paths.export) return this.#serveExport(principal);
     const method = jaegerMethods.get(path);
     if (method !== undefined) return this.#serveRead(method, principal);
     this.#countHealthCall();
     switch (path) {
       case paths.check:
-        sendUnaryResponse(this.#stream, checkHealth(await this.#readSmallMessage(), health));
+        sendUnaryResponse(this.#stream, checkHealth(await this.#readSmallMessage(), healthOptions));
         return;
       case paths.watch:
-        return this.#serveWatch(health);
+        return this.#serveWatch(healthOptions);
     }
   }
 
@@ -318,7 +318,7 @@ class Call {
     const { audit, store } = this.#options;
     const stream = this.#stream;
     const identity = { client: principal.name, ...getIssuerField(principal) };
-    const call = { ...identity, address: this.#head.socket?.remoteAddress, request: this.#path };
+    const call = { ...identity, address: this.#metadata.socket?.remoteAddress, request: this.#path };
     // A stalled client would hold its large-lookup permit indefinitely.
     stream.setTimeout(fixedLimits.answerStallMs, () => stream.close(constants.NGHTTP2_CANCEL));
     try {
@@ -347,7 +347,7 @@ class Call {
   async #serveExport(principal: Principal): Promise<void> {
     const { intake } = this.#options;
     const client = {
-      address: this.#head.socket?.remoteAddress,
+      address: this.#metadata.socket?.remoteAddress,
       userAgent: this.#headers['user-agent'],
     };
     const body = await this.#openBody();
@@ -371,7 +371,7 @@ class Call {
 
   /** Reads the message prefix, and returns the payload as an unread body. */
   async #openBody(): Promise<IncomingBody> {
-    const { isCompressed, length, source } = await readMessageHead(this.#chunks);
+    const { isCompressed, length, source } = await readMessagePrefix(this.#chunks);
     if (!isCompressed) return { source, coding: null, declaredBytes: length };
     const name = this.#headers['grpc-encoding'];
     const coding = parseContentCoding(typeof name === 'string' ? name : undefined);
@@ -384,16 +384,16 @@ class Call {
 
   /** Limits the health calls per connection, because they need no credentials and a `Watch` never ends. */
   #countHealthCall(): void {
-    const { healthCalls } = this.#options;
+    const { healthCallCounts } = this.#options;
     const { session } = this.#stream;
     if (session === undefined) return;
-    const count = (healthCalls.get(session) ?? 0) + 1;
+    const count = (healthCallCounts.get(session) ?? 0) + 1;
     if (count > fixedLimits.healthCallsPerConnectionMax)
       throw new QuorateError('overloaded', 'this connection has too many health checks in progress: end some of them', {
         limit: 'healthCallsPerConnectionMax',
       });
-    healthCalls.set(session, count);
-    this.#stream.once('close', () => healthCalls.set(session, (healthCalls.get(session) ?? 1) - 1));
+    healthCallCounts.set(session, count);
+    this.#stream.once('close', () => healthCallCounts.set(session, (healthCallCounts.get(session) ?? 1) - 1));
   }
 
   async #readSmallMessage(requestBytesMax = maxHealthRequestBytes): Promise<Uint8Array> {
@@ -413,9 +413,9 @@ class Call {
     failCall(this.#stream, status, { ...headers, 'grpc-accept-encoding': acceptedEncodings });
   }
 
-  async #serveWatch(health: HealthOptions): Promise<void> {
+  async #serveWatch(healthOptions: HealthOptions): Promise<void> {
     const { watches } = this.#options;
-    const watch = watchHealth(this.#stream, await this.#readSmallMessage(), health);
+    const watch = watchHealth(this.#stream, await this.#readSmallMessage(), healthOptions);
     watches.add(watch);
     this.#stream.once('close', () => watches.delete(watch));
   }
@@ -427,10 +427,10 @@ class Call {
       this.#fail(store.unconfirmedWriteError);
       return;
     }
-    if (this.#path === paths.export) this.#recordExport('deadline-exceeded', deadlineExceeded);
+    if (this.#path === paths.export) this.#recordExport('deadline-exceeded', deadlineExceededCode);
     const message =
       'the whole message did not arrive before the deadline of the call: send smaller batches, or set a longer deadline';
-    failCall(this.#stream, { code: deadlineExceeded, message });
+    failCall(this.#stream, { code: deadlineExceededCode, message });
     this.#stream.close(constants.NGHTTP2_NO_ERROR);
   }
 }

@@ -12,17 +12,17 @@ import type { WriteResult } from '../../service/ingest.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
 import type { TraceService } from '../../service/trace-store.ts';
 import type { Mode } from '../../raft/types.ts';
-import { Admission, type Reservation } from '../http/admission.ts';
+import { AdmissionController, type Reservation } from '../http/admission.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import type { ExportProtocol, Meters } from '../metrics/meters.ts';
 import {
   type IncomingBody,
-  admissionError,
+  createAdmissionError,
   readBody,
   type DecompressedBody,
-  requestTooLargeError,
+  createTooLargeError,
   defaultReservationBytes,
 } from './request-body.ts';
 import { RequestBufferPool } from './request-buffer-pool.ts';
@@ -82,12 +82,12 @@ const joinMessages = (...parts: readonly (string | null)[]): string =>
 
 export class Intake {
   readonly #options: IntakeOptions;
-  readonly #admission: Admission;
-  readonly #buffers = new RequestBufferPool();
+  readonly #admission: AdmissionController;
+  readonly #bufferPool = new RequestBufferPool();
 
   constructor(options: IntakeOptions) {
     this.#options = options;
-    this.#admission = new Admission(options.limits.admissionBytesMax);
+    this.#admission = new AdmissionController(options.limits.admissionBytesMax);
   }
 
   /** Bytes reserved by all requests in progress. */
@@ -103,16 +103,16 @@ export class Intake {
     const { store, limits, meters } = this.#options;
     // Check the size first: an oversized request must get a permanent error even under overload, because a retry cannot
     // succeed.
-    if ((body.declaredBytes ?? 0) > limits.requestBytesMax) throw requestTooLargeError(limits.requestBytesMax);
-    const { admissionError: refusal } = store;
-    if (refusal !== null) throw refusal;
+    if ((body.declaredBytes ?? 0) > limits.requestBytesMax) throw createTooLargeError(limits.requestBytesMax);
+    const { admissionError: rejection } = store;
+    if (rejection !== null) throw rejection;
     const declaredBytes = body.declaredBytes ?? defaultReservationBytes;
     const reservation = this.#admission.admit(declaredBytes, principal.quota);
-    if (reservation === null) throw admissionError();
+    if (reservation === null) throw createAdmissionError();
     try {
       const { quota } = principal;
       quota?.consume(declaredBytes);
-      const { bytes, receivedBytes } = await this.#read(body, reservation).catch((error: unknown) => {
+      const { bytes, receivedBytes } = await this.#readBody(body, reservation).catch((error: unknown) => {
         // Charge for the bytes decompressed before the failure. Otherwise a client could keep the node busy with
         // decompression bombs.
         quota?.reconcile({ declaredBytes, inflatedBytes: reservation.bytes });
@@ -149,10 +149,10 @@ export class Intake {
         };
       }
       // All spans have been copied into blocks, so the buffer can be reused. After an error, it may still be in use.
-      this.#buffers.release(bytes);
+      this.#bufferPool.release(bytes);
       const { accepted, countsByReason, mode, warning = null } = result;
       const rejected = result.rejected + rejectedInTranslation.count;
-      const firstReason = rejectedInTranslation.firstMessage ?? result.firstMessage;
+      const firstRejectionMessage = rejectedInTranslation.firstMessage ?? result.firstMessage;
       meters.countSpans(accepted, countsByReason);
       if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
         const message = formatNoSpansMessage(decoded);
@@ -166,7 +166,7 @@ export class Intake {
       }
       // A hint without rejected spans is a warning that part of the request was ignored, probably against the client's
       // intent.
-      const message = joinMessages(firstReason, hint, warning);
+      const message = joinMessages(firstRejectionMessage, hint, warning);
       if (warning !== null) this.#warn(client, 'a client sends timestamps in the wrong unit', { why: warning });
       // Log the message, because many exporters do not show it. Spans of deleted traces are not the client's error.
       if (rejected > (countsByReason.get('deleted') ?? 0)) this.#warnAboutRejectedSpans(client, rejected, message);
@@ -176,11 +176,11 @@ export class Intake {
     }
   }
 
-  #warnAboutRejectedSpans(client: ClientInfo, spans: number, why: string | null): void {
+  #warnAboutRejectedSpans(client: ClientInfo, spanCount: number, reason: string | null): void {
     this.#warn(
       client,
       'spans of a client were rejected and not stored: correct the client, "why" names the first mistake',
-      { spans, why },
+      { spans: spanCount, why: reason },
     );
   }
 
@@ -188,11 +188,11 @@ export class Intake {
     this.#options.warnings.warn(address, message, { userAgent: userAgent.slice(0, maxUserAgentLength), ...fields });
   }
 
-  #read(body: IncomingBody, reservation: Reservation): Promise<DecompressedBody> {
+  #readBody(body: IncomingBody, reservation: Reservation): Promise<DecompressedBody> {
     const { coding, declaredBytes, fill } = body;
     if (coding !== null || declaredBytes === null || fill === undefined)
       return readBody(body, this.#options.limits, reservation.grow);
-    const bytes = this.#buffers.acquire(declaredBytes, reservation.grow);
+    const bytes = this.#bufferPool.acquire(declaredBytes, reservation.grow);
     return fill(bytes).then(() => ({ bytes, receivedBytes: declaredBytes }));
   }
 
@@ -201,14 +201,14 @@ export class Intake {
     reservation: Reservation,
     translate: (body: Uint8Array) => Promise<TranslatedExport>,
   ): Promise<DecodedExport & TranslatedExport> {
-    if (bytes.length > fixedLimits.translatedBytesMax) throw requestTooLargeError(fixedLimits.translatedBytesMax);
-    if (!reservation.grow(bytes.length * translationMemoryFactor)) throw admissionError();
+    if (bytes.length > fixedLimits.translatedBytesMax) throw createTooLargeError(fixedLimits.translatedBytesMax);
+    if (!reservation.grow(bytes.length * translationMemoryFactor)) throw createAdmissionError();
     return { ...(await translate(bytes)), ...noFieldWarnings };
   }
 
   async #decodeJson(json: Uint8Array, reservation: Reservation): Promise<DecodedExport> {
     // The protobuf form is at most as large as the JSON, and usually half as large.
-    if (!reservation.grow(Math.ceil(json.length * 1.5))) throw admissionError();
+    if (!reservation.grow(Math.ceil(json.length * 1.5))) throw createAdmissionError();
     try {
       return await this.#options.json.decode(json, this.#options.limits);
     } catch (error) {

@@ -88,7 +88,7 @@ async function serveFastPathExport(
 ): Promise<void> {
   const { audit, clock, authorizer, meters, selfTraces } = options;
   const startMs = clock.monotonicMs();
-  const getHead = (): ExportHead => ({
+  const getMetadata = (): ExportMetadata => ({
     encoding: 'protobuf',
     coding: null,
     principal: audit.guard(
@@ -96,7 +96,7 @@ async function serveFastPathExport(
       () => authorizer.authorize(request, 'write'),
     ),
   });
-  const { status, headers, body } = await ingestExport(request, getHead, options);
+  const { status, headers, body } = await ingestExport(request, getMetadata, options);
   response.writeHead(status, { ...headers, 'content-length': body.length });
   // Passing even an empty body would make Node.js write headers and body separately, and nearly all export responses
   // are empty.
@@ -112,21 +112,21 @@ async function serveFastPathExport(
   });
 }
 
-interface ExportHead {
+interface ExportMetadata {
   readonly encoding: OtlpEncoding;
   readonly coding: ContentCoding;
   readonly principal: Principal | Promise<Principal>;
 }
 
-/** Stores an export, and resolves with the success or error response. `getHead` may throw to reject the client. */
+/** Stores an export, and resolves with the success or error response. `getMetadata` may throw to reject the client. */
 async function ingestExport(
   request: IncomingMessage,
-  getHead: () => ExportHead,
+  getMetadata: () => ExportMetadata,
   options: ServerOptions,
 ): Promise<OtlpResponse> {
   const { intake, limits, meters } = options;
   try {
-    const { encoding, coding, principal: pendingPrincipal } = getHead();
+    const { encoding, coding, principal: pendingPrincipal } = getMetadata();
     // Authorization is almost always synchronous, so avoid the cost of an `await` for every export.
     const principal = pendingPrincipal instanceof Promise ? await pendingPrincipal : pendingPrincipal;
     const body = toIncomingBody(request, coding);
@@ -156,7 +156,7 @@ const getExportOrigin = ({ headers }: IncomingMessage): ExportOrigin => ({
 });
 
 /** Returns true if the request has an exporter's content type, regardless of its path. */
-export const isExport = (headers: IncomingHttpHeaders): boolean => parseEncoding(headers) === 'protobuf';
+export const hasExportContentType = (headers: IncomingHttpHeaders): boolean => parseEncoding(headers) === 'protobuf';
 
 export async function sendOtlpError(
   reply: FastifyReply,
@@ -216,12 +216,12 @@ export function getClientInfo({ socket, headers }: IncomingMessage): ClientInfo 
 
 /** Adds the content headers, and compresses the body if it is large enough and the client accepts gzip. */
 async function finalizeResponse(
-  { 'accept-encoding': accepted }: IncomingHttpHeaders,
+  { 'accept-encoding': acceptEncoding }: IncomingHttpHeaders,
   encoding: OtlpEncoding,
   { status, headers, body }: OtlpResponse,
 ): Promise<OtlpResponse> {
   const type = { 'content-type': getContentType(encoding) };
-  if (body.length < minGzipBytes || negotiateCoding(accepted, ['gzip']) === null)
+  if (body.length < minGzipBytes || negotiateCoding(acceptEncoding, ['gzip']) === null)
     return { status, headers: { ...type, ...headers }, body };
   return { status, headers: { ...type, 'content-encoding': 'gzip', ...headers }, body: await gzipAsync(body) };
 }

@@ -1,4 +1,7 @@
-/** Reads and decompresses a request body as it arrives. Memory is reserved before it is allocated (rule C6). */
+/**
+ * Reads and decompresses a request body as it arrives. Memory is reserved before it is allocated (rule C6 in
+ * docs/protocol.md).
+ */
 import type { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -27,8 +30,8 @@ export interface DecompressedBody {
   readonly receivedBytes: number;
 }
 
-/** Raises the memory reservation to `total` bytes. Returns false if they are not available. */
-export type ReserveMemory = (total: number) => boolean;
+/** Raises the memory reservation to `totalBytes`. Returns false if that much memory is not available. */
+export type ReserveMemory = (totalBytes: number) => boolean;
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -97,7 +100,7 @@ export async function readBody(
   const received = new CountingSource(body.source, requestBytesMax);
   if (body.coding === null) {
     const { declaredBytes } = body;
-    const bytes = await collect(received.chunks(), { limits, reserve, declaredBytes });
+    const bytes = await collectChunks(received.chunks(), { limits, reserve, declaredBytes });
     return { bytes, receivedBytes: received.bytes };
   }
   if (body.coding === 'snappy') return readSnappy(received, { limits, reserve, declaredBytes: body.declaredBytes });
@@ -108,10 +111,12 @@ export async function readBody(
   const { promise: aborted, reject: abort } = Promise.withResolvers<never>();
   try {
     const inflating = pipeline(received.chunks(), inflater, async (inflated: AsyncIterable<Uint8Array>) => {
-      bytes = await collect(inflated, { limits, reserve, declaredBytes: null, received }).catch((error: unknown) => {
-        abort(error);
-        throw error;
-      });
+      bytes = await collectChunks(inflated, { limits, reserve, declaredBytes: null, received }).catch(
+        (error: unknown) => {
+          abort(error);
+          throw error;
+        },
+      );
     });
     await Promise.race([inflating, aborted]);
   } catch (error) {
@@ -135,15 +140,15 @@ export async function readBody(
  */
 async function readSnappy(received: CountingSource, options: CollectOptions): Promise<DecompressedBody> {
   const { limits, reserve } = options;
-  const compressed = await collect(received.chunks(), options);
+  const compressed = await collectChunks(received.chunks(), options);
   try {
     const { rawBytes, decompress } = openSnappy(
       Buffer.from(compressed.buffer, compressed.byteOffset, compressed.length),
     );
-    checkInflated(rawBytes, compressed.length, limits);
+    checkInflatedSize(rawBytes, compressed.length, limits);
     // A larger body would never be admitted (limits.admissionBytesMax), so a retry would not help.
-    if (compressed.length + rawBytes > 1.5 * limits.requestBytesMax) throw requestTooLargeError(limits.requestBytesMax);
-    if (!reserve(compressed.length + rawBytes)) throw admissionError();
+    if (compressed.length + rawBytes > 1.5 * limits.requestBytesMax) throw createTooLargeError(limits.requestBytesMax);
+    if (!reserve(compressed.length + rawBytes)) throw createAdmissionError();
     const bytes = new Uint8Array(rawBytes);
     const job = decompress(bytes);
     while (job.next().done !== true) await nextTurn();
@@ -178,7 +183,7 @@ class CountingSource {
   async *chunks(): AsyncGenerator<Uint8Array, void, void> {
     for await (const chunk of this.#source) {
       this.bytes += chunk.length;
-      if (this.bytes > this.#maxBytes) throw requestTooLargeError(this.#maxBytes);
+      if (this.bytes > this.#maxBytes) throw createTooLargeError(this.#maxBytes);
       yield chunk;
     }
   }
@@ -189,7 +194,7 @@ class CountingSource {
  * would block the event loop for too long. Outgrown buffers are freed immediately: while awaiting garbage collection,
  * they could take as much memory as all requests in progress.
  */
-async function collect(
+async function collectChunks(
   source: AsyncIterable<Uint8Array>,
   { limits, reserve, declaredBytes, received }: CollectOptions,
 ): Promise<Uint8Array> {
@@ -200,30 +205,30 @@ async function collect(
   let length = 0;
   try {
     for await (const chunk of source) {
-      const total = length + chunk.length;
-      if (received === undefined) checkSize(total, limits);
-      else checkInflated(total, received.bytes, limits);
-      if (total > buffer.length) {
+      const totalBytes = length + chunk.length;
+      if (received === undefined) checkSize(totalBytes, limits);
+      else checkInflatedSize(totalBytes, received.bytes, limits);
+      if (totalBytes > buffer.length) {
         // Most bodies arrive in one chunk, so use that chunk as the buffer unless another one follows.
-        const fitsDeclaredSize = declaredBytes !== null && declaredBytes >= total;
+        const fitsDeclaredSize = declaredBytes !== null && declaredBytes >= totalBytes;
         const canUseChunk =
-          length === 0 && (fitsDeclaredSize ? total === declaredBytes : total >= minZeroCopyChunkBytes);
+          length === 0 && (fitsDeclaredSize ? totalBytes === declaredBytes : totalBytes >= minZeroCopyChunkBytes);
         const capacity = fitsDeclaredSize
           ? declaredBytes
-          : Math.min(Math.max(2 * total, defaultReservationBytes), requestBytesMax);
-        const size = canUseChunk ? total : capacity;
-        if (!reserve(size)) throw admissionError();
+          : Math.min(Math.max(2 * totalBytes, defaultReservationBytes), requestBytesMax);
+        const size = canUseChunk ? totalBytes : capacity;
+        if (!reserve(size)) throw createAdmissionError();
         if (canUseChunk) buffer = chunk;
         else {
-          const larger = Buffer.allocUnsafeSlow(size);
-          larger.set(buffer.subarray(0, length));
+          const largerBuffer = Buffer.allocUnsafeSlow(size);
+          largerBuffer.set(buffer.subarray(0, length));
           allocated?.transfer(0);
-          allocated = larger.buffer;
-          buffer = larger;
+          allocated = largerBuffer.buffer;
+          buffer = largerBuffer;
         }
       }
       if (buffer !== chunk) buffer.set(chunk, length);
-      length = total;
+      length = totalBytes;
     }
   } catch (error) {
     allocated?.transfer(0);
@@ -233,10 +238,10 @@ async function collect(
 }
 
 function checkSize(bytes: number, { requestBytesMax }: BodyLimits): void {
-  if (bytes > requestBytesMax) throw requestTooLargeError(requestBytesMax);
+  if (bytes > requestBytesMax) throw createTooLargeError(requestBytesMax);
 }
 
-function checkInflated(bytes: number, receivedBytes: number, limits: BodyLimits): void {
+function checkInflatedSize(bytes: number, receivedBytes: number, limits: BodyLimits): void {
   checkSize(bytes, limits);
   const { inflationRatioMax } = limits;
   if (bytes <= ratioExemptBytes || bytes <= inflationRatioMax * receivedBytes) return;
@@ -247,13 +252,13 @@ function checkInflated(bytes: number, receivedBytes: number, limits: BodyLimits)
   );
 }
 
-export function requestTooLargeError(maxBytes: number): QuorateError {
+export function createTooLargeError(maxBytes: number): QuorateError {
   return new QuorateError('too-large', `the request is larger than ${maxBytes} bytes: send smaller batches`, {
     limit: 'requestBytesMax',
   });
 }
 
-export function admissionError(): QuorateError {
+export function createAdmissionError(): QuorateError {
   return new QuorateError('overloaded', 'this node has too many requests in progress: send it again later', {
     limit: 'admissionBytesMax',
   });
@@ -267,7 +272,7 @@ export async function* readChunks(stream: Readable): AsyncGenerator<Uint8Array, 
   try {
     yield* stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;
   } catch {
-    throw truncatedRequestError();
+    throw createTruncatedRequestError();
   }
 }
 
@@ -278,7 +283,7 @@ export function fillBuffer(stream: Readable, buffer: Uint8Array): Promise<void> 
     let isComplete = false;
     // `close` also fires after success. Do not create an error then, because capturing its stack is expensive.
     const fail = (): void => {
-      if (!isComplete) reject(truncatedRequestError());
+      if (!isComplete) reject(createTruncatedRequestError());
     };
     stream.on('data', (chunk: Uint8Array) => {
       if (offset + chunk.length <= buffer.length) buffer.set(chunk, offset);
@@ -295,7 +300,7 @@ export function fillBuffer(stream: Readable, buffer: Uint8Array): Promise<void> 
 }
 
 /** A retryable error, because the client is not at fault. */
-function truncatedRequestError(): QuorateError {
+function createTruncatedRequestError(): QuorateError {
   return new QuorateError(
     'unavailable',
     'the end of the request did not arrive, and nothing of it was stored: send it again. If this repeats, check the network and any proxy in between',

@@ -42,13 +42,14 @@ export function openSnappy(body: Buffer): SnappyBody {
   return {
     rawBytes: frames.reduce((sum, { rawBytes }) => sum + rawBytes, 0),
     decompress: function* (raw) {
-      let filled = 0;
+      let outputOffset = 0;
       for (const { rawBytes, bytes, isCompressed, checksum } of frames) {
-        const part = raw.subarray(filled, filled + rawBytes);
-        if (isCompressed) yield* snappyDecompressInto(bytes, part);
-        else part.set(bytes);
-        if (checksum !== null && maskedCrc32c(part) !== checksum) throw new RangeError('a checksum does not match');
-        filled += rawBytes;
+        const frameOutput = raw.subarray(outputOffset, outputOffset + rawBytes);
+        if (isCompressed) yield* snappyDecompressInto(bytes, frameOutput);
+        else frameOutput.set(bytes);
+        if (checksum !== null && maskedCrc32c(frameOutput) !== checksum)
+          throw new RangeError('a checksum does not match');
+        outputOffset += rawBytes;
         yield;
       }
     },

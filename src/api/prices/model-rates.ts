@@ -43,9 +43,9 @@ export function parseRates(entry: unknown): ModelRates | null {
 /** Rewrites a list of input ranges as fields with `_above_Nk_tokens`. */
 function flattenTiers(tiers: unknown): readonly (readonly [string, unknown])[] {
   return (Array.isArray(tiers) ? tiers.filter(isObject) : []).flatMap(({ range, ...rates }) => {
-    const from = Array.isArray(range) ? Number(range[0]) : 0;
+    const minTokens = Array.isArray(range) ? Number(range[0]) : 0;
     return Object.entries(rates).map(
-      ([name, rate]) => [from > 0 ? `${name}_above_${from / 1_000}k_tokens` : name, rate] as const,
+      ([name, rate]) => [minTokens > 0 ? `${name}_above_${minTokens / 1_000}k_tokens` : name, rate] as const,
     );
   });
 }
@@ -62,25 +62,25 @@ export function computeCost(
 ): number | null {
   const { read, cached, cacheWritten, written } = tokens;
   // A long-context rate applies to the whole request, not only to the tokens above the threshold.
-  const exceeded = thresholds.filter((thousands) => read > thousands * 1_000);
+  const exceededThresholds = thresholds.filter((thousands) => read > thousands * 1_000);
   // The sizes of the individual requests behind a total are unknown.
-  if (isTotal && exceeded.length > 0) return null;
+  if (isTotal && exceededThresholds.length > 0) return null;
   const tier = serviceTier?.toLowerCase() ?? 'standard';
   const suffix = standardTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
   const getRate = (name: string): number | undefined => {
-    const longContextField = exceeded
+    const longContextField = exceededThresholds
       .map((thousands) => `${name}_above_${thousands}k_tokens`)
       .find((field) => field in fields);
     return fields[(longContextField ?? name) + suffix];
   };
   // A model without a cache rate bills these tokens as ordinary input.
   const getCacheRate = (name: string): number | undefined => getRate(name in fields ? name : rateFields.input);
-  const parts = [
+  const charges = [
     [read - cached - cacheWritten, getRate(rateFields.input)],
     [cached, getCacheRate(rateFields.cacheRead)],
     [cacheWritten, getCacheRate(rateFields.cacheWrite)],
     [written, getRate(rateFields.output)],
   ] as const;
-  if (parts.some(([count, rate]) => count > 0 && rate === undefined)) return null;
-  return parts.reduce((sum, [count, rate = 0]) => sum + Math.max(0, count) * rate, 0);
+  if (charges.some(([count, rate]) => count > 0 && rate === undefined)) return null;
+  return charges.reduce((sum, [count, rate = 0]) => sum + Math.max(0, count) * rate, 0);
 }

@@ -54,10 +54,10 @@ const simplifications: readonly (readonly [RegExp, string])[] = [
 export class PriceIndex<Price> {
   readonly #byName = new Map<string, Candidate<Price>[]>();
   readonly #providers = new Set<string>();
-  readonly #isSame: (a: Price, b: Price) => boolean;
+  readonly #isSamePrice: (a: Price, b: Price) => boolean;
 
-  constructor(entries: readonly PriceEntry<Price>[], isSame: (a: Price, b: Price) => boolean) {
-    this.#isSame = isSame;
+  constructor(entries: readonly PriceEntry<Price>[], isSamePrice: (a: Price, b: Price) => boolean) {
+    this.#isSamePrice = isSamePrice;
     for (const { key, price, provider: listedProvider } of entries) {
       const segments = key.toLowerCase().split('/');
       const providerName = listedProvider ?? (segments.length > 1 ? (segments[0] as string) : null);
@@ -82,22 +82,24 @@ export class PriceIndex<Price> {
       (variants, [pattern, replacement]) => [...variants, (variants.at(-1) as string).replace(pattern, replacement)],
       [modelName],
     );
-    const byName = names.map((name) => this.#byName.get(name) ?? []);
+    const candidatesByVariant = names.map((name) => this.#byName.get(name) ?? []);
     const mayBeAnyProvider = provider === null || provider === genericProvider;
-    const choices = [
-      ...byName.map((candidates) =>
+    const candidateGroups = [
+      ...candidatesByVariant.map((candidates) =>
         candidates.filter(
           (candidate) => candidate.provider === null || (provider !== null && candidate.provider === provider),
         ),
       ),
-      ...byName.map((candidates) => candidates.filter(({ rank }) => rank === 0 || mayBeAnyProvider)),
+      ...candidatesByVariant.map((candidates) => candidates.filter(({ rank }) => rank === 0 || mayBeAnyProvider)),
     ];
-    return this.#choose(choices.find((candidates) => candidates.length > 0) ?? []);
+    return this.#selectPrice(candidateGroups.find((candidates) => candidates.length > 0) ?? []);
   }
 
-  #choose(candidates: readonly Candidate<Price>[]): Price | null {
+  #selectPrice(candidates: readonly Candidate<Price>[]): Price | null {
     const rank = Math.min(...candidates.map((candidate) => candidate.rank));
     const [first, ...others] = candidates.filter((candidate) => candidate.rank === rank);
-    return first !== undefined && others.every(({ price }) => this.#isSame(price, first.price)) ? first.price : null;
+    return first !== undefined && others.every(({ price }) => this.#isSamePrice(price, first.price))
+      ? first.price
+      : null;
   }
 }

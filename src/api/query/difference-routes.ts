@@ -54,15 +54,16 @@ export async function findDifferences(
   const time = resolveRange(query, nowMs, lastMs);
   const { slow: isSlow, failed: isFailed } = query;
   const durationCondition = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
-  const slow = isSlow ? await buildSlowCondition(statistics, traces, time, consistency) : null;
+  const slowCondition = isSlow ? await buildSlowCondition(statistics, traces, time, consistency) : null;
   const selection = conjoin(
-    [durationCondition, slow, isFailed ? failedCondition : null].filter((part) => part !== null),
+    [durationCondition, slowCondition, isFailed ? failedCondition : null].filter((condition) => condition !== null),
   );
   const { alike: isAlike, against } = query;
-  const inside = selection === null ? traces : narrowQuery(traces, selection);
-  // Compare failed calls with the same calls that succeeded, because properties that all of them share explain nothing.
+  const selectedCondition = selection === null ? traces : narrowQuery(traces, selection);
+  // Compare failed calls with successful calls of the same kind, because properties that both groups share explain
+  // nothing.
   const outcome = isAlike && selection === null ? splitByOutcome(traces) : null;
-  const outside =
+  const baselineCondition =
     against === null ? buildBaselineCondition(outcome?.calls ?? traces, outcome?.outcome ?? selection) : against.traces;
   // Conditions from the query itself are not worth reporting as differences.
   const isInQuery = against === null ? createQueryMembershipTest(traces) : (): boolean => false;
@@ -73,26 +74,27 @@ export async function findDifferences(
     ...freshness
   } = await searches.differences(
     {
-      inside,
-      outside,
+      inside: selectedCondition,
+      outside: baselineCondition,
       time,
       isStratified: isAlike || (against === null && (isSlow || isFailed)),
       isImplied: (condition) => isInQuery(condition) || ((isFailed || outcome !== null) && isErrorIndicator(condition)),
     },
     consistency,
   );
-  const queryWith = (operand: TraceCondition): string => formatQuery({ traces: withOperand(traces, operand), lastMs });
+  const formatQueryWith = (operand: TraceCondition): string =>
+    formatQuery({ traces: withOperand(traces, operand), lastMs });
   return {
     freshness,
-    query: formatQuery({ traces: inside, lastMs }),
+    query: formatQuery({ traces: selectedCondition, lastMs }),
     inside: selected.traces,
     outside: baseline.traces,
     differences: differences.map(({ condition, also, calls, ...counts }) => ({
       condition: condition && formatSpanCondition(condition),
       ...counts,
       also: also.map(formatSpanCondition),
-      only: condition && queryWith({ kind: 'some', spans: condition }),
-      without: condition && queryWith({ kind: 'none', spans: condition }),
+      only: condition && formatQueryWith({ kind: 'some', spans: condition }),
+      without: condition && formatQueryWith({ kind: 'none', spans: condition }),
       ...(calls === null ? {} : { calls }),
     })),
     sampled: !(selected.isComplete && baseline.isComplete),
@@ -109,15 +111,15 @@ function createQueryMembershipTest(query: TraceCondition): (condition: SpanCondi
     condition.kind === 'attribute' && condition.test.kind === 'equals'
       ? JSON.stringify([condition.key, condition.test.text])
       : formatSpanCondition(condition);
-  const addSpans = (condition: SpanCondition): void => {
-    if (condition.kind === 'and') for (const operand of condition.of) addSpans(operand);
+  const addSpanCondition = (condition: SpanCondition): void => {
+    if (condition.kind === 'and') for (const operand of condition.of) addSpanCondition(operand);
     else keys.add(toKey(condition));
   };
-  const add = (traces: TraceCondition): void => {
-    if (traces.kind === 'and') for (const operand of traces.of) add(operand);
-    else if (traces.kind === 'some') addSpans(traces.spans);
+  const addTraceCondition = (traces: TraceCondition): void => {
+    if (traces.kind === 'and') for (const operand of traces.of) addTraceCondition(operand);
+    else if (traces.kind === 'some') addSpanCondition(traces.spans);
   };
-  add(query);
+  addTraceCondition(query);
   return (condition) =>
     (condition.kind === 'and' ? condition.of : [condition]).every((operand) => keys.has(toKey(operand)));
 }
@@ -138,8 +140,8 @@ async function buildSlowCondition(
 }
 
 /**
- * The baseline is the matching traces without any selected span. If there is no selection, it is the traces that do not
- * match.
+ * Returns the condition for the baseline: the traces that match the query but have no selected span. Without a
+ * selection, the baseline is the traces that do not match the query.
  */
 function buildBaselineCondition(traces: TraceCondition, selection: SpanCondition | null): TraceCondition {
   if (selection === null) {

@@ -18,7 +18,7 @@ import {
   resolveStartIndex,
   streamUpdates,
   trackShutdown,
-  wantsEventStream,
+  acceptsEventStream,
 } from './event-stream.ts';
 import { toTraceOverview } from './search-routes.ts';
 import { createRouter } from '../v1/route.ts';
@@ -52,7 +52,7 @@ export async function eventRoutes(
     const { errors: onlyErrors, service, timeout: timeoutMs } = query;
     const filter = { services: service === null ? null : new Set(service), onlyErrors };
     const subscriber = createSubscriber(events, reply);
-    if (wantsEventStream(request) || isUpgrade(request.raw)) {
+    if (acceptsEventStream(request) || isUpgrade(request.raw)) {
       const read = async (after: LogIndex): Promise<LogPage> => {
         const { events: messages, upTo } = await events.read(after, filter);
         return { messages, upTo, isBehind: events.appliedIndex - upTo > catchUpThresholdEntries };

@@ -50,12 +50,12 @@ export interface Subscriber {
 export const eventStreamContentType = 'text/event-stream';
 /** The delay before a client reconnects after losing its connection. */
 export const reconnectDelayMs = 1_000;
-/** How often the node checks for new entries. Those that arrive between two checks are sent together. */
+/** How often the node checks for new log entries. Entries that arrive between two checks are sent together. */
 const pollIntervalMs = 50;
 /** Needed because shutdown waits for all connections to close. */
 export const connectionCloseHeader = { connection: 'close' } as const;
 
-export const wantsEventStream = ({ headers }: FastifyRequest): boolean =>
+export const acceptsEventStream = ({ headers }: FastifyRequest): boolean =>
   headers.accept?.includes(eventStreamContentType) === true;
 
 /**
@@ -122,10 +122,10 @@ export async function* formatServerSentEvents(
   updates: AsyncIterable<StreamUpdate>,
 ): AsyncGenerator<string, void, void> {
   yield `retry: ${reconnectDelayMs}\nid: ${id}\n\n`;
-  for await (const { messages, id: reached } of updates)
+  for await (const { messages, id: cursor } of updates)
     yield messages.length > 0
       ? messages.map((message) => `id: ${message.id}\ndata: ${message.json}\n\n`).join('')
-      : `id: ${reached}\n\n`;
+      : `id: ${cursor}\n\n`;
 }
 
 /** Sends the messages of `follow` until it ends or the client disconnects. An empty batch triggers a ping. */

@@ -14,8 +14,8 @@ export function parseConsistency(consistency: unknown): Consistency | null {
  * For responses that have no `counted` field: the number of spans that may be counted twice because their export was
  * resent.
  */
-export const buildResentSpansHeader = (spans: number): Record<string, string> =>
-  spans === 0 ? {} : { 'quorate-repeated': String(spans) };
+export const buildResentSpansHeader = (spanCount: number): Record<string, string> =>
+  spanCount === 0 ? {} : { 'quorate-repeated': String(spanCount) };
 
 export function buildFreshnessHeaders(
   node: NodeId,

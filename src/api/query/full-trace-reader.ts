@@ -3,7 +3,7 @@ import { ArchiveFileError, describeFaults, type FileFault } from '../../common/a
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadResult, TraceReads } from '../../service/trace-store.ts';
 
-/** Explains `lacksArchive` to a user. */
+/** Returns the message for a trace whose archived spans could not be read. */
 export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>
   skippedFiles.length === 0
     ? 'The archive does not answer, and may have more of this trace.'
@@ -19,13 +19,13 @@ export class FullTraceReader {
   readonly lacksArchive: boolean;
   readonly skippedFiles: readonly FileFault[];
 
-  private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, first: TraceReadResult) {
+  private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, firstPage: TraceReadResult) {
     this.#reads = reads;
     this.#traceId = traceId;
-    this.#page = first;
-    this.hasExpired = first.expired;
-    this.lacksArchive = first.lacksArchive === true;
-    this.skippedFiles = first.skippedFiles ?? [];
+    this.#page = firstPage;
+    this.hasExpired = firstPage.expired;
+    this.lacksArchive = firstPage.lacksArchive === true;
+    this.skippedFiles = firstPage.skippedFiles ?? [];
   }
 
   /** Reads the first page. Returns null if no span of the trace is stored. Rejects like `TraceStore.read`. */
@@ -35,8 +35,8 @@ export class FullTraceReader {
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
     const id = Buffer.from(traceId, 'hex');
-    const first = await reads.read(id, consistency);
-    return first.trace === null ? null : new FullTraceReader(reads, id, first);
+    const firstPage = await reads.read(id, consistency);
+    return firstPage.trace === null ? null : new FullTraceReader(reads, id, firstPage);
   }
 
   /** Like `open`, for protocols that cannot mark a trace as partial: rejects if an archive file was skipped. */
@@ -104,10 +104,10 @@ export async function* openTraces(
   reads: Pick<TraceReads, 'read'>,
   ids: readonly string[],
   consistency: Consistency | null,
-  open: 'open' | 'openComplete' = 'openComplete',
+  openMethod: 'open' | 'openComplete' = 'openComplete',
 ): AsyncGenerator<OpenedTrace, void, void> {
   for (const traceId of ids) {
-    const trace = await FullTraceReader[open](reads, traceId, consistency);
+    const trace = await FullTraceReader[openMethod](reads, traceId, consistency);
     try {
       yield { traceId, trace };
     } finally {

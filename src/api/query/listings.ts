@@ -52,7 +52,7 @@ export class Listings {
     return series.map(({ name }) => name).toSorted();
   }
 
-  async operations(service: string): Promise<Operation[]> {
+  async listOperations(service: string): Promise<Operation[]> {
     const series = await this.#readSeries(byOperation(service));
     return series.map(({ name, kind = '' }) => ({ name, kind: kind === 'unspecified' ? '' : kind }));
   }
@@ -79,7 +79,7 @@ export class Listings {
    * Returns the values of `peer.service` on a service's spans. A sample can miss a rare value, but the index has the
    * address of every call, so each address that is not in the sample is searched for as a value.
    */
-  async remoteServices(service: string): Promise<string[]> {
+  async listRemoteServices(service: string): Promise<string[]> {
     const key = 'peer.service';
     const names = new Set(await this.values(key, service));
     const addresses = (await this.#readSeries(byAddress)).flatMap(({ name, to = '' }) =>
@@ -107,9 +107,9 @@ export class Listings {
   }
 
   /** Returns the calls between services, and to and from message brokers. */
-  async dependencies(fromMs: number, toMs: number): Promise<Dependency[]> {
-    const toNs = (ms: number): bigint => BigInt(Math.max(0, Math.floor(ms))) * nsPerMs;
-    const time = { fromNs: toNs(fromMs), toNs: toNs(toMs) };
+  async listDependencies(fromMs: number, toMs: number): Promise<Dependency[]> {
+    const msToNs = (ms: number): bigint => BigInt(Math.max(0, Math.floor(ms))) * nsPerMs;
+    const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
     const { result } = await this.#statistics.serviceMap(null, time, { at: null, hops: 1 });
     const { sample, summarisedFrom, more } = result;

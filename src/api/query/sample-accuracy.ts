@@ -2,7 +2,10 @@
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { sumCounts } from '../../query/counts.ts';
 
-/** `atLeast` is the count in the sample. `upperBound` counts the same spans without the trace-level conditions. */
+/**
+ * `atLeast` is the count in the sample. `upperBound` counts the same spans without the trace-level conditions. Returns
+ * both bounds or, if `upperBound` is itself an estimate, the sampled fraction.
+ */
 export function computeSampleAccuracy(
   atLeast: number,
   upperBound: { readonly counts: readonly number[]; readonly counted: CountAccuracy },

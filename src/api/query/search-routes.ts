@@ -10,7 +10,7 @@ import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
 import type { TraceStream, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { ndjson, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
+import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
 import { noPrices } from '../prices/prices.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
@@ -26,7 +26,7 @@ export async function searchRoutes(
   const serve = createRouter(server, clock);
   serve(routes.searchTraces, async ({ query, nowMs, request }, reply) => {
     const { consistency, order } = query;
-    const isStreaming = request.headers.accept?.includes(ndjson) === true;
+    const isStreaming = request.headers.accept?.includes(ndjsonContentType) === true;
     if (order !== 'newest' && request.query['after'] !== undefined)
       throw badRequest(`the ${order} traces are one page: give a higher limit in place of after`);
     const scope = resolveSearchScope(query, nowMs);
@@ -38,22 +38,24 @@ export async function searchRoutes(
     const { searches } = reads;
     if (order !== 'newest') {
       const { traces, isTruncated, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
-      const end = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired: false }, search);
+      const pageEnd = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired: false }, search);
       void reply.headers(buildFreshnessHeaders(store.id, freshness));
       const bodies = traces.map(formatTrace);
-      if (!isStreaming) return { traces: bodies, ...end };
-      return reply.type(ndjson).send([...bodies, end].map((line) => `${JSON.stringify(line)}\n`).join(''));
+      if (!isStreaming) return { traces: bodies, ...pageEnd };
+      return reply
+        .type(ndjsonContentType)
+        .send([...bodies, pageEnd].map((line) => `${JSON.stringify(line)}\n`).join(''));
     }
     if (isStreaming) {
       const workMs = Math.max(search.workMs, limits.searchStreamMs);
       const page = await searches.stream({ ...search, workMs }, consistency);
-      void reply.headers(buildFreshnessHeaders(store.id, page)).type(ndjson);
+      void reply.headers(buildFreshnessHeaders(store.id, page)).type(ndjsonContentType);
       return sendLines(reply, page.results, search, formatTrace);
     }
-    const { traces, end, ...freshness } = await searches.page(search, consistency);
+    const { traces, end: pageEnd, ...freshness } = await searches.page(search, consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    if ((end.skippedFiles ?? []).length > 0) void reply.header('quorate-partial', 'archive');
-    return { traces: traces.map(formatTrace), ...toPageEnd(end, search) };
+    if ((pageEnd.skippedFiles ?? []).length > 0) void reply.header('quorate-partial', 'archive');
+    return { traces: traces.map(formatTrace), ...toPageEnd(pageEnd, search) };
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal }) => {
     const { time } = resolveSearchScope(query, nowMs);

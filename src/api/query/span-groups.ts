@@ -44,10 +44,10 @@ export async function findGroups(
   consistency: Consistency | null,
 ): Promise<AggregationResult<GroupsResponse>> {
   const key = parseGroupKey(query.by);
-  const parsed = query.q;
+  const parsedQuery = query.q;
   const durationCondition = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
-  const traces = durationCondition === null ? parsed.traces : narrowQuery(parsed.traces, durationCondition);
-  const steps = resolveSteps(query, resolveRange(query, nowMs, parsed.lastMs));
+  const traces = durationCondition === null ? parsedQuery.traces : narrowQuery(parsedQuery.traces, durationCondition);
+  const steps = resolveSteps(query, resolveRange(query, nowMs, parsedQuery.lastMs));
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };
   const { result, ...freshness } = hasOnlySpanConditions(traces)
     ? await reads.statistics.groups(consistency, groupRequest, traces)
@@ -82,30 +82,33 @@ async function groupSampledTraces(
   consistency: Consistency | null,
 ): Promise<AggregationResult<SpanGroupsResult>> {
   const { steps } = groupRequest;
-  const {
-    found: groupResult,
-    isComplete,
-    ...freshness
-  } = await searches.withSearchView(limits.sampleMs, consistency, async (options) => {
-    const sums = new GroupAggregator(groupRequest);
-    const spans = new TraceSpanFeeder(traces, steps.time, sums);
+  const { groupResult, isComplete, ...freshness } = await searches.withSearchView(
+    limits.sampleMs,
+    consistency,
+    async (options) => {
+      const aggregator = new GroupAggregator(groupRequest);
+      const feeder = new TraceSpanFeeder(traces, steps.time, aggregator);
 
-    const sample = await sampleTraces(
-      { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
-      options,
-    );
-    return { found: sums.result(1), isComplete: sample.isComplete };
-  });
+      const sample = await sampleTraces(
+        { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => feeder.add(trace) },
+        options,
+      );
+      return { groupResult: aggregator.result(1), isComplete: sample.isComplete };
+    },
+  );
   const { hasMore, ...groups } = groupResult;
-  const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
-  if (isComplete) return { result: { ...groups, counted: 'all', ...rest }, ...freshness };
+  const coverage = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
+  if (isComplete) return { result: { ...groups, counted: 'all', ...coverage }, ...freshness };
   // Ignoring the trace-level conditions gives an upper bound.
   const { result } = await statistics.histogram(consistency, steps, {
     kind: 'some',
     spans: getPrimarySpanCondition(traces),
   });
   const totals = [...groups.groups, groups.others, groups.without].map((group) => sumCounts(group?.calls ?? []));
-  return { result: { ...groups, counted: computeSampleAccuracy(sumCounts(totals), result), ...rest }, ...freshness };
+  return {
+    result: { ...groups, counted: computeSampleAccuracy(sumCounts(totals), result), ...coverage },
+    ...freshness,
+  };
 }
 
 const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStatistics, 'query'> => ({

@@ -65,7 +65,8 @@ export class SpanReader {
       bytes += page.length;
       await this.#options.executor.run(appendSpans(page, spans, seenKeys));
       if (bytes > limits.largeLookupBytes) {
-        // Release the lookup's permit first, so that other lookups do not wait while this one does.
+        // Release the lookup's permit first, so that other lookups are not blocked while this reader waits for its own
+        // permit.
         trace.release();
         await this.acquire();
       }

@@ -18,7 +18,7 @@ import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { ndjson, sendPartialResults } from '../http/streaming.ts';
+import { ndjsonContentType, sendPartialResults } from '../http/streaming.ts';
 import { computeSampleAccuracy } from './sample-accuracy.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
 import { findGroups } from './span-groups.ts';
@@ -54,18 +54,18 @@ export async function statisticsRoutes(
   serveStatistics(
     routes.listServices,
     (statistics, { query, nowMs }) => {
-      const by = { service: byService, address: byAddress }[query.by];
-      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), by);
+      const grouping = { service: byService, address: byAddress }[query.by];
+      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
     },
     formatSeries,
   );
   serveStatistics(
     routes.getServiceRates,
     (statistics, { params, query, nowMs }) => {
-      const by = { operation: byOperation, call: byCall, service: forWholeService, version: byVersion }[query.by](
+      const grouping = { operation: byOperation, call: byCall, service: forWholeService, version: byVersion }[query.by](
         params.service,
       );
-      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), by);
+      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
     },
     formatSeries,
   );
@@ -100,7 +100,7 @@ export async function statisticsRoutes(
     const consistency = query.consistency;
     const { searches, statistics } = store.getScopedReads(principal.services);
     if (hasOnlySpanConditions(traces)) {
-      if (headers.accept?.includes(ndjson) !== true)
+      if (headers.accept?.includes(ndjsonContentType) !== true)
         return send(reply, await statistics.histogram(consistency, steps, traces));
       return sendPartialResults(
         reply,

@@ -33,8 +33,8 @@ export function parseRange(
 }
 
 /**
- * Applies the defaults to a time range: the last hour, ending a minute from now because the clocks of senders may be ahead. `lastMs`
- * comes from `last:1h` in a query. If `from` is given too, both bounds apply. Throws `bad-request`.
+ * Applies the defaults to a time range: the last hour, ending a minute from now because the clocks of senders may be
+ * ahead. `lastMs` comes from `last:1h` in a query. If `from` is given too, both bounds apply. Throws `bad-request`.
  */
 export function resolveRange(
   { to, from }: { readonly from: bigint | null; readonly to: bigint | null },
@@ -44,12 +44,12 @@ export function resolveRange(
   const nowNs = BigInt(Math.floor(nowMs)) * nsPerMs;
   const toNs = to ?? nowNs + BigInt(minuteMs) * nsPerMs;
   const endNs = toNs < nowNs ? toNs : nowNs;
-  const beforeEnd = (ms: number): bigint => {
+  const subtractFromEnd = (ms: number): bigint => {
     const ns = endNs - BigInt(Math.round(ms)) * nsPerMs;
     return ns > 0n ? ns : 0n;
   };
   const explicitFromNs = from ?? 0n;
-  const relativeFromNs = from === null || lastMs !== null ? beforeEnd(lastMs ?? hourMs) : 0n;
+  const relativeFromNs = from === null || lastMs !== null ? subtractFromEnd(lastMs ?? hourMs) : 0n;
   const fromNs = explicitFromNs > relativeFromNs ? explicitFromNs : relativeFromNs;
   if (fromNs < toNs) return { fromNs, toNs };
   throw badRequest('from must be earlier than to: correct one of them');
@@ -112,7 +112,7 @@ function parseRelativeTime(text: string, nowMs: number): bigint | null {
 
 /** Returns the requested length of a step in milliseconds. Throws `bad-request`. */
 export function parseStepLength(step: unknown): number {
-  const stepMs = typeof step === 'string' ? (parseLengthNs(step, nsPerMs) ?? 0n) / nsPerMs : 0n;
+  const stepMs = typeof step === 'string' ? (parseDurationNs(step, nsPerMs) ?? 0n) / nsPerMs : 0n;
   if (stepMs > 0n) return Number(stepMs);
   throw badRequest(
     `step ${JSON.stringify(step).slice(0, 64)} is not a length of time: give milliseconds, for example 60000, or 1m`,
@@ -144,11 +144,11 @@ export function resolveSteps(
 }
 
 /** Parses a bare number of `unitNs`, or a duration with a unit such as `1.5s`. Returns null if it is invalid. */
-function parseLengthNs(text: string, unitNs: bigint): bigint | null {
+function parseDurationNs(text: string, unitNs: bigint): bigint | null {
   if (/^\d{1,19}$/.test(text)) return BigInt(text) * unitNs;
   const [, whole = '', fraction = '', unit = ''] = /^(\d{1,15})(?:\.(\d{1,9}))?([a-zµμ]+)$/.exec(text) ?? [];
-  const size = durationUnits.get(unit);
-  return size === undefined ? null : (BigInt(whole + fraction) * size) / 10n ** BigInt(fraction.length);
+  const nsPerUnit = durationUnits.get(unit);
+  return nsPerUnit === undefined ? null : (BigInt(whole + fraction) * nsPerUnit) / 10n ** BigInt(fraction.length);
 }
 
 const roundUpToMinutes = (ms: number): number => minuteMs * Math.max(1, Math.ceil(ms / minuteMs));
@@ -156,7 +156,7 @@ const roundUpToMinutes = (ms: number): number => minuteMs * Math.max(1, Math.cei
 /** Returns nanoseconds, or null if the value is absent. Throws `bad-request`. */
 export function parseDuration(value: unknown, name: string): bigint | null {
   if (value === undefined) return null;
-  const ns = typeof value === 'string' ? parseLengthNs(value, 1n) : null;
+  const ns = typeof value === 'string' ? parseDurationNs(value, 1n) : null;
   if (ns !== null) return ns;
   throw badRequest(`${name} must be a duration, for example 200ms, or 200000000 (nanoseconds)`);
 }

@@ -30,24 +30,25 @@ export function createTraceDetails(
   { order, traces, prices }: TraceDetailsOptions,
 ): TraceDetails {
   const { columns: names, matching: maxSpansPerTrace } = query;
-  const turns = query.turns ? new TurnCollector(prices.computeCost.bind(prices)) : null;
-  const columns = names.length === 0 ? null : new TraceColumns(names);
-  const spans =
+  const turnCollector = query.turns ? new TurnCollector(prices.computeCost.bind(prices)) : null;
+  const columnCollector = names.length === 0 ? null : new TraceColumns(names);
+  const spanCollector =
     maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });
-  if (columns === null && spans === null && turns === null) return { searchOptions: {}, take: () => ({}) };
+  if (columnCollector === null && spanCollector === null && turnCollector === null)
+    return { searchOptions: {}, take: () => ({}) };
   return {
     searchOptions: {
       *visit(traceId, traceSpans, rankNs, time) {
-        yield* columns?.visit(traceId, traceSpans) ?? [];
-        yield* spans?.visit(traceId, traceSpans, rankNs, time) ?? [];
-        yield* turns?.visit(traceId, traceSpans) ?? [];
+        yield* columnCollector?.visit(traceId, traceSpans) ?? [];
+        yield* spanCollector?.visit(traceId, traceSpans, rankNs, time) ?? [];
+        yield* turnCollector?.visit(traceId, traceSpans) ?? [];
       },
     },
     take: (traceId) => {
-      const turn = turns?.get(traceId) ?? null;
+      const turn = turnCollector?.get(traceId) ?? null;
       return {
-        ...(columns === null ? {} : { columns: columns.get(traceId) }),
-        ...spans?.take(traceId),
+        ...(columnCollector === null ? {} : { columns: columnCollector.get(traceId) }),
+        ...spanCollector?.take(traceId),
         ...(turn === null ? {} : { turn }),
       };
     },

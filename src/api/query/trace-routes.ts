@@ -1,7 +1,8 @@
 /**
  * `GET /api/v1/traces/:traceId`: returns one trace, with the requested consistency or the default of the cluster's
  * mode. The response reports which consistency was used. A large trace is split into pages, and each page but the last
- * links to the next (rule D4). The response also reports if part of the trace has expired (rule D3).
+ * links to the next (rule D4 in docs/protocol.md). The response also reports if part of the trace has expired (rule
+ * D3).
  */
 import type { FastifyInstance } from 'fastify';
 import { formatSkippedHeader } from '../../common/archive-faults.ts';
@@ -14,7 +15,7 @@ import { buildFreshnessHeaders } from './freshness.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
-const protobuf = 'application/x-protobuf';
+const protobufContentType = 'application/x-protobuf';
 
 export async function traceRoutes(
   server: FastifyInstance,
@@ -45,8 +46,8 @@ export async function traceRoutes(
           ? `no span of trace ${traceId} is stored: check the trace id; the trace may also have expired`
           : `this node has no span of trace ${traceId}: check the trace id, or ask another node; the trace may also have expired`,
       );
-    const wantsJson = !wantsProtobuf(request.headers.accept);
-    const body = wantsJson ? await json.encode(trace) : trace;
+    const isJson = !prefersProtobuf(request.headers.accept);
+    const body = isJson ? await json.encode(trace) : trace;
     if (next !== null) {
       const carriedParameters = `${requestedConsistency === null ? '' : `&consistency=${requestedConsistency}`}${upTo === null ? '' : `&asOf=${upTo}`}`;
       void reply.header(
@@ -54,14 +55,14 @@ export async function traceRoutes(
         `</api/v1/traces/${traceId}?after=${formatPageCursor(next)}${carriedParameters}>; rel="next"`,
       );
     }
-    const partial = [
+    const partialReasons = [
       ...(next === null ? [] : ['page']),
       ...(expired ? ['expired'] : []),
       ...(lacksArchive === true ? ['archive'] : []),
     ];
-    if (partial.length > 0) void reply.header('quorate-partial', partial.join(', '));
+    if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
     if (skippedFiles.length > 0) void reply.header('quorate-skipped-files', formatSkippedHeader(skippedFiles));
-    void reply.type(wantsJson ? 'application/json' : protobuf);
+    void reply.type(isJson ? 'application/json' : protobufContentType);
     return typeof body === 'string' || body instanceof Uint8Array ? reply.send(body) : sendStream(reply, body);
   });
 }
@@ -74,10 +75,10 @@ const formatPageCursor = ({ origin, index }: PageCursor): string =>
   origin === null ? String(index) : `${origin}-${index}`;
 
 /** JSON is the default. A client gets protobuf if its Accept header lists it, and does not list JSON first. */
-function wantsProtobuf(accept: string | undefined): boolean {
+function prefersProtobuf(accept: string | undefined): boolean {
   const types = accept?.split(',').map((part) => part.split(';')[0]?.trim().toLowerCase()) ?? [];
   const preferred = types.find(
-    (type) => type === 'application/json' || type === protobuf || type === 'application/protobuf',
+    (type) => type === 'application/json' || type === protobufContentType || type === 'application/protobuf',
   );
   return preferred !== undefined && preferred !== 'application/json';
 }

@@ -12,31 +12,37 @@ interface Options {
 }
 
 /**
- * Also the minimum age of a recorded change, because the previous leader needs a moment to report a leadership
- * transfer.
+ * A leader change is recorded only once it is this old, because the previous leader needs a moment to report a
+ * leadership transfer.
  */
 const pollIntervalMs = 1_000;
 
 /** Starts polling for leader changes, and returns a function that stops it. */
-export function traceLeaders({ id, clock, cluster, traces }: Options): () => void {
+export function traceLeaderChanges({ id, clock, cluster, traces }: Options): () => void {
   let seenTerm = 0;
-  let cancel = (): void => undefined;
+  let cancelTimer = (): void => undefined;
   const poll = (): void => {
-    cancel = clock.after(pollIntervalMs, poll);
+    cancelTimer = clock.after(pollIntervalMs, poll);
     if ((cluster.replicaStatus?.term ?? 0) <= seenTerm) return;
-    for (const { atMs, term, leader, before, gapMs, why } of cluster.history?.leaders ?? []) {
+    for (const { atMs, term, leader, before: previousLeader, gapMs, why: transferReason } of cluster.history?.leaders ??
+      []) {
       if (term <= seenTerm || atMs > clock.nowMs() - pollIntervalMs) continue;
       seenTerm = term;
       // There is no gap if the cluster was just bootstrapped, or this node has just started.
       if (leader !== id || gapMs === null) continue;
-      const previous = {
-        ...(before !== null && { 'quorate.leader.before': before }),
-        ...(why !== null && { 'quorate.why': why }),
+      const transferAttributes = {
+        ...(previousLeader !== null && { 'quorate.leader.before': previousLeader }),
+        ...(transferReason !== null && { 'quorate.why': transferReason }),
       };
-      const attributes = { 'quorate.leader': leader, 'quorate.term': term, ...previous };
-      traces.add({ name: why === null ? 'election' : 'hand-over', endMs: atMs, durationMs: gapMs, attributes });
+      const attributes = { 'quorate.leader': leader, 'quorate.term': term, ...transferAttributes };
+      traces.add({
+        name: transferReason === null ? 'election' : 'hand-over',
+        endMs: atMs,
+        durationMs: gapMs,
+        attributes,
+      });
     }
   };
   poll();
-  return () => cancel();
+  return () => cancelTimer();
 }

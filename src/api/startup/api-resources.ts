@@ -8,7 +8,7 @@ import { ClientWarnings } from '../http/client-warnings.ts';
 import { Meters } from '../metrics/meters.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
 import { type PriceList, Prices } from '../prices/prices.ts';
-import { Audit } from '../auth/audit.ts';
+import { AuditLog } from '../auth/audit.ts';
 import { type AuthSetup, openAuth } from '../auth/auth-files.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -36,7 +36,7 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   const auditFile =
     config.audit === null ? null : await AuditFile.open(config.audit, { node: config.id, clock, logger });
   if (auditFile !== null) registerAuditMetrics(auditFile, meters);
-  const audit = new Audit({ clock, logger: auditFile ?? logger });
+  const audit = new AuditLog({ clock, logger: auditFile ?? logger });
   const { tls, peerTls, files } = await openCertificates(config, deps);
   const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
   const prices = config.prices === null ? null : await Prices.open(config.prices, deps);

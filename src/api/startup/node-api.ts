@@ -5,7 +5,7 @@ import { Intake } from '../otlp/intake.ts';
 import { JsonCodec } from '../json/json-codec.ts';
 import { ChangeAlerts } from '../changes/change-alerts.ts';
 import type { Webhook } from '../changes/webhook.ts';
-import { traceLeaders } from '../self-traces/leader-spans.ts';
+import { traceLeaderChanges } from '../self-traces/leader-spans.ts';
 import { SelfTraces } from '../self-traces/self-traces.ts';
 import { createServer } from '../node-routes.ts';
 import { createSpanSender } from '../self-traces/span-sender.ts';
@@ -19,7 +19,7 @@ import { asNodeId } from '../../raft/types.ts';
 import type { Events } from '../../service/events.ts';
 import type { TraceStore } from '../../service/trace-store.ts';
 import type { ApiResources } from './api-resources.ts';
-import { createServerOptions, listen } from './servers.ts';
+import { createServerOptions, bindServers } from './servers.ts';
 
 export interface NodeApiDeps {
   readonly platform: Pick<Platform, 'clock' | 'executor' | 'random'>;
@@ -47,12 +47,12 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
   const servers = { http: await createServer(options), grpc: createGrpcServer(options) };
   const closeServers = (): Promise<unknown> =>
     Promise.all([servers.http.close(), servers.grpc.close(), nats?.close(), alerts?.close()]);
-  const addresses = await listen(servers, config, options).catch(async (error: unknown) => {
+  const addresses = await bindServers(servers, config, options).catch(async (error: unknown) => {
     await closeServers();
     throw error;
   });
   const stopTracingLeaders =
-    selfTraces === null ? null : traceLeaders({ id: asNodeId(config.id), clock, cluster, traces: selfTraces });
+    selfTraces === null ? null : traceLeaderChanges({ id: asNodeId(config.id), clock, cluster, traces: selfTraces });
   return {
     ...addresses,
     close: async () => {
@@ -107,9 +107,9 @@ async function startNats(
 ): Promise<{ readonly close: () => Promise<unknown> }> {
   const { EventPublisher } = await import('../nats/event-publisher.ts');
   const { ExportConsumer } = await import('../nats/export-consumer.ts');
-  const common = { access: config, events, clock, logger };
+  const natsOptions = { access: config, events, clock, logger };
   const publisher = new EventPublisher({
-    ...common,
+    ...natsOptions,
     subject: config.subject,
     isLeader: () => cluster.replicaStatus?.role === 'leader',
   });
@@ -119,16 +119,16 @@ async function startNats(
     () => publisher.lag,
   );
   const { ingest: subject } = config;
-  const consumer = subject === null ? null : new ExportConsumer({ ...common, intake, subject });
+  const consumer = subject === null ? null : new ExportConsumer({ ...natsOptions, intake, subject });
   return { close: () => Promise.all([publisher.close(), consumer?.close()]) };
 }
 
 function watchChanges(
   { clock, logger, meters }: ApiOptions,
-  { changes, changePublisher: notifier }: TraceStore,
+  { changes, changePublisher: publisher }: TraceStore,
   webhook: Webhook | null,
 ): { readonly close: () => Promise<void> } {
-  const alerts = new ChangeAlerts({ changes, notifier, clock, logger, meters, webhook });
+  const alerts = new ChangeAlerts({ changes, publisher, clock, logger, meters, webhook });
   return {
     close: async () => {
       alerts.close();

@@ -32,26 +32,29 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
     limits: config.limits,
     corsOrigins: config.corsOrigins,
     maxConnections: Math.floor((getOpenFileLimit() * fixedLimits.connectionsPercentMax) / 100),
-    connectionAgeMs: () => addJitter(config.connectionAgeMs, random),
+    getMaxConnectionAgeMs: () => addJitter(config.connectionAgeMs, random),
     ports: { http: config.http.port, grpc: config.grpc.port },
   };
 }
 
-/** Binds both servers, and records the bound ports in `options.ports`. If this rejects, the caller must close the servers. */
-export async function listen(
+/**
+ * Binds both servers, and records the bound ports in `options.ports`. If this rejects, the caller must close the
+ * servers.
+ */
+export async function bindServers(
   servers: { readonly http: HttpServer; readonly grpc: GrpcServer },
   config: Pick<NodeConfig, 'http' | 'grpc'> & Partial<Pick<NodeConfig, 'toolPorts'>>,
   options: Pick<ServerOptions, 'ports'>,
 ): Promise<{ readonly http: Address; readonly grpc: Address }> {
-  const rethrow =
+  const createErrorHandler =
     (flag: string, address: Address) =>
     (error: unknown): never => {
       throw toListenError(error, flag, address) ?? error;
     };
-  const http = await servers.http.listen(config.http).catch(rethrow('--http', config.http));
+  const httpAddress = await servers.http.listen(config.http).catch(createErrorHandler('--http', config.http));
   for (const [tool, address] of Object.entries(config.toolPorts ?? {}))
-    await servers.http.listenWithPrefix(`/${tool}`, address).catch(rethrow(`--${tool}-port`, address));
-  const grpc = await servers.grpc.listen(config.grpc).catch(rethrow('--grpc', config.grpc));
-  Object.assign(options.ports, { http: http.port, grpc: grpc.port });
-  return { http, grpc };
+    await servers.http.listenWithPrefix(`/${tool}`, address).catch(createErrorHandler(`--${tool}-port`, address));
+  const grpcAddress = await servers.grpc.listen(config.grpc).catch(createErrorHandler('--grpc', config.grpc));
+  Object.assign(options.ports, { http: httpAddress.port, grpc: grpcAddress.port });
+  return { http: httpAddress, grpc: grpcAddress };
 }

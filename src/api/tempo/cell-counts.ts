@@ -48,9 +48,9 @@ export const parseCellCountsRequest = (query: RawParameters): CellCountsRequest 
 export function computeCellCounts(
   { metric, isByMinute }: CellCountsRequest,
   { getGrid, ...query }: MetricRequest,
-  count: CountSpans,
+  countSpans: CountSpans,
 ): Promise<SpanCounts> {
   const selected = listBaseMetrics(query)[metric];
   if (selected === undefined) throw badRequest(`invalid counts: the query has no metric number ${metric}`);
-  return count(selected, isByMinute ? () => getGrid(true) : getGrid);
+  return countSpans(selected, isByMinute ? () => getGrid(true) : getGrid);
 }

@@ -26,7 +26,7 @@ import type { CountSpans, MetricRequest } from './span-counts.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
 const maxSamples = 10_000;
-const defaultSamples = 240n;
+const defaultSampleCount = 240n;
 /**
  * As in Tempo, the default step is rounded down to a multiple of the first of these units that is shorter than the
  * step.
@@ -64,10 +64,10 @@ export async function tempoMetricRoutes(
     formatSeries: (series: Series) => object,
   ): Promise<unknown> => {
     const { spans, metric, time, getGrid } = metricRequest;
-    const count = createCounter(request, metricRequest);
+    const countSpans = createCounter(request, metricRequest);
     const countsRequest = parseCellCountsRequest(request.query);
     if (countsRequest !== null) {
-      const counts = await computeCellCounts(countsRequest, metricRequest, count);
+      const counts = await computeCellCounts(countsRequest, metricRequest, countSpans);
       void reply.headers(buildFreshnessHeaders(store.id, counts)).type(cellCountsContentType);
       return encodeCellCounts(counts);
     }
@@ -78,7 +78,7 @@ export async function tempoMetricRoutes(
             .searches.withSearchView(limits.searchStreamMs, null, (view) =>
               compareSpans(spans, metric, getGrid(false), view),
             )
-        : await evaluateMetric(count, { spans, metric }, getGrid);
+        : await evaluateMetric(countSpans, { spans, metric }, getGrid);
     return {
       series: result.series.map(formatSeries),
       metrics: reportCompleteness(reply, store.id, { searchedToNs: null, ...result, time }),
@@ -121,19 +121,19 @@ interface MetricResult extends Freshness, SearchProgress {
 
 /** Evaluates a metric, or an arithmetic expression over metrics. */
 async function evaluateMetric(
-  count: CountSpans,
+  countSpans: CountSpans,
   { spans, metric }: MetricOperand,
   getGrid: (isByMinute: boolean) => SampleGrid,
 ): Promise<MetricResult> {
   if (metric.kind !== 'calculation') {
-    const result = await count({ spans, metric }, getGrid);
+    const result = await countSpans({ spans, metric }, getGrid);
     const series = result.series.result(result.wholeFromNs);
     return { ...result, series, hasMore: result.series.hasMore };
   }
   const { left: leftOperand, right: rightOperand } = metric;
   if (typeof leftOperand !== 'object' || typeof rightOperand !== 'object') {
     const result = await evaluateMetric(
-      count,
+      countSpans,
       (typeof leftOperand === 'object' ? leftOperand : rightOperand) as MetricOperand,
       getGrid,
     );
@@ -141,11 +141,11 @@ async function evaluateMetric(
     return { ...result, series: calculateSeries(metric, resolveOperand(leftOperand), resolveOperand(rightOperand)) };
   }
   // Evaluate the operands sequentially, since each can cost as much as a search.
-  let left = await evaluateMetric(count, leftOperand, getGrid);
+  let left = await evaluateMetric(countSpans, leftOperand, getGrid);
   const getMinuteGrid = (): SampleGrid => getGrid(true);
-  const right = await evaluateMetric(count, rightOperand, left.isByMinute ? getMinuteGrid : getGrid);
+  const right = await evaluateMetric(countSpans, rightOperand, left.isByMinute ? getMinuteGrid : getGrid);
   if (right.isByMinute && !left.isByMinute && !isSameGrid(getGrid(false), getGrid(true)))
-    left = await evaluateMetric(count, leftOperand, getMinuteGrid);
+    left = await evaluateMetric(countSpans, leftOperand, getMinuteGrid);
   return {
     ...right,
     series: calculateSeries(metric, left.series, right.series),
@@ -171,7 +171,7 @@ function parseStepNs(query: RawParameters, { startNs, endNs }: TempoTimeRange): 
   const text = getStringParameter(query, 'step');
   const rangeNs = endNs - startNs;
   if (text === null) {
-    const rawStepNs = rangeNs / defaultSamples;
+    const rawStepNs = rangeNs / defaultSampleCount;
     const unit =
       rangeNs < nsPerMinute ? shortRangeStepUnitNs : (stepUnitsNs.find((unitNs) => unitNs < rawStepNs) ?? nsPerSecond);
     return rawStepNs < unit ? unit : (rawStepNs / unit) * unit;

@@ -52,12 +52,12 @@ export function parseTempoDurationNs(name: string, text: string): bigint {
 
 /** Returns the time range of a search or trace lookup, or null if the request specifies none. */
 export function parseOptionalTimeRange(query: RawParameters, nowMs: number): TempoTimeRange | null {
-  const [startNs, endNs, since] = [
+  const [startNs, endNs, sinceNs] = [
     parseTimestampNs(query, 'start'),
     parseTimestampNs(query, 'end'),
     parseSinceNs(query),
   ];
-  if (since !== null) return parseMetricTimeRange(query, nowMs);
+  if (sinceNs !== null) return parseMetricTimeRange(query, nowMs);
   if (startNs === null && endNs === null) return null;
   if (startNs === null || endNs === null) throw badRequest('give both start and end, or none of them');
   return validateRange(query, { startNs, endNs });
@@ -103,9 +103,9 @@ export function parseTraceLimit(query: RawParameters): number {
 
 /** Returns `spss`, the maximum number of spans per span set. */
 export function parseSpansPerSet(query: RawParameters): number {
-  const spans = parseCountParameter(query, 'spss', 0);
-  if (spans <= maxSpansPerSet) return spans === 0 ? defaultSpansPerSet : spans;
-  throw badRequest(`spss is at most ${maxSpansPerSet}, not ${spans}`);
+  const spanCount = parseCountParameter(query, 'spss', 0);
+  if (spanCount <= maxSpansPerSet) return spanCount === 0 ? defaultSpansPerSet : spanCount;
+  throw badRequest(`spss is at most ${maxSpansPerSet}, not ${spanCount}`);
 }
 
 export function parseTraceqlParameter(text: string): TraceqlQuery {

@@ -43,13 +43,14 @@ export interface SpanCounts extends MetricResult, Freshness {
 export type CountSpans = (metric: BaseMetric, getGrid: (isByMinute: boolean) => SampleGrid) => Promise<SpanCounts>;
 
 /**
- * Scans all spans if the range holds little data, or if rollups cannot evaluate the metric. Otherwise uses the
- * per-minute rollups or, for steps shorter than a minute, estimates from a sample.
+ * Returns a function that counts spans. It scans all spans if the range holds little data, or if rollups cannot
+ * evaluate the metric. Otherwise it uses the per-minute rollups or, for steps shorter than a minute, estimates from a
+ * sample.
  */
 export const createSpanCounter = (reads: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans => {
-  const count = createBaseCounter(reads);
+  const countSpans = createBaseCounter(reads);
   return async ({ spans, metric }, getGrid) => {
-    const counts = await count({ spans, metric }, getGrid);
+    const counts = await countSpans({ spans, metric }, getGrid);
     const condition = getMetricSpanCondition(spans, metric);
     // Without a span condition the metric was evaluated on assembled traces, which hold no duplicate spans.
     if (condition === null) return counts;
@@ -61,7 +62,7 @@ export const createSpanCounter = (reads: Pick<NodeReads, 'searches' | 'statistic
   };
 };
 
-/** Counts spans as described above, without checking for resent spans. */
+/** Like `createSpanCounter`, but the returned function does not check for resent spans. */
 const createBaseCounter =
   ({ searches, statistics }: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans =>
   async ({ spans, metric }, getGrid) => {
@@ -69,7 +70,7 @@ const createBaseCounter =
     const aggregator = new MetricAggregator(spans, metric, minuteGrid);
     const { usesRollups } = aggregator;
     const grid = getGrid(false);
-    const scanUpTo = (maxBytes: number) =>
+    const scanWithinBudget = (maxBytes: number) =>
       searches.withSearchView(
         limits.searchStreamMs,
         null,
@@ -80,9 +81,9 @@ const createBaseCounter =
               : await measureSpans(spans, metric, grid, view),
         }),
       );
-    const exact = await scanUpTo(usesRollups ? limits.countedBytesMax : Infinity);
-    if (exact.measured !== null)
-      return { ...exact, ...exact.measured, isByMinute: false, wholeFromNs: exact.measured.searchedToNs };
+    const exactScan = await scanWithinBudget(usesRollups ? limits.countedBytesMax : Infinity);
+    if (exactScan.measured !== null)
+      return { ...exactScan, ...exactScan.measured, isByMinute: false, wholeFromNs: exactScan.measured.searchedToNs };
     const condition = grid.stepNs < nsPerMinute ? getMetricSpanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
       const { sampled, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (view) =>
@@ -101,7 +102,7 @@ const createBaseCounter =
       if (isDecided)
         return { ...freshness, series: aggregator.result(), searchedToNs, isByMinute: true, wholeFromNs: null };
     }
-    const { measured, ...freshness } = await scanUpTo(Infinity);
+    const { measured, ...freshness } = await scanWithinBudget(Infinity);
     if (measured === null) throw createSearchTimeoutError();
     return { ...freshness, ...measured, isByMinute: false, wholeFromNs: measured.searchedToNs };
   };

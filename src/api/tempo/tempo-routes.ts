@@ -31,7 +31,7 @@ import { traceByIdRoutes } from './trace-by-id.ts';
 /** The Tempo version that Quorate reports. Grafana releases from 2024 would switch to gRPC for 2.2 or later. */
 const reportedTempoVersion = '2.1.0';
 
-const openRoute = { config: { role: 'open' } } as const;
+const publicRoute = { config: { role: 'open' } } as const;
 const readRoute = { config: { role: 'read' } } as const;
 
 export async function tempoRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
@@ -53,12 +53,12 @@ export async function tempoTraceRoutes(
 ): Promise<void> {
   const { clock, logger, store } = options;
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
-  server.get('/api/echo', openRoute, async (_request, reply) => reply.type('text/plain').send('echo'));
-  server.get('/ready', openRoute, async (_request, reply) => {
+  server.get('/api/echo', publicRoute, async (_request, reply) => reply.type('text/plain').send('echo'));
+  server.get('/ready', publicRoute, async (_request, reply) => {
     if (!store.ready) throw new QuorateError('not-ready', 'this node is not ready: /readyz says why');
     return reply.type('text/plain').send('ready');
   });
-  server.get('/api/status/buildinfo', openRoute, async () => ({ version: reportedTempoVersion }));
+  server.get('/api/status/buildinfo', publicRoute, async () => ({ version: reportedTempoVersion }));
   await traceByIdRoutes(server, options);
 
   server.get<CompatibilityRequest>('/api/search', readRoute, async ({ query, principal }, reply) => {
@@ -88,10 +88,10 @@ export async function tempoTraceRoutes(
 const missingRootName = '<root span not yet received>';
 
 /**
- * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `hasSets` is false for
+ * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `includesSpanSets` is false for
  * requests that select no spans.
  */
-function formatTrace({ summary, sets }: TraceqlResult, hasSets: boolean): object {
+function formatTrace({ summary, sets }: TraceqlResult, includesSpanSets: boolean): object {
   const { traceId, root, startNs, durationNs, services } = summary;
   return {
     traceID: traceId,
@@ -99,7 +99,7 @@ function formatTrace({ summary, sets }: TraceqlResult, hasSets: boolean): object
     ...(root === null ? {} : { rootTraceName: root.name }),
     startTimeUnixNano: String(startNs),
     durationMs: Number(durationNs / 1_000_000n),
-    ...(hasSets ? { ...formatSpanSets(sets), serviceStats: formatServiceStats(services) } : {}),
+    ...(includesSpanSets ? { ...formatSpanSets(sets), serviceStats: formatServiceStats(services) } : {}),
   };
 }
 
@@ -131,5 +131,7 @@ function formatSpan({ spanId, name, startNs, durationNs, attributes }: Projected
   };
 }
 
-const formatAttributes = (notes: readonly TypedAttribute[]): object =>
-  notes.length === 0 ? {} : { attributes: notes.map((note) => ({ key: note.name, value: toAnyValue(note) })) };
+const formatAttributes = (attributes: readonly TypedAttribute[]): object =>
+  attributes.length === 0
+    ? {}
+    : { attributes: attributes.map((attribute) => ({ key: attribute.name, value: toAnyValue(attribute) })) };

@@ -38,8 +38,8 @@ export async function traceByIdRoutes(
     if (trace.length === 0 && !isV2) throw new QuorateError('not-found', `no span of trace ${id} is stored`);
     if (request.headers.accept?.includes('protobuf') === true)
       return reply.type('application/protobuf').send(isV2 ? encodeV2Response(trace, gap?.message ?? null) : trace);
-    const closing = gap === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(gap.message)}}`;
-    const [prefix, suffix] = isV2 ? ['{"trace":', closing] : ['', ''];
+    const v2Suffix = gap === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(gap.message)}}`;
+    const [prefix, suffix] = isV2 ? ['{"trace":', v2Suffix] : ['', ''];
     if (trace.length === 0) return reply.type('application/json').send(`${prefix}{}${suffix}`);
     const body = await json.encode(trace);
     const chunks = typeof body === 'string' ? [Buffer.from(body)] : body;
@@ -73,20 +73,20 @@ async function readAllPages(
   let bytes = 0;
   let hasExpired = false;
   let archiveGap: string | null = null;
-  let after: PageCursor | null = null;
+  let cursor: PageCursor | null = null;
   for (;;) {
-    const page = await reads.read(traceId, null, { after });
+    const page = await reads.read(traceId, null, { after: cursor });
     if (page.trace !== null) pages.push(page.trace);
     bytes += page.trace?.length ?? 0;
     hasExpired ||= page.expired;
     if (page.lacksArchive === true) archiveGap = describeArchiveGap(page.skippedFiles ?? []);
-    after = page.next;
-    if (after !== null && bytes < limits.tempoTraceBytesMax) {
+    cursor = page.next;
+    if (cursor !== null && bytes < limits.tempoTraceBytesMax) {
       page.release();
       continue;
     }
     const gap =
-      after !== null
+      cursor !== null
         ? {
             reason: 'page',
             message: 'This trace is too large for Grafana: only its first spans are shown. Quorate shows all of it.',

@@ -16,7 +16,7 @@ import { extname, join, relative, sep } from 'node:path';
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 
-const builtFolder = fileURLToPath(builtUi);
+const builtDirectory = fileURLToPath(builtUi);
 
 const commonHeaders = {
   'x-content-type-options': 'nosniff',
@@ -32,13 +32,13 @@ const publicRoute = { config: { role: 'open' } } as const;
  * The relative path to the assets from a page at `/ui`, `/ui/map` and `/ui/trace/ID`. From deeper pages, it resolves to
  * a path such as `/ui/compare/assets/`, so assets are served under every path.
  */
-const assetPrefixes = { beside: './ui/', inside: './', below: '../' } as const;
+const assetPrefixes = { mountPoint: './ui/', topLevel: './', nested: '../' } as const;
 
 export async function uiRoutes(
   server: FastifyInstance,
   options: Pick<ServerOptions, 'warnings' | 'ports' | 'signInRoutes'> & { readonly folder?: string },
 ): Promise<void> {
-  const files = await readBuiltFiles(options.folder ?? builtFolder);
+  const files = await readBuiltFiles(options.folder ?? builtDirectory);
 
   const send = (
     { headers, query }: FastifyRequest,
@@ -81,11 +81,11 @@ export async function uiRoutes(
     return send(request, reply, { name, file, cacheControl: immutableCacheControl });
   };
   server.get('/ui', publicRoute, async (request, reply) =>
-    servePath(request, reply, { path: '', depth: endsWithSlash(request) ? 'inside' : 'beside' }),
+    servePath(request, reply, { path: '', depth: endsWithSlash(request) ? 'topLevel' : 'mountPoint' }),
   );
   server.get<{ Params: { '*': string } }>('/ui/*', publicRoute, async (request, reply) => {
     const path = request.params['*'];
-    return servePath(request, reply, { path, depth: path.includes('/') ? 'below' : 'inside' });
+    return servePath(request, reply, { path, depth: path.includes('/') ? 'nested' : 'topLevel' });
   });
 
   server.get('/', publicRoute, async (request, reply) => {
@@ -138,16 +138,16 @@ const createBuiltFile = async (type: string, plain: Buffer): Promise<BuiltFile> 
   gzipped: await compress(plain, { level: constants.Z_BEST_COMPRESSION }),
 });
 
-/** Returns the files by their path relative to `folder`. Empty if the UI has not been built. */
-async function readBuiltFiles(folder: string): Promise<ReadonlyMap<string, BuiltFile>> {
-  const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
+/** Returns the files by their path relative to `directory`. Empty if the UI has not been built. */
+async function readBuiltFiles(directory: string): Promise<ReadonlyMap<string, BuiltFile>> {
+  const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch(() => []);
   const files = entries.filter((entry) => entry.isFile() && Object.hasOwn(contentTypes, extname(entry.name)));
   return new Map(
     await Promise.all(
       files.map(async ({ parentPath, name }): Promise<[string, BuiltFile]> => {
         const path = join(parentPath, name);
         const file = await createBuiltFile(contentTypes[extname(name)] ?? '', await readFile(path));
-        return [relative(folder, path).split(sep).join('/'), file];
+        return [relative(directory, path).split(sep).join('/'), file];
       }),
     ),
   );

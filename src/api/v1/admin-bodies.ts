@@ -89,8 +89,8 @@ export const successor = declareBody(
 export const stopRequest = declareBody(
   z.strictObject({ all: optionalBoolean.describe('Permit all nodes to stop, not only this one.') }).optional(),
   (body) => {
-    const { all = false, ...others } = (body ?? {}) as RawParameters;
-    if (typeof all === 'boolean' && Object.keys(others).length === 0) return { all };
+    const { all = false, ...unknownFields } = (body ?? {}) as RawParameters;
+    if (typeof all === 'boolean' && Object.keys(unknownFields).length === 0) return { all };
     throw badRequest('the body must be {}, or {"all": true} to let all nodes stop');
   },
 );
@@ -177,15 +177,18 @@ export const newHold = declareBody(
   },
 );
 
-const where = z.string().min(1).describe('A query that selects the traces, such as `user.id=4711`.');
+const whereSchema = z.string().min(1).describe('A query that selects the traces, such as `user.id=4711`.');
 const deletionRange = {
   from: optionalString.describe(`Only spans that started at or after this time match. ${timeFormats}`),
   to: optionalString.describe(`Only spans that started up to this time match. ${timeFormats}`),
 };
-const confirm = z.int().describe('The number of traces that the preview found. If it differs now, nothing is deleted.');
+const confirmSchema = z
+  .int()
+  .describe('The number of traces that the preview found. If it differs now, nothing is deleted.');
 
-export const deletionCondition = declareBody(z.strictObject({ where, ...deletionRange }), (body, _schema, nowMs) =>
-  parseDeletionCondition(body, nowMs),
+export const deletionCondition = declareBody(
+  z.strictObject({ where: whereSchema, ...deletionRange }),
+  (body, _schema, nowMs) => parseDeletionCondition(body, nowMs),
 );
 
 export const deletionRequest = {
@@ -193,11 +196,11 @@ export const deletionRequest = {
     z.union([
       z.strictObject({
         traceId: z.string().describe('The ID of the trace to delete.'),
-        confirm: confirm.optional(),
+        confirm: confirmSchema.optional(),
         ticket: ticket.nullish(),
         ...deletionRange,
       }),
-      z.strictObject({ where, confirm, ticket: ticket.nullish(), ...deletionRange }),
+      z.strictObject({ where: whereSchema, confirm: confirmSchema, ticket: ticket.nullish(), ...deletionRange }),
     ]),
     (body, _schema, nowMs) => (body instanceof Uint8Array ? body : parseDeletionRequest(body, nowMs)),
   ),

@@ -12,18 +12,21 @@ import {
   field,
   logIndexSchema,
   optionalBoolean,
-  optionalLogIndex,
+  optionalLogIndexField,
   optionalString,
-  pathSegment,
+  pathSegmentField,
   stringField,
   traceId,
-  unused,
+  ignoredField,
 } from './fields.ts';
 import type { Route } from './route.ts';
 
 const octetStream = 'application/octet-stream';
 
-/** Why a client that may read only some services is rejected. */
+/**
+ * Why a client that may read only some services is rejected. Each value completes the error message of
+ * `checkServiceScope`.
+ */
 export const scopeReasons = {
   wholeTraces: 'this request covers whole traces',
   // A digest covers the IDs of all traces, and the difference between two digests reveals those of one block.
@@ -45,36 +48,36 @@ const consistency = field(
   '`linearizable` includes everything that was committed before the request. By default, the node returns what it has applied.',
   (value) => (value === 'linearizable' ? value : 'stale'),
 );
-const booleanOption = (name: 'force' | 'acceptLoss' | 'inPlace') =>
+const createBooleanField = (name: 'force' | 'acceptLoss' | 'inPlace') =>
   field(optionalBoolean, bodies.descriptions[name], bodies.parseBoolean);
 
-const status = { method: 'GET', role: 'read', gateway: 'forward', audit: notAudited } as const;
-const adminRead = { method: 'GET', role: 'admin', gateway: 'forward', query: { cell } } as const;
-const change = { ...adminRead, method: 'POST', maxBodyBytes: limits.adminBodyBytesMax } as const;
-const holds = {
+const statusDefaults = { method: 'GET', role: 'read', gateway: 'forward', audit: notAudited } as const;
+const adminReadDefaults = { method: 'GET', role: 'admin', gateway: 'forward', query: { cell } } as const;
+const adminWriteDefaults = { ...adminReadDefaults, method: 'POST', maxBodyBytes: limits.adminBodyBytesMax } as const;
+const holdDefaults = {
   gateway: 'fan-out',
   requiresAllServices: scopeReasons.wholeTraces,
 } as const;
-const backup = { ...adminRead, requiresAllServices: scopeReasons.log } as const;
-const deletions = { role: 'admin', gateway: 'merge', requiresAllServices: scopeReasons.deletion } as const;
+const backupDefaults = { ...adminReadDefaults, requiresAllServices: scopeReasons.log } as const;
+const deletionDefaults = { role: 'admin', gateway: 'merge', requiresAllServices: scopeReasons.deletion } as const;
 
 export const adminRoutes = {
   getClusterStatus: {
-    ...status,
+    ...statusDefaults,
     path: '/api/v1/cluster',
     summary: 'Get the status of the cluster',
-    query: { consistency: unused, cell },
+    query: { consistency: ignoredField, cell },
     response: { description: 'The cluster as this node sees it.', json: 'clusterStatus' },
   },
   getClusterHistory: {
-    ...status,
+    ...statusDefaults,
     path: '/api/v1/cluster/history',
     summary: 'Get the recent history of the cluster',
-    query: { consistency: unused, cell },
+    query: { consistency: ignoredField, cell },
     response: { description: 'The last ten minutes, as this node observed them.', json: 'clusterHistory' },
   },
   getDigest: {
-    ...status,
+    ...statusDefaults,
     path: '/api/v1/cluster/digest',
     summary: 'Get checksums of the data of a node, to compare replicas',
     requiresAllServices: scopeReasons.digest,
@@ -82,20 +85,20 @@ export const adminRoutes = {
       index: field(logIndexSchema, 'The last log entry that the checksums cover.', (value) =>
         parseLogIndex(value, 'index must be the index of a log entry: ask for example with ?index=42'),
       ),
-      consistency: unused,
+      consistency: ignoredField,
       cell,
     },
     response: { description: 'Checksums that are equal on all healthy replicas.', json: 'digest' },
   },
   addMember: {
-    ...change,
+    ...adminWriteDefaults,
     path: '/api/v1/cluster/members',
     summary: 'Add or replace a member',
     body: bodies.newMember,
     response: { description: 'The new configuration.', json: 'membership' },
   },
   removeMember: {
-    ...change,
+    ...adminWriteDefaults,
     method: 'DELETE',
     path: '/api/v1/cluster/members/:id',
     summary: 'Remove a member',
@@ -104,20 +107,20 @@ export const adminRoutes = {
       configurationIndex: field(logIndexSchema.optional(), bodies.descriptions.configurationIndex, (value) =>
         value === undefined ? null : bodies.parseConfigurationIndex(Number(value)),
       ),
-      force: booleanOption('force'),
+      force: createBooleanField('force'),
       cell,
     },
     response: { description: 'The new configuration.', json: 'membership' },
   },
   transferLeadership: {
-    ...change,
+    ...adminWriteDefaults,
     path: '/api/v1/cluster/leader',
     summary: 'Transfer leadership to another node',
     body: bodies.successor,
     response: { description: 'The new leader.', json: 'leader' },
   },
   requestStopPermit: {
-    ...change,
+    ...adminWriteDefaults,
     path: '/api/v1/cluster/ok-to-stop',
     summary: 'Check whether a node can stop without a loss of quorum',
     // Clients poll this route, and it changes no data.
@@ -126,21 +129,21 @@ export const adminRoutes = {
     response: { description: 'Whether the node may stop.', json: 'stopPermit' },
   },
   changeMode: {
-    ...change,
+    ...adminWriteDefaults,
     path: '/api/v1/cluster/mode',
     summary: 'Switch between the modes cp and ap',
     body: bodies.modeChange,
     response: { description: 'The mode after the switch.', json: 'modeStatus' },
   },
   changeArchive: {
-    ...change,
+    ...adminWriteDefaults,
     path: '/api/v1/cluster/archive',
     summary: 'Skip an archive file that cannot be written, or stop archiving',
     body: bodies.archiveChange,
     response: { description: 'The status of the archive after the change.', json: 'optionalArchiveStatus' },
   },
   verifyArchive: {
-    ...status,
+    ...statusDefaults,
     path: '/api/v1/cluster/archive/verification',
     summary: 'Verify archive files against the checksums in the log',
     requiresAllServices: scopeReasons.archiveFiles,
@@ -153,13 +156,13 @@ export const adminRoutes = {
           throw badRequest('after is not the start of a page: take it from `next` of the previous page');
         },
       },
-      consistency: unused,
+      consistency: ignoredField,
       cell,
     },
     response: { description: 'The result of a few seconds of verification.', json: 'verificationPage' },
   },
   acceptArchiveFile: {
-    ...change,
+    ...adminWriteDefaults,
     path: '/api/v1/cluster/archive/accept',
     summary: 'Inspect an archive file, or accept one that differs from the log',
     requiresAllServices: scopeReasons.archiveFiles,
@@ -167,7 +170,7 @@ export const adminRoutes = {
     response: { description: 'The recorded and the stored state of the file.', json: 'fileInspection' },
   },
   downloadArchiveJournal: {
-    ...adminRead,
+    ...adminReadDefaults,
     path: '/api/v1/cluster/archive/journal',
     summary: 'Download the archive journal for a backup',
     requiresAllServices: scopeReasons.wholeTraces,
@@ -175,16 +178,16 @@ export const adminRoutes = {
     response: { description: 'The journal, in the format of `quorate backup`.', binary: octetStream },
   },
   previewArchiveTakeOver: {
-    ...adminRead,
+    ...adminReadDefaults,
     path: '/api/v1/cluster/archive/take-over',
     summary: 'Preview a take-over of the archive',
     requiresAllServices: scopeReasons.wholeTraces,
-    query: { acceptLoss: booleanOption('acceptLoss'), inPlace: booleanOption('inPlace'), cell },
+    query: { acceptLoss: createBooleanField('acceptLoss'), inPlace: createBooleanField('inPlace'), cell },
     skipsParameterCheck: true,
     response: { description: 'What a take-over would change.', json: 'takeOverPreview' },
   },
   takeOverArchive: {
-    ...change,
+    ...adminWriteDefaults,
     path: '/api/v1/cluster/archive/take-over',
     summary: 'Make a restored or recovered cluster the owner of the archive',
     requiresAllServices: scopeReasons.wholeTraces,
@@ -192,8 +195,8 @@ export const adminRoutes = {
     response: { description: 'The status of the archive after the take-over.', json: 'optionalArchiveStatus' },
   },
   listHolds: {
-    ...adminRead,
-    ...holds,
+    ...adminReadDefaults,
+    ...holdDefaults,
     path: '/api/v1/cluster/holds',
     summary: 'List legal holds',
     audit: notAudited,
@@ -202,8 +205,8 @@ export const adminRoutes = {
     response: { description: 'All holds.', json: 'holdList' },
   },
   placeHold: {
-    ...change,
-    ...holds,
+    ...adminWriteDefaults,
+    ...holdDefaults,
     path: '/api/v1/cluster/holds',
     summary: 'Place a legal hold on a trace',
     query: {
@@ -218,7 +221,7 @@ export const adminRoutes = {
     response: { description: 'The holds on the trace.', json: 'holdList' },
   },
   releaseHold: {
-    ...holds,
+    ...holdDefaults,
     method: 'DELETE',
     role: 'admin',
     path: '/api/v1/cluster/holds/:traceId',
@@ -237,7 +240,7 @@ export const adminRoutes = {
     response: { description: 'The remaining holds on the trace.', json: 'holdList' },
   },
   getCheckpoint: {
-    ...adminRead,
+    ...adminReadDefaults,
     path: '/api/v1/cluster/checkpoint',
     summary: 'Get a checkpoint of the archive for an auditor',
     gateway: 'fan-out',
@@ -246,7 +249,7 @@ export const adminRoutes = {
     response: { description: 'A checkpoint against which proofs can be verified.', json: 'checkpoint' },
   },
   proveTrace: {
-    ...adminRead,
+    ...adminReadDefaults,
     path: '/api/v1/cluster/proofs/:traceId',
     summary: 'Get a Merkle proof that a trace is in the archive',
     requiresAllServices: scopeReasons.proof,
@@ -257,15 +260,15 @@ export const adminRoutes = {
     response: { description: 'The proof, and what it does not cover.', json: 'traceProof' },
   },
   downloadLog: {
-    ...backup,
+    ...backupDefaults,
     path: '/api/v1/log',
     summary: 'Download the committed log for a backup',
     query: {
-      after: optionalLogIndex(
+      after: optionalLogIndexField(
         'Return the entries after this log index. By default, the response starts at the oldest retained entry.',
         () => '`after` is not the index of a log entry: give a whole number, or leave it out',
       ),
-      consistency: unused,
+      consistency: ignoredField,
       cell,
     },
     response: {
@@ -278,14 +281,14 @@ export const adminRoutes = {
     },
   },
   downloadTombstones: {
-    ...backup,
+    ...backupDefaults,
     path: '/api/v1/deletions/traces',
     summary: 'Download the IDs of all deleted traces for a backup',
     query: { consistency, cell },
     response: { description: 'The deleted traces, in the format of `quorate backup`.', binary: octetStream },
   },
   previewDeletion: {
-    ...deletions,
+    ...deletionDefaults,
     method: 'POST',
     path: '/api/v1/deletions/found',
     summary: 'Count the traces that a deletion would remove',
@@ -300,7 +303,7 @@ export const adminRoutes = {
     },
   },
   deleteTraces: {
-    ...deletions,
+    ...deletionDefaults,
     method: 'POST',
     path: '/api/v1/deletions',
     summary: 'Permanently delete traces',
@@ -319,30 +322,30 @@ export const adminRoutes = {
     response: { description: 'The deletion. Its traces are already hidden from all reads.', json: 'deletionResult' },
   },
   listDeletions: {
-    ...deletions,
+    ...deletionDefaults,
     method: 'GET',
     path: '/api/v1/deletions',
     summary: 'List deletions and their progress',
     audit: notAudited,
-    query: { consistency: unused },
+    query: { consistency: ignoredField },
     response: { description: 'All deletions.', json: 'deletionList' },
   },
   getDeletion: {
-    ...deletions,
+    ...deletionDefaults,
     method: 'GET',
     path: '/api/v1/deletions/:number',
     summary: 'Get the progress of a deletion',
     audit: notAudited,
-    params: { number: pathSegment('The number of the deletion.') },
-    query: { consistency: unused },
+    params: { number: pathSegmentField('The number of the deletion.') },
+    query: { consistency: ignoredField },
     response: { description: 'The deletion.', json: 'deletion' },
   },
   getDeletionPermission: {
-    ...status,
+    ...statusDefaults,
     path: '/api/v1/deletions/allowed',
     summary: 'Check whether the client may delete traces',
     gateway: 'merge',
-    query: { consistency: unused },
+    query: { consistency: ignoredField },
     response: { description: 'The permission of the client.', json: 'deletionPermission' },
   },
 } as const satisfies Record<string, Route>;

@@ -27,7 +27,7 @@ export const optionalString = z.string().optional();
 export const optionalBoolean = z.boolean().default(false);
 export const logIndexSchema = z.int().min(0);
 
-export const pathSegment = (description: string): Field<string> => field(z.string(), description, String);
+export const pathSegmentField = (description: string): Field<string> => field(z.string(), description, String);
 
 /** A string parameter. Its value is null if it is absent. */
 export const stringField = (description: string): Field<string | null> => ({
@@ -68,7 +68,7 @@ export const strictBooleanField = (defaultValue: boolean, description: string): 
     throw badRequest(`${name} must be true or false: correct it, or leave it out`);
   });
 
-export const positiveInteger = (defaultValue: number, max: number, description: string): Field<number> => ({
+export const positiveIntegerField = (defaultValue: number, max: number, description: string): Field<number> => ({
   schema: z.int().min(1).max(max).default(defaultValue).describe(description),
   parse: (source, name) => {
     const value = getRawParameter(source, name);
@@ -79,7 +79,7 @@ export const positiveInteger = (defaultValue: number, max: number, description: 
 });
 
 /** A log index parameter. Its value is null if it is absent. */
-export const optionalLogIndex = (description: string, formatError: (value: unknown) => string) =>
+export const optionalLogIndexField = (description: string, formatError: (value: unknown) => string) =>
   field(logIndexSchema.optional(), description, (value) =>
     value === undefined ? null : parseLogIndex(value, formatError(value)),
   );
@@ -88,7 +88,7 @@ export const optionalLogIndex = (description: string, formatError: (value: unkno
  * A parameter that is accepted but ignored, because clients send it to a whole family of routes, as the web UI does
  * with `consistency`.
  */
-export const unused: Field<undefined> = { schema: optionalString, parse: () => undefined, isUnused: true };
+export const ignoredField: Field<undefined> = { schema: optionalString, parse: () => undefined, isUnused: true };
 
 export const traceId = field(
   z.string(),
@@ -113,22 +113,22 @@ export const timeFormats =
   'Accepts RFC 3339, a relative time such as `now-1h`, or Unix time in seconds, milliseconds, microseconds or nanoseconds.';
 
 /** Nanoseconds since the Unix epoch. Null if absent or empty. */
-const time = (description: string): Field<bigint | null> =>
+const timeField = (description: string): Field<bigint | null> =>
   field(optionalString, `${description} ${timeFormats}`, (value, name, nowMs) => parseOptionalTime(name, value, nowMs));
 
 /** The parameters of routes that cover a time range. */
 export const timeRange = {
   consistency,
-  from: time('The start of the time range. Defaults to one hour before its end.'),
-  to: time('The end of the time range. Defaults to now.'),
-  step: unused,
+  from: timeField('The start of the time range. Defaults to one hour before its end.'),
+  to: timeField('The end of the time range. Defaults to now.'),
+  step: ignoredField,
 };
 
 /** The parameters of routes that search for traces. */
 export const searchRange = {
   ...timeRange,
-  from: time('Only spans that started at or after this time match. By default, there is no lower bound.'),
-  to: time('Only spans that started up to this time match. By default, there is no upper bound.'),
+  from: timeField('Only spans that started at or after this time match. By default, there is no lower bound.'),
+  to: timeField('Only spans that started up to this time match. By default, there is no upper bound.'),
 };
 
 /** The parameters of routes that return time series. */

@@ -33,7 +33,7 @@ const errorReferences = Object.fromEntries(
   errorStatuses.map((status) => [status, { $ref: `#/components/responses/Error${status}` }]),
 );
 
-/** The tag of a route is that of the first matching path. */
+/** Each route gets the first tag whose `paths` pattern matches its path. */
 const tags = [
   {
     name: 'Archive',
@@ -125,7 +125,10 @@ const toSchemaRef = (name: SchemaName): object => ({ $ref: `#/components/schemas
 
 function buildResponse({ description, json, eventBatch, lines, events, binary, headers = {} }: RouteResponse): object {
   // OpenAPI 3.1 cannot describe the items of a stream. An extension refers to the schema of one line or event.
-  const stream = (name: SchemaName): object => ({ schema: { type: 'string' }, 'x-item-schema': toSchemaRef(name) });
+  const buildStreamContent = (name: SchemaName): object => ({
+    schema: { type: 'string' },
+    'x-item-schema': toSchemaRef(name),
+  });
   return {
     description,
     headers: Object.fromEntries(
@@ -134,8 +137,8 @@ function buildResponse({ description, json, eventBatch, lines, events, binary, h
     content: {
       ...(json !== undefined && { 'application/json': { schema: toSchemaRef(json) } }),
       ...(eventBatch !== undefined && { 'application/cloudevents-batch+json': { schema: toSchemaRef(eventBatch) } }),
-      ...(lines !== undefined && { 'application/x-ndjson': stream(lines) }),
-      ...(events !== undefined && { 'text/event-stream': stream(events) }),
+      ...(lines !== undefined && { 'application/x-ndjson': buildStreamContent(lines) }),
+      ...(events !== undefined && { 'text/event-stream': buildStreamContent(events) }),
       ...(binary !== undefined && { [binary]: { schema: binarySchema } }),
     },
   };

@@ -23,10 +23,10 @@ import {
   booleanField,
   nodeHeader,
   optionalBoolean,
-  optionalLogIndex,
+  optionalLogIndexField,
   optionalString,
-  pathSegment,
-  positiveInteger,
+  pathSegmentField,
+  positiveIntegerField,
   q,
   readHeaders,
   searchRange,
@@ -37,7 +37,7 @@ import {
   timeSeries,
   traceId,
   trueOnlyField,
-  unused,
+  ignoredField,
 } from './fields.ts';
 import type { Route } from './route.ts';
 
@@ -46,13 +46,13 @@ const maxColumns = 8;
 const maxMatchingSpans = 1_000;
 const maxHops = 10;
 
-const read = { method: 'GET', role: 'read', gateway: 'merge' } as const;
+const readDefaults = { method: 'GET', role: 'read', gateway: 'merge' } as const;
 /** Streams are not traced, because the span of a request that follows the log would itself be an event. */
-const stream = { ...read, audit: { isTraced: false } } as const;
+const streamDefaults = { ...readDefaults, audit: { isTraced: false } } as const;
 
-const service = pathSegment('The name of the service.');
+const service = pathSegmentField('The name of the service.');
 const serviceFilter = stringField('Include only the spans of this service.');
-const listLimit = positiveInteger(100, 1_000, 'The maximum number of results.');
+const listLimit = positiveIntegerField(100, 1_000, 'The maximum number of results.');
 /** Read by `getEventCursor` instead of the parser, because the `Last-Event-ID` header takes precedence. */
 const eventCursor = stringField(
   'Resume after the event with this ID, or start at the oldest retained entry with `0`. By default, only new spans are reported. The `Last-Event-ID` header takes precedence.',
@@ -60,13 +60,13 @@ const eventCursor = stringField(
 
 export const readRoutes = {
   getTrace: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/traces/:traceId',
     summary: 'Get a trace by its ID',
     params: { traceId },
     query: {
       after: field(optionalString, 'The page cursor from the `Link` header of the previous page.', parseTraceCursor),
-      asOf: optionalLogIndex(
+      asOf: optionalLogIndexField(
         'Return the trace as it was at this log index, taken from an earlier `Quorate-Applied-Index` header.',
         (value) =>
           `asOf ${JSON.stringify(value).slice(0, 64)} is not an entry of the log: take it from the header Quorate-Applied-Index of an earlier answer`,
@@ -85,7 +85,7 @@ export const readRoutes = {
     },
   },
   searchTraces: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/traces',
     summary: 'Search for traces',
     query: {
@@ -112,7 +112,7 @@ export const readRoutes = {
       matching: field(
         z.int().min(1).max(maxMatchingSpans).optional(),
         'Add up to this many matching spans to each trace.',
-        parseMatching,
+        parseMatchingSpanLimit,
       ),
       turns: booleanField('Add a summary of what an AI agent did to each trace.'),
       archive: strictBooleanField(false, 'Also search the archive, which takes longer.'),
@@ -127,14 +127,14 @@ export const readRoutes = {
     },
   },
   estimateArchiveSearch: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/traces/archived',
     summary: 'Estimate how much of the archive a search would read',
-    query: { q, ...searchRange, consistency: unused },
+    query: { q, ...searchRange, consistency: ignoredField },
     response: { description: 'The archive files in the time range of the search.', json: 'archiveEstimate' },
   },
   compareTraces: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/traces/differences',
     summary: 'Find what distinguishes slow, failed or matching traces from others',
     query: {
@@ -153,7 +153,7 @@ export const readRoutes = {
     response: { description: 'The distinguishing conditions.', json: 'traceComparison', headers: readHeaders },
   },
   getSpanHistogram: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/traces/histogram',
     summary: 'Count matching spans by time and duration',
     query: { q, ...timeSeries },
@@ -165,7 +165,7 @@ export const readRoutes = {
     },
   },
   groupSpans: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/groups',
     summary: 'Group matching spans by a field or an attribute',
     query: {
@@ -178,14 +178,14 @@ export const readRoutes = {
           getRequiredParameter(source, name, 'a field such as service, or an attribute such as tenant.id'),
       },
       q,
-      limit: positiveInteger(100, limits.statisticsSeriesMax, 'The maximum number of groups.'),
+      limit: positiveIntegerField(100, limits.statisticsSeriesMax, 'The maximum number of groups.'),
       ...durationRange,
       ...timeSeries,
     },
     response: { description: 'A time series for each group.', json: 'spanGroups', headers: readHeaders },
   },
   listTurns: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/turns',
     summary: 'Read matching traces as the turns of an AI conversation',
     query: {
@@ -197,7 +197,7 @@ export const readRoutes = {
     response: { description: 'A page of turns, oldest first.', json: 'turnPage', headers: readHeaders },
   },
   getUsage: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/usage',
     summary: 'Get the token usage and cost of AI agents',
     query: {
@@ -214,7 +214,7 @@ export const readRoutes = {
     response: { description: 'The usage of each group and model.', json: 'usageReport', headers: readHeaders },
   },
   getPrices: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/prices',
     summary: 'Get the token prices of AI models',
     query: {
@@ -226,12 +226,12 @@ export const readRoutes = {
           throw badRequest('the parameter model is missing: give the name of a model, or several');
         },
       },
-      consistency: unused,
+      consistency: ignoredField,
     },
     response: { description: 'The prices from the `--prices` file.', json: 'priceList' },
   },
   getLatencyBaseline: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/usual',
     summary: 'Get the typical latency of the operations that a query covers',
     query: {
@@ -248,7 +248,7 @@ export const readRoutes = {
     response: { description: 'The latency distribution of each operation.', json: 'baseline', headers: readHeaders },
   },
   listServices: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/services',
     summary: 'List services with their request rate, errors and latency',
     query: {
@@ -262,7 +262,7 @@ export const readRoutes = {
     },
   },
   getServiceRates: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/services/:service/red',
     summary: 'Get the rate, errors and duration (RED metrics) of a service',
     params: { service },
@@ -276,7 +276,7 @@ export const readRoutes = {
     response: { description: 'The time series of the service.', json: 'callRates', headers: readHeaders },
   },
   listOperations: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/services/:service/operations',
     summary: 'List the operations of a service',
     params: { service },
@@ -284,17 +284,17 @@ export const readRoutes = {
     response: { description: 'The operations, busiest first.', json: 'operationList', headers: readHeaders },
   },
   listAttributes: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/attributes',
     summary: 'List attribute names',
     query: { service: serviceFilter, ...timeRange },
     response: { description: 'The attributes and their types.', json: 'attributeList', headers: readHeaders },
   },
   listAttributeValues: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/attributes/:key/values',
     summary: 'List the values of an attribute',
-    params: { key: pathSegment('The name of the attribute.') },
+    params: { key: pathSegmentField('The name of the attribute.') },
     query: {
       service: serviceFilter,
       prefix: stringField('Include only values that start with this string.'),
@@ -304,7 +304,7 @@ export const readRoutes = {
     response: { description: 'The values, most frequent first.', json: 'attributeValueList', headers: readHeaders },
   },
   suggestConditions: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/conditions',
     summary: 'Suggest query conditions for a search term',
     query: {
@@ -315,12 +315,12 @@ export const readRoutes = {
     response: { description: 'The suggested conditions.', json: 'conditionList', headers: readHeaders },
   },
   getServiceMap: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/map',
     summary: 'Get the service dependency map',
     query: {
       at: stringField('Return only the neighborhood of the node with this name.'),
-      hops: positiveInteger(1, maxHops, 'The radius of the neighborhood of `at`, in calls.'),
+      hops: positiveIntegerField(1, maxHops, 'The radius of the neighborhood of `at`, in calls.'),
       addresses: strictBooleanField(
         true,
         'If false, return only the calls whose callers record no address, and ignore `at` and `hops`. Gateways use this.',
@@ -330,14 +330,14 @@ export const readRoutes = {
     response: { description: 'The nodes and edges of the map.', json: 'serviceMap', headers: readHeaders },
   },
   listChanges: {
-    ...read,
+    ...readDefaults,
     path: '/api/v1/changes',
     summary: 'List changes in error rate, latency and call count during the last three hours',
     query: { consistency },
     response: { description: 'The detected changes.', json: 'changeList', headers: nodeHeader },
   },
   followEvents: {
-    ...stream,
+    ...streamDefaults,
     path: '/api/v1/events',
     summary: 'Follow committed blocks of spans as CloudEvents',
     query: {
@@ -359,7 +359,7 @@ export const readRoutes = {
         `How long a batch request waits for its first event, such as \`10s\`. At most ${limits.eventWaitMsMax / 1_000}s. By default, it does not wait.`,
         parseTimeoutMs,
       ),
-      consistency: unused,
+      consistency: ignoredField,
     },
     response: {
       description:
@@ -370,10 +370,10 @@ export const readRoutes = {
     },
   },
   tailTraces: {
-    ...stream,
+    ...streamDefaults,
     path: '/api/v1/tail',
     summary: 'Follow matching traces as their spans arrive',
-    query: { q, after: eventCursor, consistency: unused },
+    query: { q, after: eventCursor, consistency: ignoredField },
     response: {
       description: 'An endless stream, as server-sent events or over a WebSocket.',
       events: 'tailMessage',
@@ -409,7 +409,7 @@ function parseSearchLimit(value: unknown): number {
 }
 
 /** Returns 0 if no spans are requested. */
-function parseMatching(value: unknown): number {
+function parseMatchingSpanLimit(value: unknown): number {
   const count = value === undefined || value === '' ? 0 : parseCount(value, maxMatchingSpans);
   if (count !== null) return count;
   throw badRequest(`matching must be a number of spans from 1 to ${maxMatchingSpans}`);

@@ -46,7 +46,7 @@ const queryEquivalents: Readonly<Record<string, string>> = {
 
 const normalizeName = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '');
 
-/** Shorter names are within one typo of too many others, such as the cache buster `t` of `to`. */
+/** Shorter names are within one typo of too many parameters: for example, the cache buster `t` resembles `to`. */
 const minTypoCheckLength = 3;
 const maxListedNames = 16;
 
@@ -56,18 +56,18 @@ export function checkQueryParameters(server: FastifyInstance): void {
     const route = routeOptions.config.declaration;
     if (route?.method !== 'GET' || route.skipsParameterCheck === true) return;
     const names = Object.keys(route.query ?? {});
-    const unknown = Object.keys(query as object)
+    const unknownNames = Object.keys(query as object)
       .filter((name) => !names.includes(name) && !ignoredPattern.test(name))
       .map((name) => name.slice(0, 64).toWellFormed());
-    for (const name of unknown) {
+    for (const name of unknownNames) {
       const correction = suggestCorrection(normalizeName(name), names);
       if (correction !== null)
         throw badRequest(`${route.path} has no parameter ${JSON.stringify(name)}: ${correction}`);
     }
-    if (unknown.length > 0)
+    if (unknownNames.length > 0)
       void reply.header(
         'quorate-ignored-parameters',
-        unknown.slice(0, maxListedNames).map(encodeURIComponent).join(', '),
+        unknownNames.slice(0, maxListedNames).map(encodeURIComponent).join(', '),
       );
   });
 }

@@ -27,7 +27,7 @@ export async function zipkinIngestRoutes(
       if (coding === undefined)
         throw new QuorateError('unsupported-media-type', `Content-Encoding must be one of ${codingNames}, or none`);
       const isProtobuf = headers['content-type']?.startsWith('application/x-protobuf') === true;
-      let totalSpans = 0;
+      let totalSpanCount = 0;
       const { mode, rejectedSpans, message } = await intake.ingest({
         protocol: 'http',
         encoding: isProtobuf ? 'protobuf' : 'json',
@@ -36,19 +36,19 @@ export async function zipkinIngestRoutes(
         principal,
         translate: async (body) => {
           const translated = await executor.run(translateZipkinSpans(body, isProtobuf, clock.nowMs()));
-          totalSpans = translated.spanCount + translated.rejected.count;
+          totalSpanCount = translated.spanCount + translated.rejected.count;
           return translated;
         },
       });
       // Zipkin has no partial success, and a reporter drops its whole batch on a 400, so fail only if every span was
       // rejected. Reporters ignore the body of a 202; it is there for humans.
-      if (rejectedSpans > 0 && rejectedSpans >= totalSpans) throw badRequest(message);
+      if (rejectedSpans > 0 && rejectedSpans >= totalSpanCount) throw badRequest(message);
       void reply.code(202).header('quorate-mode', mode);
       if (rejectedSpans === 0)
         return await (message === '' ? reply.send() : reply.type('text/plain').send(`${message}\n`));
       return await reply
         .type('text/plain')
-        .send(`${rejectedSpans} of ${totalSpans} spans were not stored: ${message}\n`);
+        .send(`${rejectedSpans} of ${totalSpanCount} spans were not stored: ${message}\n`);
     } catch (error) {
       discardBody(raw, limits.requestBytesMax);
       throw error;

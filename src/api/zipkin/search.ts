@@ -8,7 +8,7 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import type { SpanCondition, StringTest, TraceCondition } from '../../query/language/query.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import { anySpan, withSpanPredicate } from '../jaeger/search.ts';
+import { anySpanCondition, withSpanPredicate } from '../jaeger/search.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import type { Listings } from '../query/listings.ts';
 import { type RawParameters, getPositiveParameter, getStringParameter } from '../query/parameters.ts';
@@ -37,7 +37,7 @@ export async function parseZipkinSearch(
   const endMs = getPositiveParameter(query, 'endTs') ?? Math.floor(nowMs);
   const fromMs = Math.max(0, endMs - (getPositiveParameter(query, 'lookback') ?? dayMs));
   const limit = getPositiveParameter(query, 'limit') ?? defaultLimit;
-  const duration: SpanCondition[] = [
+  const durationConditions: SpanCondition[] = [
     ...(minUs === null ? [] : [{ kind: 'duration', compare: '>=', ns: BigInt(minUs) * nsPerUs } as const]),
     ...(maxUs === null ? [] : [{ kind: 'duration', compare: '<=', ns: BigInt(maxUs) * nsPerUs } as const]),
   ];
@@ -45,21 +45,23 @@ export async function parseZipkinSearch(
     parseNameFilter(query, key),
   );
   const criteria: SpanCondition[] = [
-    ...(name == null ? [] : [{ kind: 'operation', test: equalsIgnoringCase(name) } as const]),
-    ...(remote == null ? [] : [{ kind: 'attribute', key: 'peer.service', test: equalsIgnoringCase(remote) } as const]),
-    ...(duration.length === 0 ? [] : [{ kind: 'and', of: duration } as const]),
+    ...(name == null ? [] : [{ kind: 'operation', test: buildCaseInsensitiveTest(name) } as const]),
+    ...(remote == null
+      ? []
+      : [{ kind: 'attribute', key: 'peer.service', test: buildCaseInsensitiveTest(remote) } as const]),
+    ...(durationConditions.length === 0 ? [] : [{ kind: 'and', of: durationConditions } as const]),
     ...parseAnnotationQuery(query),
   ];
-  const serviceConditions = service == null ? [] : [await matchService(service, listings)];
-  const matchOneSpan = (spans: readonly SpanCondition[]): TraceCondition => ({
+  const serviceConditions = service == null ? [] : [await buildServiceCondition(service, listings)];
+  const requireOneSpan = (spans: readonly SpanCondition[]): TraceCondition => ({
     kind: 'some',
     spans: { kind: 'and', of: spans },
   });
   return {
     traces:
       criteria.length < 2
-        ? matchOneSpan([...serviceConditions, ...criteria])
-        : { kind: 'and', of: criteria.map((criterion) => matchOneSpan([...serviceConditions, criterion])) },
+        ? requireOneSpan([...serviceConditions, ...criteria])
+        : { kind: 'and', of: criteria.map((criterion) => requireOneSpan([...serviceConditions, criterion])) },
     // Zipkin compares times at microsecond precision.
     time: { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(endMs) * nsPerMs + nsPerUs - 1n },
     limit,
@@ -95,15 +97,15 @@ function parseNameFilter(query: RawParameters, name: string): string | null {
 }
 
 /** Matches every stored spelling of the service name, because the index is case-sensitive. */
-async function matchService(service: string, listings: Listings): Promise<SpanCondition> {
-  const stored = (await listings.services()).filter((name) => name.toLowerCase() === service);
+async function buildServiceCondition(service: string, listings: Listings): Promise<SpanCondition> {
+  const storedNames = (await listings.services()).filter((name) => name.toLowerCase() === service);
   return {
     kind: 'or',
-    of: [...new Set([service, ...stored])].map((text) => ({ kind: 'service', test: { kind: 'equals', text } })),
+    of: [...new Set([service, ...storedNames])].map((text) => ({ kind: 'service', test: { kind: 'equals', text } })),
   };
 }
 
-const equalsIgnoringCase = (text: string): Extract<StringTest, { kind: 'pattern' }> => ({
+const buildCaseInsensitiveTest = (text: string): Extract<StringTest, { kind: 'pattern' }> => ({
   kind: 'pattern',
   pattern: `(?i)^${text.replaceAll(/[\\^$.+*?()[\]{}|]/g, String.raw`\$&`)}$`,
 });
@@ -125,13 +127,13 @@ function parseAnnotationQuery(query: RawParameters): SpanCondition[] {
       };
       const status = parseStatusTag(key, text);
       if (status !== null) return { kind: 'or', of: [attribute, { kind: 'status', value: status }] };
-      return text === null ? { kind: 'or', of: [attribute, matchAnnotation(key)] } : attribute;
+      return text === null ? { kind: 'or', of: [attribute, buildAnnotationCondition(key)] } : attribute;
     });
 }
 
 /** Annotations are not indexed, so matching one requires decoding the span. */
-const matchAnnotation = (value: string): SpanCondition =>
-  withSpanPredicate(anySpan, ({ events }) =>
+const buildAnnotationCondition = (value: string): SpanCondition =>
+  withSpanPredicate(anySpanCondition, ({ events }) =>
     events.some((event) => event.name === value || formatAnnotation(event) === value),
   );
 

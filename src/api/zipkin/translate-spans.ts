@@ -154,9 +154,11 @@ function toOtlpSpan(span: JsonObject, nowMs: number): JsonObject {
     timeNs: parseTimeNs(annotation, 'timestamp'),
     value: getStringField(annotation, 'value'),
   }));
-  const times = [parseTimeNs(span, 'timestamp'), ...annotations.map(({ timeNs }) => timeNs)].filter((ns) => ns > 0n);
-  const start = times[0] ?? BigInt(Math.floor(nowMs)) * nsPerMs;
-  const end = start + parseTimeNs(span, 'duration');
+  const timestampsNs = [parseTimeNs(span, 'timestamp'), ...annotations.map(({ timeNs }) => timeNs)].filter(
+    (ns) => ns > 0n,
+  );
+  const startNs = timestampsNs[0] ?? BigInt(Math.floor(nowMs)) * nsPerMs;
+  const endNs = startNs + parseTimeNs(span, 'duration');
   const tags = Object.entries(getObjectField(span, 'tags')).map(
     ([key, value]) => [key, stringifyValue(value)] as const,
   );
@@ -169,8 +171,8 @@ function toOtlpSpan(span: JsonObject, nowMs: number): JsonObject {
     ...(parentSpanId === '' || parentSpanId === spanId ? {} : { parentSpanId }),
     name: getStringField(span, 'name'),
     ...(kind === undefined ? {} : { kind }),
-    startTimeUnixNano: String(start),
-    endTimeUnixNano: String(end > maxTimeNs ? maxTimeNs : end),
+    startTimeUnixNano: String(startNs),
+    endTimeUnixNano: String(endNs > maxTimeNs ? maxTimeNs : endNs),
     attributes: [
       ...tags.map(([key, value]) => createStringAttribute(key, value)),
       ...toEndpointAttributes(getObjectField(span, 'localEndpoint'), 'net.host'),

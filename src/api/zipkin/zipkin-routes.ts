@@ -52,14 +52,16 @@ export async function zipkinRoutes(
   );
   server.get<CompatibilityRequest>('/api/v2/spans', readRoute, async ({ query, principal }, reply) => {
     const listings = createListings(principal, reply);
-    const stored = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
-    const operations = await Promise.all(stored.map((service) => listings.operations(service)));
+    const storedNames = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
+    const operations = await Promise.all(storedNames.map((service) => listings.listOperations(service)));
     return normalizeNames(operations.flat().map(({ name }) => name));
   });
   server.get<CompatibilityRequest>('/api/v2/remoteServices', readRoute, async ({ query, principal }, reply) => {
     const listings = createListings(principal, reply);
-    const stored = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
-    return normalizeNames((await Promise.all(stored.map((service) => listings.remoteServices(service)))).flat());
+    const storedNames = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
+    return normalizeNames(
+      (await Promise.all(storedNames.map((service) => listings.listRemoteServices(service)))).flat(),
+    );
   });
   server.get<CompatibilityRequest>('/api/v2/autocompleteKeys', readRoute, async ({ principal }, reply) =>
     createListings(principal, reply).attributes(),
@@ -72,7 +74,7 @@ export async function zipkinRoutes(
     const toMs = getPositiveParameter(query, 'endTs');
     if (toMs === null) throw badRequest('the parameter endTs is missing');
     const fromMs = toMs - (getPositiveParameter(query, 'lookback') ?? dayMs);
-    const links = await createListings(principal, reply).dependencies(Math.max(0, fromMs), toMs);
+    const links = await createListings(principal, reply).listDependencies(Math.max(0, fromMs), toMs);
     return links.map(({ parent, child, calls, errors }) => ({
       parent: parent.toLowerCase(),
       child: child.toLowerCase(),

@@ -14,7 +14,7 @@ import {
   sendOverWebSocket,
   formatServerSentEvents,
   type StreamUpdate,
-  wantsEventStream,
+  acceptsEventStream,
 } from '../../api/query/event-stream.ts';
 import { toTraceOverview } from '../../api/query/search-routes.ts';
 import { createRouter } from '../../api/v1/route.ts';
@@ -73,7 +73,7 @@ export async function federatedEventRoutes(
       signal: AbortSignal.any([createDisconnectSignal(reply), stopping.signal]),
       transform: async (json: string) => json,
     };
-    if (wantsEventStream(request) || isUpgrade(request.raw)) return follow(request, reply, cells, subscription);
+    if (acceptsEventStream(request) || isUpgrade(request.raw)) return follow(request, reply, cells, subscription);
     const { events, cursors } = await pollEvents(cells, await resolveCursors(request, cells), subscription, timeoutMs);
     if (stopping.signal.aborted) void reply.headers(connectionCloseHeader);
     void reply

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { Audit } from '../../../src/api/auth/audit.ts';
+import { AuditLog } from '../../../src/api/auth/audit.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
@@ -197,7 +197,7 @@ test('aggregates a flood of rejections into a bounded number of lines with count
       return () => undefined;
     },
   };
-  const audit = new Audit({ clock, logger: { info: (fields) => void lines.push(fields as AuditLine) } });
+  const audit = new AuditLog({ clock, logger: { info: (fields) => void lines.push(fields as AuditLine) } });
   const rejectRequest = (address: string): void =>
     expect(() =>
       audit.guard(

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { FastifyInstance, RouteOptions } from 'fastify';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ApiOptions } from '../../../src/api/api-options.ts';
-import { Audit } from '../../../src/api/auth/audit.ts';
+import { AuditLog } from '../../../src/api/auth/audit.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
 import type { Authorizer } from '../../../src/api/auth/authorizer.ts';
 import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
@@ -51,7 +51,7 @@ beforeAll(async () => {
   const stubs = { tls: null, archive: {}, store: {}, intake: {}, json: {} };
   const warnings = new ClientWarnings({ clock, logger });
   const ports = { http: 4318, grpc: 4317 };
-  const audit = new Audit({ clock, logger });
+  const audit = new AuditLog({ clock, logger });
   const deps = {
     authorizer: denyAllAuthorizer,
     audit,
@@ -67,7 +67,7 @@ beforeAll(async () => {
       await deviceRoutes(server, signInOptions);
       serveResourceMetadata(server, signInOptions.signIn);
     },
-    connectionAgeMs: () => 300_000,
+    getMaxConnectionAgeMs: () => 300_000,
     warnings,
     ports,
   };

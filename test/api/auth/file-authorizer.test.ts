@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, test } from 'vitest';
-import { gatewayHeader, type Principal, type RequestHead, type Role } from '../../../src/api/auth/authorizer.ts';
+import { gatewayHeader, type Principal, type RequestMetadata, type Role } from '../../../src/api/auth/authorizer.ts';
 import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { parseAuthFile } from '../../../src/config/auth-file.ts';
@@ -14,7 +14,7 @@ import { TestAuthority } from '../../support/certificates.ts';
 const sha256 = (token: string): string => createHash('sha256').update(token).digest('hex');
 /** Without an identity provider, `authorize` returns synchronously. */
 interface SyncAuthorizer extends FileAuthorizer {
-  authorize(request: RequestHead, role: Role): Principal;
+  authorize(request: RequestMetadata, role: Role): Principal;
 }
 const createAuthorizer = (file: object): SyncAuthorizer =>
   new FileAuthorizer(parseAuthFile(JSON.stringify(file)), {
@@ -22,7 +22,7 @@ const createAuthorizer = (file: object): SyncAuthorizer =>
     warnings: { warn: () => undefined },
     meters: new Meters(),
   }) as SyncAuthorizer;
-const createHead = (...authorization: string[]): RequestHead => ({
+const createHead = (...authorization: string[]): RequestMetadata => ({
   headers: authorization[0] === undefined ? {} : { authorization: authorization[0] },
   rawHeaders: authorization.flatMap((value) => ['Authorization', value]),
   socket: undefined,
@@ -81,7 +81,7 @@ describe('a client certificate', async () => {
   const serverOptions = { cert, key, ca: authority.certificate, requestCert: true, rejectUnauthorized: false };
 
   /** Returns the head of a request from a client whose certificate has the given names. */
-  async function createHeadWithCertificate(issuer: TestAuthority, names: readonly string[]): Promise<RequestHead> {
+  async function createHeadWithCertificate(issuer: TestAuthority, names: readonly string[]): Promise<RequestMetadata> {
     const server = createServer(serverOptions);
     await once(server.listen(0, '127.0.0.1'), 'listening');
     const keyPair = await issuer.issueClientCertificate('client', { names });

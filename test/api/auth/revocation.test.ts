@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import {
   type Claims,
   type User,
-  computeRights,
+  computePermissions,
   trimUserForSession,
   explainMissingRole,
 } from '../../../src/api/auth/users.ts';
@@ -48,7 +48,7 @@ describe.each([
   { credential: 'a session', toEffectiveUser: (user: User) => trimUserForSession(user, parseUserRules([groupGrant])) },
 ])('with $credential', ({ toEffectiveUser }) => {
   const listRoles = (user: User, entries: readonly object[]): string[] => [
-    ...computeRights(toEffectiveUser(user), parseUserRules(entries)).roles,
+    ...computePermissions(toEffectiveUser(user), parseUserRules(entries)).roles,
   ];
 
   test.each([

@@ -58,7 +58,7 @@ test('sends the webhook only the events that this node publishes', async () => {
   const meters = new Meters();
   const alerts = new ChangeAlerts({
     changes: { read: async () => ({ changes: [errorRateChange], looked: null, isReading: false, share: 1 }) },
-    notifier: {
+    publisher: {
       async *publish(changes) {
         for (const { service } of isLeader ? changes : []) yield { id: '1', json: service };
         // Events that were published before this failure must still be delivered.

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { Admission } from '../../../src/api/http/admission.ts';
+import { AdmissionController } from '../../../src/api/http/admission.ts';
 import {
   type ContentCoding,
   readBody,
@@ -31,7 +31,7 @@ function read(chunks: readonly Uint8Array[], options: ReadOptions = {}): Promise
 const zeros = (...lengths: number[]): Buffer[] => lengths.map((length) => Buffer.alloc(length));
 
 test('admits up to its budget, and again after a release', () => {
-  const admission = new Admission(100);
+  const admission = new AdmissionController(100);
   const first = admission.admit(60);
   expect(admission.admit(50)).toBeNull();
   expect(first?.grow(100)).toBe(true);
@@ -43,7 +43,7 @@ test('admits up to its budget, and again after a release', () => {
 });
 
 test('keeps half of the budget for other clients, but lets a single large request exceed that share', () => {
-  const admission = new Admission(100);
+  const admission = new AdmissionController(100);
   const [greedyClient, otherClient] = [{}, {}];
   const stalled = admission.admit(40, greedyClient);
   expect(admission.admit(11, greedyClient)).toBeNull();

@@ -77,7 +77,7 @@ describe('listening', () => {
       maxTotal: 9,
       meters: new Meters(),
     });
-    const address = await connections.listenAt({ host, port: 0 }, (bindAddress) =>
+    const address = await connections.listen({ host, port: 0 }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
     );
     expect(address).toEqual({ host, port: (server.address() as AddressInfo).port });
@@ -105,7 +105,7 @@ describe('listening', () => {
       maxTotal: 2,
       meters,
     });
-    const { host, port } = await connections.listenAt({ host: '127.0.0.1', port: 0 }, (bindAddress) =>
+    const { host, port } = await connections.listen({ host: '127.0.0.1', port: 0 }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
     );
     const sockets = Array.from({ length: 2 }, () => connect(port, host));
@@ -127,7 +127,7 @@ describe('listening', () => {
       maxTotal: 9,
       meters: new Meters(),
     });
-    const { port } = await connections.listenAt({ host: 'localhost', port: 0 }, (bindAddress) =>
+    const { port } = await connections.listen({ host: 'localhost', port: 0 }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
     );
     const socket = connect(port, '::1').resume().end();
@@ -147,7 +147,7 @@ describe('listening', () => {
       maxTotal: 9,
       meters: new Meters(),
     });
-    const listening = connections.listenAt({ host: 'localhost', port }, (bindAddress) =>
+    const listening = connections.listen({ host: 'localhost', port }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
     );
     await expect(listening).rejects.toMatchObject({ code: 'EADDRINUSE' });

@@ -1,8 +1,8 @@
 /** A fake JSON worker that returns the first chunk of a document, and throws on any other request. */
 import { parentPort } from 'node:worker_threads';
-import type { FromWorker, ToWorker } from '../../../src/api/json/json-messages.ts';
+import type { JsonWorkerResponse, JsonWorkerRequest } from '../../../src/api/json/json-messages.ts';
 
-parentPort?.on('message', (message: ToWorker) => {
+parentPort?.on('message', (message: JsonWorkerRequest) => {
   if (message.kind !== 'encode') throw new Error('planted failure');
   const bytes = Buffer.from('{"resourceSpans":[');
   parentPort?.postMessage(
@@ -10,7 +10,7 @@ parentPort?.on('message', (message: ToWorker) => {
       kind: 'chunk',
       requestId: message.requestId,
       chunk: { bytes, isLast: false },
-    } satisfies FromWorker,
+    } satisfies JsonWorkerResponse,
     [],
   );
 });

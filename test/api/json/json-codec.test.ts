@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { Worker } from 'node:worker_threads';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, describe, expect, test } from 'vitest';
-import type { ToWorker, WorkerData } from '../../../src/api/json/json-messages.ts';
+import type { JsonWorkerRequest, WorkerData } from '../../../src/api/json/json-messages.ts';
 import { JsonCodec } from '../../../src/api/json/json-codec.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { traceRoutes } from '../../../src/api/query/trace-routes.ts';
@@ -270,7 +270,7 @@ test('frees the input of a canceled stream immediately, without waiting for garb
     workerData: { nice: 0 } satisfies WorkerData,
   });
   resources.push({ close: () => worker.terminate() });
-  const post = (message: ToWorker, buffers: ArrayBuffer[] = []): void => worker.postMessage(message, buffers);
+  const post = (message: JsonWorkerRequest, buffers: ArrayBuffer[] = []): void => worker.postMessage(message, buffers);
   const getExternalBytes = async (): Promise<number> => (await worker.getHeapStatistics()).external_memory;
   const traces = new Uint8Array(large);
   post({ kind: 'encode', requestId: 1, streamId: 1, traces }, [traces.buffer]);

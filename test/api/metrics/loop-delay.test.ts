@@ -1,6 +1,6 @@
 /** One event loop sampler serves both the status and the metrics, and neither consumes the other's samples. */
 import { beforeEach, expect, test } from 'vitest';
-import { LoopDelay } from '../../../src/api/metrics/loop-delay.ts';
+import { EventLoopMonitor } from '../../../src/api/metrics/loop-delay.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 
 let nowMs = 0;
@@ -13,11 +13,11 @@ const clock: Clock = {
     return () => (fire = () => undefined);
   },
 };
-let delay: LoopDelay;
+let delay: EventLoopMonitor;
 
 beforeEach(() => {
   nowMs = 0;
-  delay = new LoopDelay(clock);
+  delay = new EventLoopMonitor(clock);
 });
 
 /** Fires the sampler `samples` times, each `lateMs` late. */

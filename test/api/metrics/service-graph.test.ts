@@ -45,8 +45,8 @@ test('counts each span on exactly one node, across a leader change', async () =>
   let leader = 0;
   const nodes = [1, 2].map((node) => {
     const meters = new Meters();
-    const ledTerm = (): Term | null => (leader === node ? asTerm(leader) : null);
-    return { meters, graph: new ServiceGraph({ clock, codec, executor, meters, ledTerm }) };
+    const getLeaderTerm = (): Term | null => (leader === node ? asTerm(leader) : null);
+    return { meters, graph: new ServiceGraph({ clock, codec, executor, meters, getLeaderTerm }) };
   });
   let last: LogPosition = emptyLog;
   let spans = 0;
@@ -79,7 +79,7 @@ test('counts calls without a server span by their address, like the service map'
   let nowMs = 1_000_000;
   const graph = new ServiceGraph({
     ...{ codec, meters, clock: { nowMs: () => nowMs }, executor: openRealExecutor() },
-    ledTerm: () => asTerm(1),
+    getLeaderTerm: () => asTerm(1),
   });
   let last: LogPosition = emptyLog;
   const store = (service: string, span: object): void => {
@@ -126,7 +126,7 @@ test('a deletion removes the series whose labels came only from deleted traces',
   const meters = new Meters();
   const graph = new ServiceGraph({
     ...{ codec, meters, clock: { nowMs: () => 1_000_000 }, executor: openRealExecutor() },
-    ledTerm: () => asTerm(1),
+    getLeaderTerm: () => asTerm(1),
   });
   const listSpanNames = async (): Promise<string[]> =>
     (await meters.registry.metrics()).match(/(?<=calls_total\{.*span_name=")[^"]+/g) ?? [];

@@ -4,7 +4,7 @@
  */
 import type { JetStreamManager } from '@nats-io/jetstream';
 import { expect, test } from 'vitest';
-import { othersHeader, SubjectReader } from '../../../src/api/nats/stream-end.ts';
+import { otherClustersHeader, SubjectReader } from '../../../src/api/nats/stream-end.ts';
 import { TurnScheduler, turnMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -29,7 +29,7 @@ function setUp(messages: readonly Message[], config: object = {}) {
     contents.map((message, index) => ({
       seq: index + 1,
       subject: message.subject ?? subject,
-      header: { get: (name: string) => (name === othersHeader ? message.others : message.id) ?? '' },
+      header: { get: (name: string) => (name === otherClustersHeader ? message.others : message.id) ?? '' },
       string: () => `{"source":"/clusters/cluster-${message.id}"}`,
       time: new Date(1_000 * (index + 1)),
     }));

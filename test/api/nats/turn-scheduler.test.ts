@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { gapMs, type ForeignEvent, TurnScheduler, turnMs } from '../../../src/api/nats/turn-scheduler.ts';
+import { pauseMs, type ForeignEvent, TurnScheduler, turnMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -62,14 +62,14 @@ test('requires a gap after each turn of continuous publishing, but not if there 
   const millisecondsUntilGap = (intervalMs: number): number | null => {
     for (let ms = 0; ms < 4 * turnMs; ms += intervalMs) {
       scheduler.recordPublish();
-      if (scheduler.needsGap) return ms;
+      if (scheduler.shouldPause) return ms;
       clock.advance(intervalMs);
     }
     return null;
   };
   for (let turn = 0; turn < 2; turn += 1) {
     expect(millisecondsUntilGap(10)).toBe(turnMs);
-    clock.advance(gapMs);
+    clock.advance(pauseMs);
   }
-  expect(millisecondsUntilGap(gapMs)).toBeNull();
+  expect(millisecondsUntilGap(pauseMs)).toBeNull();
 });

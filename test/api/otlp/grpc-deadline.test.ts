@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Audit } from '../../../src/api/auth/audit.ts';
+import { AuditLog } from '../../../src/api/auth/audit.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
 import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
 import { createGrpcServer, type GrpcServer } from '../../../src/api/otlp/grpc-server.ts';
@@ -28,7 +28,7 @@ beforeAll(async () => {
   intake = new Intake({ store, json, limits, meters, warnings });
   grpc = createGrpcServer({
     authorizer: allowAllAuthorizer,
-    audit: new Audit({ clock, logger }),
+    audit: new AuditLog({ clock, logger }),
     tls: null,
     store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReads: unused },
     executor: unused(),
@@ -40,7 +40,7 @@ beforeAll(async () => {
     logger,
     warnings,
     maxConnections: 9,
-    connectionAgeMs: () => 300_000,
+    getMaxConnectionAgeMs: () => 300_000,
     ports: { http: 4318, grpc: 4317 },
   });
   const { port } = await grpc.listen({ host: '127.0.0.1', port: 0 });

@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { traceLeaders } from '../../../src/api/self-traces/leader-spans.ts';
+import { traceLeaderChanges } from '../../../src/api/self-traces/leader-spans.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { getTraceLogFields } from '../../../src/api/self-traces/request-span.ts';
 import { SelfTraces } from '../../../src/api/self-traces/self-traces.ts';
@@ -135,7 +135,7 @@ test('a new leader records a span for the leaderless interval, but only for its 
     },
   } as unknown as ClusterAdmin;
   const spans: object[] = [];
-  traceLeaders({ id: n1, clock, cluster, traces: { add: (span) => void spans.push(span) } });
+  traceLeaderChanges({ id: n1, clock, cluster, traces: { add: (span) => void spans.push(span) } });
   for (; nowMs < 40_000; nowMs += 1_000) for (const fire of timers.splice(0)) fire();
   expect(spans).toMatchObject([
     {

@@ -8,7 +8,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import * as client from 'openid-client';
 import { toError, QuorateError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { describeRequest, type Audit } from '../audit.ts';
+import { describeRequest, type AuditLog } from '../audit.ts';
 import type { AccessDecision } from '../file-authorizer.ts';
 import type { User } from '../users.ts';
 import { RateLimiter } from './rate-limiter.ts';
@@ -20,7 +20,7 @@ import { toDate } from './sealer.ts';
 import type { SignIn, SignInContext, SignInOptions } from './sign-in.ts';
 
 export interface SignInRoutesOptions extends SignInOptions {
-  readonly audit: Pick<Audit, 'logSignIn' | 'logRejection'>;
+  readonly audit: Pick<AuditLog, 'logSignIn' | 'logRejection'>;
   readonly signIn: SignIn;
   readonly evaluateAccess: (user: User) => AccessDecision;
 }
@@ -36,7 +36,7 @@ const callbacksPerSignIn = 10;
  * Sign-ins in progress share this many cookies. With a cookie each, abandoned ones would add up until the browser's
  * requests exceeded the header limit of a proxy.
  */
-const cookieSlots = 6;
+const cookieSlotCount = 6;
 /** A longer return URL is dropped, because it would not fit in the cookie. */
 const maxReturnUrlLength = 1_500;
 const publicRoute = { config: { role: 'open' } } as const;
@@ -60,9 +60,9 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     publicRoute,
     async ({ query, headers }, reply) => {
       const context = requireSignInContext(signIn);
-      const to = sanitizeReturnUrl(query.to, context.url);
+      const returnUrl = sanitizeReturnUrl(query.to, context.url);
       try {
-        const configuration = await context.issuer.configuration();
+        const configuration = await context.issuer.getConfiguration();
         const [verifier, nonce] = [client.randomPKCECodeVerifier(), client.randomNonce()];
         const state = chooseSlot(headers, context) + client.randomState();
         const authorizationUrl = client.buildAuthorizationUrl(configuration, {
@@ -77,7 +77,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
         const sealed = await context.sealer.seal('sign-in', clock.nowMs() + signInTimeoutMs, {
           verifier,
           nonce,
-          to,
+          to: returnUrl,
           state,
         } satisfies PendingSignIn);
         const cookie = {
@@ -90,7 +90,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
           .headers({ 'set-cookie': formatSetCookie(cookie, context.url), 'cache-control': 'no-store' })
           .redirect(authorizationUrl.href);
       } catch (error) {
-        return sendFailure(reply, error, context, to);
+        return sendFailure(reply, error, context, returnUrl);
       }
     },
   );
@@ -111,7 +111,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     void reply.header('set-cookie', formatSetCookie(expiredCookie, context.url));
     try {
       rateLimiter.check(request);
-      const configuration = await context.issuer.configuration();
+      const configuration = await context.issuer.getConfiguration();
       const callbackUrl = new URL(`${context.url}/sign-in/callback${request.url.slice(request.url.indexOf('?'))}`);
       const tokens = await client.authorizationCodeGrant(configuration, callbackUrl, {
         pkceCodeVerifier: pending.verifier,
@@ -190,9 +190,9 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     return (await sealer.open('sign-in', cookie, clock.nowMs()).catch(() => null)) as PendingSignIn | null;
   }
 
-  function sendFailure(reply: FastifyReply, thrown: unknown, context: SignInContext, to: string): FastifyReply {
+  function sendFailure(reply: FastifyReply, thrown: unknown, context: SignInContext, returnUrl: string): FastifyReply {
     const error = toError(thrown);
-    const link = { href: buildSignInUrl(context, to), label: 'Try again' };
+    const link = { href: buildSignInUrl(context, returnUrl), label: 'Try again' };
     if (thrown instanceof QuorateError && thrown.code === 'overloaded')
       return sendMessagePage(reply, { status: 429, title: 'Not signed in', message: `${error.message}.`, link });
     const isUnavailable = thrown instanceof QuorateError && thrown.code === 'unavailable';
@@ -203,14 +203,14 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
         ...describeRequest(reply.request),
         status: 400,
       });
-    const why = describeProviderError(error);
-    logger.warn({ why }, 'sign-in failed');
+    const reason = describeProviderError(error);
+    logger.warn({ why: reason }, 'sign-in failed');
     return sendMessagePage(reply, {
       status: isUnavailable ? 503 : 400,
       title: isUnavailable ? 'Nobody can sign in now' : 'Not signed in',
       message: isUnavailable
         ? 'The identity provider is unavailable or misconfigured. Try again later, or ask your administrator to check the Quorate log.'
-        : `Sign-in failed: ${why}.`,
+        : `Sign-in failed: ${reason}.`,
       link,
     });
   }
@@ -230,13 +230,14 @@ const getStateCookieName = ({ url }: SignInContext, state: string): string =>
  * rarely collide.
  */
 function chooseSlot(headers: IncomingHttpHeaders, context: SignInContext): string {
-  const slots = Array.from({ length: cookieSlots }, (_, slot) => `slot-${slot}`.padEnd(12, '-'));
-  const free = slots.filter((slot) => readCookie(headers, getStateCookieName(context, slot)) === null);
-  const choices = free.length > 0 ? free : slots;
+  const slots = Array.from({ length: cookieSlotCount }, (_, slot) => `slot-${slot}`.padEnd(12, '-'));
+  const freeSlots = slots.filter((slot) => readCookie(headers, getStateCookieName(context, slot)) === null);
+  const choices = freeSlots.length > 0 ? freeSlots : slots;
   return choices[randomInt(choices.length)] ?? '';
 }
 
-const buildSignInUrl = ({ url }: SignInContext, to: string): string => `${url}/sign-in?to=${encodeURIComponent(to)}`;
+const buildSignInUrl = ({ url }: SignInContext, returnUrl: string): string =>
+  `${url}/sign-in?to=${encodeURIComponent(returnUrl)}`;
 
 /**
  * Returns the `prompt` value that lets a signed-in user choose another account. OpenID Connect Core, section 15.1,
@@ -253,8 +254,11 @@ function getAccountSwitchPrompt(configuration: client.Configuration): string {
 const formatExpiry = ({ expiresAtMs }: User): string => toDate(expiresAtMs).toISOString();
 
 /** Restricts the return URL to the web UI, to prevent an open redirect. */
-function sanitizeReturnUrl(to: unknown, url: string): string {
-  const home = `${url}/ui/`;
-  const resolved = typeof to === 'string' && URL.canParse(to, home) ? new URL(to, home).href : home;
-  return resolved.startsWith(home) && resolved.length <= maxReturnUrlLength ? resolved : home;
+function sanitizeReturnUrl(requestedUrl: unknown, url: string): string {
+  const homeUrl = `${url}/ui/`;
+  const resolved =
+    typeof requestedUrl === 'string' && URL.canParse(requestedUrl, homeUrl)
+      ? new URL(requestedUrl, homeUrl).href
+      : homeUrl;
+  return resolved.startsWith(homeUrl) && resolved.length <= maxReturnUrlLength ? resolved : homeUrl;
 }

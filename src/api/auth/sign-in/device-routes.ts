@@ -22,13 +22,13 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
   const rateLimiter = new RateLimiter(clock, limits.signInsPerMinuteMax);
   /** Polls in progress, by their sealed device code. */
   const activePolls = new Map<string, AbortController>();
-  const closing = new AbortController();
-  server.addHook('preClose', async () => closing.abort());
+  const shutdownController = new AbortController();
+  server.addHook('preClose', async () => shutdownController.abort());
 
   server.post('/sign-in/device', publicRoute, async (request, reply) => {
     rateLimiter.check(request);
     const context = requireSignInContext(signIn);
-    const configuration = await context.issuer.configuration();
+    const configuration = await context.issuer.getConfiguration();
     if (configuration.serverMetadata().device_authorization_endpoint === undefined)
       throw new QuorateError('conflict', 'the identity provider has no device authorization: switch it on there');
     // A client that enforces PKCE in Keycloak needs it in this flow too. Other providers ignore the parameters.
@@ -62,17 +62,17 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     const grant =
       typeof device === 'string' ? await context.sealer.open('device', device, clock.nowMs()).catch(() => null) : null;
     if (grant === null) throw badRequest('nobody began to sign in with this, or the time is over: begin again');
-    const poll = new AbortController();
+    const pollController = new AbortController();
     const pollKey = String(device);
     // Allow one poll per device code, because each one sends a request to the issuer every few seconds.
     activePolls.get(pollKey)?.abort();
-    activePolls.set(pollKey, poll);
+    activePolls.set(pollKey, pollController);
     reply.raw.once('close', () => {
-      poll.abort();
-      if (activePolls.get(pollKey) === poll) activePolls.delete(pollKey);
+      pollController.abort();
+      if (activePolls.get(pollKey) === pollController) activePolls.delete(pollKey);
     });
-    const signal = AbortSignal.any([poll.signal, closing.signal, AbortSignal.timeout(longPollMs)]);
-    const configuration = await context.issuer.configuration();
+    const signal = AbortSignal.any([pollController.signal, shutdownController.signal, AbortSignal.timeout(longPollMs)]);
+    const configuration = await context.issuer.getConfiguration();
     const pollRequest = {
       device_code: String(grant['code']),
       interval: Number(grant['interval']),
@@ -102,8 +102,8 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
       throw new QuorateError('forbidden', `${user.name} is signed in, and may do nothing here: ${denialReason}`);
     }
     audit.logSignIn('in', user, request);
-    const until = toDate(user.expiresAtMs).toISOString();
-    return reply.send({ session: await signIn.createSession(context, sessionUser), name: user.name, until });
+    const expiresAt = toDate(user.expiresAtMs).toISOString();
+    return reply.send({ session: await signIn.createSession(context, sessionUser), name: user.name, until: expiresAt });
   });
 }
 

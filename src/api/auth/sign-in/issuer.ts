@@ -81,7 +81,7 @@ export class Issuer {
   }
 
   /** Returns the discovered configuration. Rejects with `unavailable` if discovery fails. */
-  async configuration(): Promise<client.Configuration> {
+  async getConfiguration(): Promise<client.Configuration> {
     return (await this.#getDiscovery()).configuration;
   }
 
@@ -113,13 +113,16 @@ export class Issuer {
     };
     try {
       const { payload, protectedHeader } = await verifyJwt();
-      const kind = describeNonAccessToken(payload, protectedHeader, this.config);
-      if (kind !== null)
-        throw new QuorateError('unauthenticated', `this is ${kind} of ${this.config.issuer}: send an access token`);
+      const tokenDescription = describeNonAccessToken(payload, protectedHeader, this.config);
+      if (tokenDescription !== null)
+        throw new QuorateError(
+          'unauthenticated',
+          `this is ${tokenDescription} of ${this.config.issuer}: send an access token`,
+        );
       return this.createUser(payload);
     } catch (error) {
       if (error instanceof QuorateError) throw error;
-      if (!(error instanceof errors.JOSEError)) throw this.#unavailableError(error);
+      if (!(error instanceof errors.JOSEError)) throw this.#createUnavailableError(error);
       throw new QuorateError(
         'unauthenticated',
         `the token of ${this.config.issuer} ${describeTokenError(error, this.config)}`,
@@ -147,7 +150,7 @@ export class Issuer {
     const { clock, logger } = this.#options;
     if (this.#discovery !== null) return this.#discovery;
     if (clock.monotonicMs() - this.#failedAtMs < discoveryRetryMs)
-      return Promise.reject(this.#unavailableError(this.#lastError));
+      return Promise.reject(this.#createUnavailableError(this.#lastError));
     // Concurrent callers share one discovery request.
     this.#discovery = this.#discover().then(
       (discovery) => {
@@ -169,7 +172,7 @@ export class Issuer {
             `identity provider discovery failed (${reason}), so nobody can sign in there: check "issuer" in the --oidc file, and HTTPS_PROXY if the provider is only reachable through a proxy`,
           );
         this.#lastError = reason;
-        throw this.#unavailableError(reason);
+        throw this.#createUnavailableError(reason);
       },
     );
     return this.#discovery;
@@ -184,7 +187,7 @@ export class Issuer {
       undefined,
       clientSecret === null ? client.None() : createClientAuth(clientSecret, signIn?.clientAuth ?? null),
       {
-        [client.customFetch]: (signIn?.clientAuth == null ? retryWithBasicAuth(this.#fetch) : this.#fetch) as never,
+        [client.customFetch]: (signIn?.clientAuth == null ? withBasicAuthRetry(this.#fetch) : this.#fetch) as never,
         timeout: requestTimeoutSeconds,
         // The configuration allows plain HTTP only for loopback addresses (src/config/oidc-file.ts).
         execute: [
@@ -229,16 +232,16 @@ export class Issuer {
         { retryAfterSeconds: Math.ceil(waitMs / 1_000) },
       );
     await this.#refreshKeys(keys).catch((error: unknown) => {
-      throw this.#unavailableError(error);
+      throw this.#createUnavailableError(error);
     });
   }
 
   #refreshKeys(keys: RemoteJWKSet): Promise<void> {
-    this.#refreshInFlight ??= this.#reload(keys).finally(() => (this.#refreshInFlight = null));
+    this.#refreshInFlight ??= this.#reloadKeys(keys).finally(() => (this.#refreshInFlight = null));
     return this.#refreshInFlight;
   }
 
-  async #reload(keys: RemoteJWKSet): Promise<void> {
+  async #reloadKeys(keys: RemoteJWKSet): Promise<void> {
     const { clock } = this.#options;
     const startMs = clock.monotonicMs();
     try {
@@ -253,7 +256,7 @@ export class Issuer {
     }
   }
 
-  #unavailableError(error: unknown): QuorateError {
+  #createUnavailableError(error: unknown): QuorateError {
     const reason = typeof error === 'string' ? error : describeProviderError(error);
     return new QuorateError(
       'unavailable',
@@ -301,13 +304,13 @@ function createClientAuth(secret: string, configured: SignInConfig['clientAuth']
 }
 
 /**
- * Retries a request with HTTP Basic if the provider rejects the secret in its body. Metadata lists the methods of the
- * provider, but a client may be registered for only one of them. Failed client authentication does not consume an
- * authorization code.
+ * Wraps `baseFetch` so that it retries a request with HTTP Basic if the provider rejects the secret in the request
+ * body. Metadata lists the methods of the provider, but a client may be registered for only one of them. Failed client
+ * authentication does not consume an authorization code.
  */
-function retryWithBasicAuth(send: typeof fetch): typeof fetch {
+function withBasicAuthRetry(baseFetch: typeof fetch): typeof fetch {
   return async (url, init = {}) => {
-    const response = await send(url, init);
+    const response = await baseFetch(url, init);
     const form = new URLSearchParams(init.body instanceof URLSearchParams ? init.body : '');
     const secret = form.get('client_secret');
     if (
@@ -321,7 +324,7 @@ function retryWithBasicAuth(send: typeof fetch): typeof fetch {
     const credentials = [form.get('client_id') ?? '', secret].map(encodeURIComponent).join(':');
     const headers = new Headers(init.headers);
     headers.set('authorization', `Basic ${btoa(credentials)}`);
-    return send(url, { ...init, headers, body: form });
+    return baseFetch(url, { ...init, headers, body: form });
   };
 }
 

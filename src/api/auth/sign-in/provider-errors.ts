@@ -2,7 +2,7 @@
 import * as client from 'openid-client';
 import { toError } from '../../../common/errors.ts';
 
-const clientAuthAdvice = 'check "clientId", "clientSecretFile" and "clientAuth" in the --oidc file';
+const clientAuthHint = 'check "clientId", "clientSecretFile" and "clientAuth" in the --oidc file';
 
 /** Returns the provider's own description of the failure where it gave one. */
 export function describeProviderError(thrown: unknown): string {
@@ -13,7 +13,7 @@ export function describeProviderError(thrown: unknown): string {
       : (error as object);
   const [code, description = code] = [fields.error, fields.error_description];
   if (typeof description === 'string')
-    return code === 'invalid_client' ? `${description}; ${clientAuthAdvice}` : description;
+    return code === 'invalid_client' ? `${description}; ${clientAuthHint}` : description;
   if (error.cause instanceof Error) return describeProviderError(error.cause);
   if (error.cause instanceof Response) return `${error.message}: ${error.cause.url} returned ${error.cause.status}`;
   const { attribute, body } = (error.cause ?? {}) as { attribute?: string; body?: { issuer?: unknown } };

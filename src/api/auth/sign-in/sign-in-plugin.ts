@@ -1,5 +1,5 @@
 import type { FastifyPluginAsync } from 'fastify';
-import type { Audit } from '../audit.ts';
+import type { AuditLog } from '../audit.ts';
 
 /** The Fastify plugin with the sign-in and sign-out routes. */
-export type SignInPlugin = FastifyPluginAsync<{ readonly audit: Audit }>;
+export type SignInPlugin = FastifyPluginAsync<{ readonly audit: AuditLog }>;

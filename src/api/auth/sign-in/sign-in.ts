@@ -58,20 +58,20 @@ export class SignIn implements UserResolver {
     const secrets: Secrets = new Map();
     const bySettings = new Map(file.issuers.map((_, index) => this.#getOrCreateIssuer(file, index, secrets)));
     const issuers = [...bySettings.values()];
-    const [first] = issuers;
+    const [firstIssuer] = issuers;
     const key = signIn === null ? '' : readSecret(signIn.keyFile, 'keyFile', secrets);
     if (signIn !== null && key.length < minKeyLength)
       throw new ConfigError(
         `keyFile has less than ${minKeyLength} characters: make one with \`openssl rand -hex 32\`, the same for all nodes`,
       );
     this.context =
-      signIn === null || first === undefined ? null : { ...signIn, issuer: first, sealer: new Sealer(key) };
+      signIn === null || firstIssuer === undefined ? null : { ...signIn, issuer: firstIssuer, sealer: new Sealer(key) };
     this.#issuers = new Map(issuers.map((issuer) => [issuer.config.issuer, issuer]));
     this.#issuersBySettings = bySettings;
     this.#secrets = secrets;
     // Start discovery now, so that configuration errors are logged early and the keys are cached before any outage of
     // the issuer.
-    for (const issuer of issuers) issuer.configuration().catch(() => undefined);
+    for (const issuer of issuers) issuer.getConfiguration().catch(() => undefined);
   }
 
   /** Returns true if a secret file has changed or is unreadable. In the latter case, `load` reports the error. */
@@ -96,21 +96,21 @@ export class SignIn implements UserResolver {
   }
 
   resolveUser(token: string): Promise<User> | null {
-    const partCount = token.split('.').length;
-    if (partCount === 5 && this.context !== null) return this.#openSession(token, this.context);
-    return partCount === 3 && token.startsWith('eyJ') ? this.#verify(token) : null;
+    const segmentCount = token.split('.').length;
+    if (segmentCount === 5 && this.context !== null) return this.#openSession(token, this.context);
+    return segmentCount === 3 && token.startsWith('eyJ') ? this.#verify(token) : null;
   }
 
   /** Returns the encrypted session for a cookie or for the command line. */
   createSession(
-    { sealer: createSession }: SignInContext,
+    { sealer }: SignInContext,
     { name, issuer, groupsClaim, groups, claims, expiresAtMs }: User,
   ): Promise<string> {
-    return createSession.seal('session', expiresAtMs, { iss: issuer, name, groupsClaim, groups, claims });
+    return sealer.seal('session', expiresAtMs, { iss: issuer, name, groupsClaim, groups, claims });
   }
 
-  async #openSession(session: string, { sealer: createSession, issuer }: SignInContext): Promise<User> {
-    const content = await createSession.open('session', session, this.#options.clock.nowMs()).catch(() => null);
+  async #openSession(session: string, { sealer, issuer }: SignInContext): Promise<User> {
+    const content = await sealer.open('session', session, this.#options.clock.nowMs()).catch(() => null);
     // The configured issuer may have changed since the session was created.
     if (content === null || content.iss !== issuer.config.issuer)
       throw new QuorateError('unauthenticated', 'the session has ended: sign in again');
