@@ -230,7 +230,7 @@ export class TakeOver {
     for (;;) {
       const archive = getArchiveState(this.#group.metadata.current, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
-      if (journal.has(archive)) return archive;
+      if (journal.hasLoaded(archive)) return archive;
       await journal.loadUpTo(archive);
     }
   }

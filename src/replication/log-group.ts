@@ -417,7 +417,7 @@ export class LogGroup {
     const { journal, log } = this.#node;
     const archive = getArchiveState(this.metadata.current, log.clusterId);
     // A failed fetch is retried by the next poll.
-    if (archive !== null && !journal.has(archive)) void journal.loadUpTo(archive).catch(() => undefined);
+    if (archive !== null && !journal.hasLoaded(archive)) void journal.loadUpTo(archive).catch(() => undefined);
   }
 
   /** The current observations for `history`. */

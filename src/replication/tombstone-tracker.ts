@@ -57,7 +57,7 @@ export class TombstoneTracker implements LogConsumer {
   load(): Promise<void> {
     const { tombstoneJournal, metadata } = this.#options;
     const { erased: state } = metadata.current;
-    if (state === undefined || tombstoneJournal.has(state)) return Promise.resolve();
+    if (state === undefined || tombstoneJournal.hasLoaded(state)) return Promise.resolve();
     this.#loading ??= this.#load()
       .catch((error: unknown) => this.#options.logger.debug({}, toError(error).message))
       .finally(() => (this.#loading = null));
@@ -68,7 +68,7 @@ export class TombstoneTracker implements LogConsumer {
     const { tombstoneJournal, metadata } = this.#options;
     for (
       let { erased: state } = metadata.current;
-      state !== undefined && !tombstoneJournal.has(state);
+      state !== undefined && !tombstoneJournal.hasLoaded(state);
       { erased: state } = metadata.current
     ) {
       const entries = await tombstoneJournal.loadUpTo(state);

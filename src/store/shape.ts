@@ -49,7 +49,7 @@ export class ShapeError extends Error {
     this.#path = path;
   }
 
-  within(name: string): ShapeError {
+  withParentField(name: string): ShapeError {
     return new ShapeError(this.#reason, [...this.#path, name]);
   }
 }
@@ -81,7 +81,7 @@ export function shape<Schema extends Readers>(readers: Schema): Reader<Fields<Sc
         if (field !== undefined) result[name] = field;
       }
     } catch (error) {
-      throw error instanceof ShapeError ? error.within(currentField) : error;
+      throw error instanceof ShapeError ? error.withParentField(currentField) : error;
     }
     return result as Fields<Schema>;
   };
@@ -168,17 +168,20 @@ export const oneOf =
   };
 
 export const list =
-  <T>(item: Reader<T>, maxLength = Infinity): Reader<readonly T[]> =>
+  <T>(readItem: Reader<T>, maxLength = Infinity): Reader<readonly T[]> =>
   (value) => {
     if (!Array.isArray(value)) throw new ShapeError('is not a list');
     if (value.length > maxLength) throw new ShapeError(`is a list of more than ${maxLength} items`);
-    return value.map((element) => item(element));
+    return value.map((element) => readItem(element));
   };
 
 export const dictionary =
-  <Key extends string, T>(key: Reader<Key>, item: Reader<T>): Reader<Readonly<Record<Key, T>>> =>
+  <Key extends string, T>(readKey: Reader<Key>, readValue: Reader<T>): Reader<Readonly<Record<Key, T>>> =>
   (value) =>
-    Object.fromEntries([...toMap(value)].map(([name, element]) => [key(name), item(element)])) as Record<Key, T>;
+    Object.fromEntries([...toMap(value)].map(([name, element]) => [readKey(name), readValue(element)])) as Record<
+      Key,
+      T
+    >;
 
 /** A string of at most 256 characters, which is enough for any identifier. */
 export const shortString: Reader<string> = boundedString(256);

@@ -19,7 +19,7 @@ export class CorruptionError extends Error {
   }
 }
 
-/** A corrupt or missing log entry. Another node may have an intact copy (rule A4). */
+/** A corrupt or missing log entry. Another node may have an intact copy (rule A4 in docs/protocol.md). */
 export class CorruptEntryError extends CorruptionError {
   readonly index: LogIndex;
 

@@ -1,6 +1,6 @@
 /**
  * The set of deleted traces, built from the `erase` entries that this node has applied. Every read consults the set, so
- * it must hold a million IDs and answer negative lookups cheaply.
+ * it must hold a million IDs and make negative lookups cheap.
  */
 import { traceIdBytes } from '../otlp/constants.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
@@ -102,9 +102,9 @@ export class TombstoneTable implements TombstoneSet {
     if (ordinal < size) return this.#matchesId(ordinal, traceIds, offset);
     const start = ordinal * traceIdBytes;
     if (this.#ids.length === start) {
-      const larger = new Uint8Array(2 * this.#ids.length);
-      larger.set(this.#ids);
-      this.#ids = larger;
+      const newIds = new Uint8Array(2 * this.#ids.length);
+      newIds.set(this.#ids);
+      this.#ids = newIds;
     }
     for (let byte = 0; byte < traceIdBytes; byte += 1) this.#ids[start + byte] = traceIds[offset + byte] as number;
     return true;
@@ -131,7 +131,7 @@ export class TombstoneTable implements TombstoneSet {
   }
 
   #hasUpTo({ index, size }: Checkpoint, traceId: Uint8Array, offset: number): boolean {
-    if (!this.#suffixFilter.mayHave(traceId, offset)) return false;
+    if (!this.#suffixFilter.mayContain(traceId, offset)) return false;
     const ordinal = this.#fingerprints.find(computeFingerprint(traceId, offset));
     if (ordinal < 0 || ordinal >= size) return false;
     if (this.#matchesId(ordinal, traceId, offset)) return true;
@@ -139,8 +139,8 @@ export class TombstoneTable implements TombstoneSet {
   }
 
   *fingerprintsAfter(index: LogIndex, upTo = this.#newest): Generator<Fingerprint, void, void> {
-    const first = this.#checkpoints.findLast((candidate) => candidate.index <= index)?.size ?? 0;
-    for (let ordinal = first; ordinal < upTo.size; ordinal += 1) yield this.#fingerprints.at(ordinal);
+    const firstOrdinal = this.#checkpoints.findLast((candidate) => candidate.index <= index)?.size ?? 0;
+    for (let ordinal = firstOrdinal; ordinal < upTo.size; ordinal += 1) yield this.#fingerprints.at(ordinal);
   }
 
   asOf(index: LogIndex): TombstoneSet {
@@ -151,8 +151,8 @@ export class TombstoneTable implements TombstoneSet {
       newest: checkpoint.index,
       has: (traceId, offset = 0) => this.#hasUpTo(checkpoint, traceId, offset),
       hasFingerprint: (fingerprint) => this.#hasFingerprintUpTo(checkpoint, fingerprint),
-      fingerprintsAfter: (earlier) => this.fingerprintsAfter(earlier, checkpoint),
-      asOf: (earlier) => this.asOf(asIndex(Math.min(earlier, index))),
+      fingerprintsAfter: (otherIndex) => this.fingerprintsAfter(otherIndex, checkpoint),
+      asOf: (otherIndex) => this.asOf(asIndex(Math.min(otherIndex, index))),
     };
   }
 }
@@ -187,7 +187,7 @@ class SuffixFilter {
     this.#bits[word] = (this.#bits[word] as number) | (1 << (suffix & 31));
   }
 
-  mayHave(traceId: Uint8Array, offset: number): boolean {
+  mayContain(traceId: Uint8Array, offset: number): boolean {
     const suffix = readSuffix(traceId, offset);
     return (((this.#bits[(suffix >>> 5) & (this.#bits.length - 1)] as number) >>> (suffix & 31)) & 1) === 1;
   }

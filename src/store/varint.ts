@@ -6,19 +6,19 @@
 
 export function varintBytes(value: number): number {
   let bytes = 1;
-  for (let rest = value >>> 7; rest > 0; rest >>>= 7) bytes += 1;
+  for (let remainingBits = value >>> 7; remainingBits > 0; remainingBits >>>= 7) bytes += 1;
   return bytes;
 }
 
 /** Writes `value` and returns the offset after it. */
 export function writeVarint(target: Uint8Array, offset: number, value: number): number {
   let end = offset;
-  let rest = value;
-  for (; rest >= 0x80; rest >>>= 7) {
-    target[end] = (rest & 0x7f) | 0x80;
+  let remainingBits = value;
+  for (; remainingBits >= 0x80; remainingBits >>>= 7) {
+    target[end] = (remainingBits & 0x7f) | 0x80;
     end += 1;
   }
-  target[end] = rest;
+  target[end] = remainingBits;
   return end + 1;
 }
 
@@ -75,9 +75,9 @@ export class ByteWriter {
 
   #reserve(bytes: number): void {
     if (this.#length + bytes <= this.#buffer.length) return;
-    const larger = new Uint8Array(Math.max(2 * this.#buffer.length, this.#length + bytes));
-    larger.set(this.#buffer);
-    this.#buffer = larger;
+    const newBuffer = new Uint8Array(Math.max(2 * this.#buffer.length, this.#length + bytes));
+    newBuffer.set(this.#buffer);
+    this.#buffer = newBuffer;
   }
 }
 
@@ -133,10 +133,10 @@ export class VarintReader {
       let value = bytes[offset] as number;
       offset += 1;
       if (value >= 0x80) {
-        const second = bytes[offset] as number;
+        const secondByte = bytes[offset] as number;
         // Fast path for two-byte varints, the next most common case.
-        if (second < 0x80) {
-          value += (second - 1) * 0x80;
+        if (secondByte < 0x80) {
+          value += (secondByte - 1) * 0x80;
           offset += 1;
         } else {
           this.offset = offset - 1;

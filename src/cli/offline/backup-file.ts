@@ -6,7 +6,7 @@
 import { asHash, asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
-import { entryHeadBytes } from '../../store/log/entry.ts';
+import { entryPrefixBytes } from '../../store/log/entry.ts';
 import { readSegment } from '../../store/log/log-segment.ts';
 
 /** The fields of a backup file's name. */
@@ -100,7 +100,7 @@ export async function checkBackupFile(file: BackupFile, previous: FileRange | nu
   let [entries, bytes, endTimeMs] = [0, 0, 0];
   for await (const entry of (await openBackupFile(file, previous)).entries) {
     entries += 1;
-    bytes += entry.payload.length + entryHeadBytes;
+    bytes += entry.payload.length + entryPrefixBytes;
     endTimeMs = entry.timeMs;
   }
   return { entries, bytes, endTimeMs };

@@ -21,7 +21,7 @@ export async function readStoredTombstones(
       const entry = await readStoredEntry(log, journalKey(index, 'erase'));
       return entry?.hash === hash ? { ...decodeTombstoneRecord(entry.payload), index, hash } : null;
     },
-    previous: (part) => part.previous,
+    getPrevious: (part) => part.previous,
   });
   return { parts: links, missing: stoppedAt?.index ?? null };
 }

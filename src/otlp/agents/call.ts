@@ -131,18 +131,33 @@ function readTokens(readField: (name: GenAiField) => AttributeValue): BilledToke
   const details = readField('inputDetails');
   const cached = readCount('cached') ?? readDetail(details, 'cache_read');
   const cacheWritten = readCount('cacheWritten') ?? readDetail(details, 'cache_creation');
-  const [input, written, cacheTotal] = [readCount('read') ?? 0, readCount('written') ?? 0, cached + cacheWritten];
+  const [reportedInput, reportedOutput, cacheTotal] = [
+    readCount('read') ?? 0,
+    readCount('written') ?? 0,
+    cached + cacheWritten,
+  ];
   // Anthropic and Bedrock leave the cache out of the input count, and some SDKs pass that count on unchanged.
-  const excludesCache = cacheTotal > input || readCount('total') === input + cacheTotal + written;
-  const read = input === 0 ? (readCount('uncached') ?? 0) + cacheTotal : excludesCache ? input + cacheTotal : input;
+  const excludesCache =
+    cacheTotal > reportedInput || readCount('total') === reportedInput + cacheTotal + reportedOutput;
+  const inputTokens =
+    reportedInput === 0
+      ? (readCount('uncached') ?? 0) + cacheTotal
+      : excludesCache
+        ? reportedInput + cacheTotal
+        : reportedInput;
   // Gemini bills thinking as output, but leaves it out of the output count. Some SDKs include it only in the total.
-  const [reasoning, unexplained] = [
+  const [reasoningContent, unexplainedTokens] = [
     readCount('reasoning') ?? 0,
-    Math.max(0, (readCount('total') ?? 0) - read - written),
+    Math.max(0, (readCount('total') ?? 0) - inputTokens - reportedOutput),
   ];
   const isGemini = /gemini/i.test(scalarToString(readField('model')) ?? '');
-  const thinking = reasoning > written || reasoning === unexplained ? reasoning : isGemini ? unexplained : 0;
-  return { read, cached, cacheWritten, written: written + thinking };
+  const thinkingTokens =
+    reasoningContent > reportedOutput || reasoningContent === unexplainedTokens
+      ? reasoningContent
+      : isGemini
+        ? unexplainedTokens
+        : 0;
+  return { read: inputTokens, cached, cacheWritten, written: reportedOutput + thinkingTokens };
 }
 
 /** LangChain prefixes the name with the service tier, as in `priority_cache_read`. */
@@ -226,12 +241,14 @@ function readOutputMessages({ events }: GenAiSpan, attributes: ValueMap): Messag
 
 /** Up to version 6, the AI SDK uses a separate attribute for each part of the response. */
 function readAiSdkResponse(attributes: ValueMap): Message[] | null {
-  const reasoning = attributes.get('ai.response.reasoning') ?? '';
+  const reasoningContent = attributes.get('ai.response.reasoning') ?? '';
   const text = findFirstValue(attributes, ['ai.response.text', 'ai.response.object']);
   const calls = attributes.get('ai.response.toolCalls') ?? null;
   if (text === null && calls === null) return null;
   const content = [
-    ...(reasoning === '' ? [] : [new Map<string, AttributeValue>([['type', 'reasoning']]).set('text', reasoning)]),
+    ...(reasoningContent === ''
+      ? []
+      : [new Map<string, AttributeValue>([['type', 'reasoning']]).set('text', reasoningContent)]),
     ...(text === null ? [] : [new Map([['text', text]])]),
   ];
   return parseMessages(new Map<string, AttributeValue>([['content', content]]).set('tool_calls', calls), 'assistant');

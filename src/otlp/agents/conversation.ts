@@ -31,8 +31,8 @@ export interface Step {
   /** The number of omitted messages from earlier turns. */
   readonly earlier: number;
   /**
-   * Set if the history of the previous call was altered: only the first `kept` messages out of `of` were resent
-   * unchanged.
+   * Set if the history of the previous call was altered. That history had `of` messages, and only the first `kept` of
+   * them were resent unchanged.
    */
   readonly rewritten: { readonly kept: number; readonly of: number } | null;
   /** Null for a model call. */
@@ -102,7 +102,7 @@ export class Conversation {
   /** Yields after each span. */
   *readSteps(spans: readonly TracedSpan[]): Generator<void, TraceSteps, void> {
     const contexts: SpanContext[] = [];
-    const visited: VisitedSpan[] = [];
+    const visitedSpans: VisitedSpan[] = [];
     const toolCalls = new ToolCallTracker();
     const steps: MutableStep[] = [];
     let isPartial = false;
@@ -117,8 +117,17 @@ export class Conversation {
       const { name, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = span;
       // Drop the messages, which can be large.
       const metadata = call && { ...call, tool: null, input: [], output: [] };
-      const enclosing = parent.enclosingStep?.tool === null ? parent.enclosingStep : null;
-      visited.push({ name, startNs, endNs, depth, metadata, step, owner: step ?? enclosing, evaluations });
+      const enclosingModelStep = parent.enclosingStep?.tool === null ? parent.enclosingStep : null;
+      visitedSpans.push({
+        name,
+        startNs,
+        endNs,
+        depth,
+        metadata,
+        step,
+        owner: step ?? enclosingModelStep,
+        evaluations,
+      });
       conversation ??= call?.conversation ?? null;
       isPartial ||= call !== null && span.droppedAttributesCount > 0;
       if (
@@ -132,8 +141,8 @@ export class Conversation {
       }
       yield;
     }
-    attachEvaluations(visited);
-    const modelCalls = findModelCalls(visited);
+    attachEvaluations(visitedSpans);
+    const modelCalls = findModelCalls(visitedSpans);
     for (const [step, stepCalls] of Map.groupBy(modelCalls, ({ spans: [span] }) => span.owner))
       if (step !== null) step.tokens = sumTokens(stepCalls);
     return { steps, tokens: sumTokens(modelCalls), conversation, isPartial };
@@ -185,10 +194,10 @@ export class Conversation {
     // Ignore the first message: system instructions can change with each call, for example to include the time.
     const isSameThread =
       commonCount > 0 || (thread !== undefined && commonPrefixLength(thread.hashes.slice(1), hashes.slice(1)) > 0);
-    const updated = { hashes: [...hashes, ...output.map(hashMessage)], inputCount: hashes.length };
+    const updatedThread = { hashes: [...hashes, ...output.map(hashMessage)], inputCount: hashes.length };
     this.#threads.set(
       threadKey,
-      [updated, ...threads.filter((other) => other !== thread || !isSameThread)].slice(0, maxThreads),
+      [updatedThread, ...threads.filter((other) => other !== thread || !isSameThread)].slice(0, maxThreads),
     );
     if (thread === undefined || !isSameThread) return extractLastTurn(input);
     const newMessages = input.slice(commonCount);
@@ -288,12 +297,16 @@ class ToolCallTracker {
 }
 
 /** Attaches each evaluation to the last model response in the subtree of its span. */
-function attachEvaluations(visited: readonly VisitedSpan[]): void {
-  for (const [index, { depth, evaluations }] of visited.entries()) {
+function attachEvaluations(visitedSpans: readonly VisitedSpan[]): void {
+  for (const [index, { depth, evaluations }] of visitedSpans.entries()) {
     if (evaluations.length === 0) continue;
     let responseStep: MutableStep | null = null;
-    for (let descendant = index; descendant === index || (visited[descendant]?.depth ?? 0) > depth; descendant += 1) {
-      const step = visited[descendant]?.step ?? null;
+    for (
+      let descendant = index;
+      descendant === index || (visitedSpans[descendant]?.depth ?? 0) > depth;
+      descendant += 1
+    ) {
+      const step = visitedSpans[descendant]?.step ?? null;
       if (step?.tool === null) responseStep = step;
     }
     if (responseStep !== null) responseStep.evaluations = [...responseStep.evaluations, ...evaluations];

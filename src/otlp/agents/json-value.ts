@@ -13,10 +13,10 @@ export function parseEmbeddedJson(value: AttributeValue): AttributeValue {
     const parsed: unknown = JSON.parse(value);
     // A Number is exact only up to 15 digits. Apply the pattern only to valid JSON, because it can take seconds on
     // other input.
-    const exact = hasLongInteger(parsed, 0)
+    const parsedExactly = hasLongInteger(parsed, 0)
       ? (JSON.parse(value.replaceAll(stringOrNumberPattern, quoteLongInteger)) as unknown)
       : parsed;
-    return toAttributeValue(exact);
+    return toAttributeValue(parsedExactly);
   } catch {
     // The string only resembles JSON, is truncated, or is nested too deeply.
     return value;
@@ -32,13 +32,13 @@ function hasLongInteger(json: unknown, depth: number): boolean {
   if (depth > maxDepth) throw new RangeError('nested too deep');
   if (typeof json === 'number') return Number.isInteger(json) && !Number.isSafeInteger(json);
   if (typeof json !== 'object' || json === null) return false;
-  return Object.values(json).some((inner) => hasLongInteger(inner, depth + 1));
+  return Object.values(json).some((child) => hasLongInteger(child, depth + 1));
 }
 
 function toAttributeValue(json: unknown): AttributeValue {
   if (Array.isArray(json)) return json.map(toAttributeValue);
   if (typeof json === 'object' && json !== null)
-    return new Map(Object.entries(json).map(([key, inner]) => [key, toAttributeValue(inner)]));
+    return new Map(Object.entries(json).map(([key, child]) => [key, toAttributeValue(child)]));
   if (typeof json === 'string' && /^\0-?\d+$/.test(json)) return BigInt(json.slice(bigIntMarker.length));
   return json as string | number | boolean | null;
 }

@@ -22,7 +22,7 @@ export type MessagePart<Value = AttributeValue> =
   | { readonly kind: 'file'; readonly type: string; readonly source: string | null }
   | { readonly kind: 'other'; readonly value: Value };
 
-const roles: ReadonlyMap<string, string> = new Map([
+const roleAliases: ReadonlyMap<string, string> = new Map([
   ...['human', 'user'].map((name) => [name, 'user'] as const),
   ...['ai', 'model', 'assistant'].map((name) => [name, 'assistant'] as const),
   ...['developer', 'system'].map((name) => [name, 'system'] as const),
@@ -47,22 +47,22 @@ export function parseMessages(raw: AttributeValue, defaultRole: 'user' | 'assist
 const isMessage = (value: AttributeValue): boolean =>
   isMap(value) &&
   (['role', 'message', 'kwargs', 'tool_calls'].some((key) => value.has(key)) ||
-    roles.has(scalarToString(value.get('type')) ?? ''));
+    roleAliases.has(scalarToString(value.get('type')) ?? ''));
 
 function parseMessage(raw: ValueMap, defaultRole: string): Message {
   const inner = [raw.get('message'), raw.get('kwargs')].find(isMap);
   if (inner !== undefined) return parseMessage(inner, defaultRole);
   const rawRole = scalarToString(findFirstValue(raw, ['role', 'type'])) ?? defaultRole;
-  const role = roles.get(rawRole) ?? rawRole;
+  const role = roleAliases.get(rawRole) ?? rawRole;
   const callId = scalarToString(raw.get('tool_call_id') ?? (role === 'tool' ? raw.get('id') : null));
   const content = findFirstValue(raw, ['parts', 'contents', 'content']);
-  const list = parseEmbeddedJson(content);
+  const parsedContent = parseEmbeddedJson(content);
   const calls = parseEmbeddedJson(raw.get('tool_calls') ?? null);
   const parts: MessagePart[] = [
     ...(callId !== null
       ? [{ kind: 'result' as const, id: callId, value: parseToolResult(content) }]
-      : isList(list) && list.every(isMap)
-        ? list.flatMap(parseParts)
+      : isList(parsedContent) && parsedContent.every(isMap)
+        ? parsedContent.flatMap(parseParts)
         : parseParts(content)),
     ...(isList(calls) ? calls.filter(isMap).map(parseToolCall) : []),
   ];

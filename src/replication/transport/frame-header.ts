@@ -44,7 +44,7 @@ export function readHeader<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw error instanceof ShapeError ? new FrameError(error.within('the header').message) : error;
+    throw error instanceof ShapeError ? new FrameError(error.withParentField('the header').message) : error;
   }
 }
 

@@ -203,7 +203,7 @@ export class Deletions {
   #getEarlierParts({ metadata }: LogGroup, deletion: number): readonly Uint8Array[] | null {
     const { tombstoneJournal } = this.#node.context;
     const { erased } = metadata.current;
-    if (erased !== undefined && !tombstoneJournal.has(erased)) {
+    if (erased !== undefined && !tombstoneJournal.hasLoaded(erased)) {
       void tombstoneJournal.loadUpTo(erased).catch(() => undefined);
       return null;
     }
@@ -218,7 +218,7 @@ export class Deletions {
     const { journal, log } = this.#node.context;
     const archive = getArchiveState(group.metadata.current, log.clusterId);
     if (archive === null) return [];
-    if (journal.has(archive)) return journal.holds;
+    if (journal.hasLoaded(archive)) return journal.holds;
     void journal.loadUpTo(archive).catch(() => undefined);
     return null;
   }

@@ -24,7 +24,7 @@ import { VarintReader } from '../varint.ts';
 interface Frame {
   readonly offset: number;
   readonly rawBytes: number;
-  readonly bytes: number;
+  readonly compressedBytes: number;
   readonly checksum: number;
   /** The frame holds the slices [firstSlice, sliceEnd). */
   readonly firstSlice: number;
@@ -274,7 +274,7 @@ export class BlockReader {
   }
 
   #getCompressed(frame: Frame): Uint8Array {
-    const compressed = this.#payload.subarray(frame.offset, frame.offset + frame.bytes);
+    const compressed = this.#payload.subarray(frame.offset, frame.offset + frame.compressedBytes);
     if (crc32(compressed) !== frame.checksum) this.#throwCorrupt("a frame's checksum does not match");
     return compressed;
   }
@@ -308,7 +308,7 @@ export class BlockReader {
     let offset = this.header.firstFrameOffset;
     let firstSlice = 0;
     for (let recordOffset = 0; recordOffset + frameRecordBytes <= section.length; recordOffset += frameRecordBytes) {
-      const bytes = view.getUint32(recordOffset + 4);
+      const compressedBytes = view.getUint32(recordOffset + 4);
       const sliceEnd = firstSlice + view.getUint32(recordOffset + 12);
       const rawBytes = view.getUint32(recordOffset);
       const isLast = recordOffset + frameRecordBytes === section.length;
@@ -319,13 +319,13 @@ export class BlockReader {
       this.#frames.push({
         offset,
         rawBytes,
-        bytes,
+        compressedBytes,
         checksum: view.getUint32(recordOffset + 8),
         firstSlice,
         sliceEnd,
         sliceBytes,
       });
-      offset += bytes;
+      offset += compressedBytes;
       firstSlice = sliceEnd;
     }
     if (offset !== this.#payload.length) this.#throwCorrupt('its frames do not end where it does');

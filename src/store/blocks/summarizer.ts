@@ -171,7 +171,7 @@ export class Summarizer {
     const nameCount = wasm.namesSize.value;
     const pairCounts = new Int32Array(view.buffer, wasm.pairsOfName.value, nameCount);
     const nameFlags = instance
-      .bytes(wasm.types.value, nameCount)
+      .getBytes(wasm.types.value, nameCount)
       .map(
         (types, nameId) => types | ((pairCounts[nameId] as number) > maxLowCardinalityPairs ? highCardinalityFlag : 0),
       );
@@ -242,7 +242,7 @@ export class Summarizer {
     for (const [service, hash] of this.#serviceHashes.entries()) buffer.writeUInt32LE(hash >>> 0, 4 * service);
     const address = instance.writeInput(buffer);
     wasm.fillFilter(address + serviceHashBytes, shardBytes, salt, address);
-    return { salt, bytes: instance.bytes(address + serviceHashBytes, filterBytes).slice() };
+    return { salt, bytes: instance.getBytes(address + serviceHashBytes, filterBytes).slice() };
   }
 }
 
@@ -262,8 +262,8 @@ function writeFormat1Series(
   const { wasm, view } = instance;
   const { deployment, operation, bits } = series;
   const seriesCount = deployment.length;
-  const firstBucket = instance.bytes(wasm.firstBucket.value, seriesCount);
-  const endBucket = instance.bytes(wasm.endBucket.value, seriesCount);
+  const firstBucket = instance.getBytes(wasm.firstBucket.value, seriesCount);
+  const endBucket = instance.getBytes(wasm.endBucket.value, seriesCount);
   if (endBucket[0] === 0) firstBucket[0] = 0;
   writeSeries(writer, {
     seriesCount,
@@ -271,7 +271,7 @@ function writeFormat1Series(
     operation,
     bits,
     longestNs: new Float64Array(view.buffer, wasm.longestNs.value, seriesCount),
-    frames: instance.bytes(wasm.frames.value, seriesCount),
+    frames: instance.getBytes(wasm.frames.value, seriesCount),
     firstBucket,
     endBucket,
     counts: new Uint32Array(view.buffer, wasm.counts.value, seriesCount * durationBuckets),
@@ -282,7 +282,7 @@ function writeFormat1Series(
 function writeNames(writer: ByteWriter, instance: WasmSummarizer): void {
   const { wasm, view } = instance;
   const entries = wasm.attributeNames.value;
-  const nameBytes = instance.bytes(wasm.attributeTexts.value, wasm.namesSize.value * maxNameBytes);
+  const nameBytes = instance.getBytes(wasm.attributeTexts.value, wasm.namesSize.value * maxNameBytes);
   const nameCount = nameBytes.length / maxNameBytes;
   const lengths = new Uint32Array(nameCount);
   for (let nameId = 0; nameId < nameCount; nameId += 1)

@@ -34,7 +34,7 @@ export interface TraceSet {
 /** The slices of a frame that remain after the removal. */
 interface FilteredFrame {
   readonly slices: readonly { readonly fingerprint: Fingerprint; readonly bytes: Uint8Array }[];
-  readonly spans: number;
+  readonly spanCount: number;
   readonly isChanged: boolean;
 }
 
@@ -97,7 +97,7 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
     bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes)),
     counter: getUint64(view, headerOffsets.counter),
     flags: view.getUint8(headerOffsets.flags),
-    spanCount: filteredFrames.reduce((sum, { spans: spanCount }) => sum + spanCount, 0),
+    spanCount: filteredFrames.reduce((sum, { spanCount }) => sum + spanCount, 0),
     minStart: readUint64(view, headerOffsets.minStart),
     maxEnd: readUint64(view, headerOffsets.maxEnd),
     traces: fingerprints,
@@ -131,7 +131,7 @@ function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<
     const bytes = isCandidate ? Buffer.concat(retainedSpans) : raw.subarray(start, end);
     if (bytes.length > 0) retainedSlices.push({ fingerprint, bytes });
   }
-  return { slices: retainedSlices, spans: spanCount, isChanged };
+  return { slices: retainedSlices, spanCount, isChanged };
 }
 
 const readUint64 = (view: DataView, offset: number): Uint64 => ({

@@ -46,14 +46,14 @@ export class WasmSummarizer {
   }
 
   /** Returns a view of [start, start + length), which is valid until the next call into WebAssembly. */
-  bytes(start: Address, length: number): Uint8Array {
+  getBytes(start: Address, length: number): Uint8Array {
     return new Uint8Array(this.wasm.memory.buffer, start, length);
   }
 
   /** Copies bytes into the input buffer and returns their address. The next call overwrites them. */
   writeInput(bytes: Uint8Array): Address {
     const start = this.wasm.roomFor(bytes.length);
-    this.bytes(start, bytes.length).set(bytes);
+    this.getBytes(start, bytes.length).set(bytes);
     return start;
   }
 

@@ -21,7 +21,7 @@ export interface GcRequest {
 
 /** The collection in progress. */
 interface GcJob extends GcRequest {
-  stopped: boolean;
+  isStopped: boolean;
 }
 
 export class IndexGarbageCollector {
@@ -52,10 +52,10 @@ export class IndexGarbageCollector {
       this.#queuedRequest = request;
       return;
     }
-    const job = { ...request, stopped: false };
+    const job = { ...request, isStopped: false };
     this.#job = job;
     void request.readsDrained.then(() => {
-      if (!job.stopped) this.#running = this.#run(job);
+      if (!job.isStopped) this.#running = this.#run(job);
     });
   }
 
@@ -66,7 +66,7 @@ export class IndexGarbageCollector {
       this.#onFailure(error);
       return;
     }
-    if (job.stopped) return;
+    if (job.isStopped) return;
     this.#collectedBelow = job.firstWindow;
     this.#job = null;
     const next = this.#queuedRequest;
@@ -76,7 +76,7 @@ export class IndexGarbageCollector {
 
   /** Resolves when the collector no longer uses the store. The next request may be for a different store. */
   async stop(): Promise<void> {
-    if (this.#job !== null) this.#job.stopped = true;
+    if (this.#job !== null) this.#job.isStopped = true;
     this.#job = null;
     this.#queuedRequest = null;
     this.#collectedBelow = 0;
@@ -85,18 +85,18 @@ export class IndexGarbageCollector {
 
   async #collect(job: GcJob): Promise<void> {
     const { store, firstWindow } = job;
-    for (let startKey = firstKey; !job.stopped;) {
+    for (let startKey = firstKey; !job.isStopped;) {
       const [key] = await store.keys({ gte: startKey, lt: windowKey(firstWindow), limit: 1 });
       if (key === undefined) return;
       const end = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexCleanWindows));
       await this.#deleteRange(job, key, end);
-      if (!job.stopped) await store.compact({ gte: key, lt: end });
+      if (!job.isStopped) await store.compact({ gte: key, lt: end });
       startKey = end;
     }
   }
 
   async #deleteRange(job: GcJob, rangeStart: Uint8Array, end: Uint8Array): Promise<void> {
-    for (let startKey = rangeStart; !job.stopped;) {
+    for (let startKey = rangeStart; !job.isStopped;) {
       const keys = await job.store.keys({ gte: startKey, lt: end, limit: limits.indexCleanKeys });
       const lastKey = keys.at(-1);
       if (lastKey === undefined) return;

@@ -241,7 +241,7 @@ export class TraceIndex {
     this.#store.assertIntact();
     const { windowTraces, windowMs, windowBytes } = this.#options;
     if (this.#windows.open.entryCount > 0 && stats.timeMs - this.#windows.open.firstTimeMs > windowMs)
-      this.#windows.closeOpen();
+      this.#windows.closeOpenWindow();
     this.#windows.open.add(index, hash, block, stats);
     const { exportList } = block;
     if (exportList !== undefined && exportList.length > 0) {
@@ -249,7 +249,7 @@ export class TraceIndex {
       this.#windows.open.addExports({ block: index, timeMs: stats.timeMs, exportList }, resentSpans);
     }
     if (this.#windows.open.traceCount >= windowTraces || this.#windows.open.stats.bytes >= windowBytes)
-      this.#windows.closeOpen();
+      this.#windows.closeOpenWindow();
   }
 
   /**
@@ -358,7 +358,7 @@ export class TraceIndex {
   async flush(): Promise<void> {
     this.#store.assertIntact();
     await this.#flushing?.catch(() => undefined);
-    if (this.#windows.open.entryCount > 0) this.#windows.closeOpen();
+    if (this.#windows.open.entryCount > 0) this.#windows.closeOpenWindow();
     await this.#flushFullWindows();
   }
 

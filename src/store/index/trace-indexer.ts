@@ -1,6 +1,7 @@
 /**
- * Keeps the index in sync with the log (rule F1). The index is a cache: if it is corrupt or was built from a different
- * log, it is emptied and rebuilt. No lookups are served from it until the rebuild is complete (rule D6).
+ * Keeps the index in sync with the log (rule F1 in docs/protocol.md). The index is a cache: if it is corrupt or was
+ * built from a different log, it is emptied and rebuilt. No lookups are served from it until the rebuild is complete
+ * (rule D6).
  *
  * Entries at or below the log's base have expired and need not be indexed. An index that ends below the base is
  * therefore emptied, and restarts at the base.
@@ -69,10 +70,10 @@ export class TraceIndexer {
    */
   #applied: LogIndex;
   /** The newest installed base that was beyond the applied index. The log may not have it yet. */
-  #installed: LogPosition = emptyLog;
+  #installedBase: LogPosition = emptyLog;
   #rebuilding: Promise<void> | null = null;
-  #resets = 0;
-  #stopped = false;
+  #resetCount = 0;
+  #isStopped = false;
 
   private constructor(options: TraceIndexerOptions, index: TraceIndex, applied: LogIndex) {
     this.#options = options;
@@ -137,7 +138,7 @@ export class TraceIndexer {
 
   /** See `TraceIndex.compactDropped`. Also rejects like `lookup`. */
   compactDropped(): Promise<boolean> {
-    return this.#guard(() => this.#index.compactDropped());
+    return this.#runGuarded(() => this.#index.compactDropped());
   }
 
   get rebuilding(): boolean {
@@ -162,8 +163,8 @@ export class TraceIndexer {
     this.#index.trimTo(base.index);
     if (base.index <= this.#applied) return;
     this.#applied = base.index;
-    if (base.index > this.#installed.index) this.#installed = base;
-    if (this.#rebuilding !== null || this.#stopped) return;
+    if (base.index > this.#installedBase.index) this.#installedBase = base;
+    if (this.#rebuilding !== null || this.#isStopped) return;
     this.#options.logger.info(
       { base: base.index },
       'the index is rebuilt, because all that it covered has expired; no action is needed',
@@ -174,10 +175,10 @@ export class TraceIndexer {
   /** Applies the next committed entry. */
   apply(entry: Entry): void {
     this.#applied = entry.index;
-    if (this.#rebuilding === null) this.#add(entry);
+    if (this.#rebuilding === null) this.#indexEntry(entry);
   }
 
-  #add(entry: Entry): void {
+  #indexEntry(entry: Entry): void {
     const { codec } = this.#options.platform;
     const block = readIndexedBlock(entry, { codec, summarizer: this.#summarizer });
     this.#index.apply(entry.index, entry.hash, block, getEntryStats(entry));
@@ -188,43 +189,45 @@ export class TraceIndexer {
    * below the base, so the caller must ignore those. Rejects with `not-ready` during a rebuild.
    */
   lookup(fingerprint: Fingerprint, limiter?: Limiter): Promise<LogIndex[]> {
-    return this.#guard(() => this.#index.lookup(fingerprint, limiter));
+    return this.#runGuarded(() => this.#index.lookup(fingerprint, limiter));
   }
 
   /** See `IndexScanner.findBlocks`. Rejects like `lookup`. */
   findBlocks(predicate: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
     const abortablePredicate = (fingerprint: Fingerprint): boolean => {
-      if (this.#stopped) throw this.#createNotReadyError();
+      if (this.#isStopped) throw this.#createNotReadyError();
       return predicate(fingerprint);
     };
-    return this.#guard(() => this.#index.scanner.findBlocks(abortablePredicate));
+    return this.#runGuarded(() => this.#index.scanner.findBlocks(abortablePredicate));
   }
 
   /**
-   * See `TraceIndex.searchable`. The rollups of the window that contains `above` cover only the later entries. During a
-   * rebuild, this throws `not-ready`, and reads of the returned windows reject with it.
+   * See `TraceIndex.searchable`. The rollups of the window that contains `afterIndex` cover only the later entries.
+   * During a rebuild, this throws `not-ready`, and reads of the returned windows reject with it.
    */
-  searchableAbove(above: LogIndex): readonly SearchableWindow[] {
+  searchableAbove(afterIndex: LogIndex): readonly SearchableWindow[] {
     if (this.#rebuilding !== null) throw this.#createNotReadyError();
     // After a reset, a window from the old index would appear to have expired, so reject its reads instead.
-    const resets = this.#resets;
-    const end = asIndex(Math.max(above, this.#base.index));
+    const resetCount = this.#resetCount;
+    const lastExcluded = asIndex(Math.max(afterIndex, this.#base.index));
     return this.#index
-      .getSearchable((read) => this.#guard(read, resets))
+      .getSearchable((read) => this.#runGuarded(read, resetCount))
       .map((window) => {
-        const isFullyIncluded = window.first > end;
-        const hour = window.hour !== null && window.hour.ref.first > end ? window.hour : null;
+        const isFullyIncluded = window.first > lastExcluded;
+        const hour = window.hour !== null && window.hour.ref.first > lastExcluded ? window.hour : null;
         // Fast path: nearly all windows need no adjustment.
         if (isFullyIncluded && hour === window.hour && window.resentSpans.length === 0) return window;
         const readPartialRollups = (): Promise<WindowRollups | null> =>
-          window.last > end ? this.#partialRollups.getRange(asIndex(end + 1), window.last) : Promise.resolve(null);
+          window.last > lastExcluded
+            ? this.#partialRollups.getRange(asIndex(lastExcluded + 1), window.last)
+            : Promise.resolve(null);
         return {
           ...window,
           rollups: isFullyIncluded ? window.rollups : readPartialRollups,
           hasAllRollups: window.hasAllRollups || !isFullyIncluded,
           hour,
           // Spans whose earlier copy has expired are no longer duplicates.
-          resentSpans: window.resentSpans.filter(({ original }) => original > end),
+          resentSpans: window.resentSpans.filter(({ original }) => original > lastExcluded),
         };
       });
   }
@@ -233,18 +236,23 @@ export class TraceIndexer {
     return this.#index.exports;
   }
 
-  /** See `IndexScanner.digest`. Rejects with `not-ready` during a rebuild, or if the index starts after `above + 1`. */
-  async digest(above: LogIndex, to: LogIndex): Promise<IndexDigest> {
-    const windows = this.searchableAbove(above).filter(({ first, last }) => first <= to && last > above);
-    const digest = await this.#guard(async () => {
-      if (above + 1 < this.#index.first)
-        throw new QuorateError('not-ready', `log entries after ${above} expired in the meantime: retry`);
-      return this.#index.scanner.digest(above, to);
+  /**
+   * See `IndexScanner.digest`. Rejects with `not-ready` during a rebuild, or if the index starts after
+   * `afterIndex + 1`.
+   */
+  async digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
+    const windows = this.searchableAbove(afterIndex).filter(
+      ({ first, last }) => first <= lastIndex && last > afterIndex,
+    );
+    const digest = await this.#runGuarded(async () => {
+      if (afterIndex + 1 < this.#index.first)
+        throw new QuorateError('not-ready', `log entries after ${afterIndex} expired in the meantime: retry`);
+      return this.#index.scanner.digest(afterIndex, lastIndex);
     });
     for (const { first, last, rollups: readRollups } of windows) {
-      const rollups = await (last <= to
+      const rollups = await (last <= lastIndex
         ? readRollups(unlimited)
-        : this.#partialRollups.getRange(asIndex(Math.max(first, above + 1)), to));
+        : this.#partialRollups.getRange(asIndex(Math.max(first, afterIndex + 1)), lastIndex));
       if (rollups === null) digest.markRollupsIncomplete();
       else await this.#options.platform.executor.run(digest.addRollups(rollups));
     }
@@ -253,16 +261,16 @@ export class TraceIndexer {
 
   /**
    * Runs an operation on the index, and starts a rebuild if it finds corruption. Rejects with `not-ready` if the index
-   * has been reset since `resets` was read.
+   * has been reset since `resetCount` was read.
    */
-  async #guard<Result>(operation: () => Promise<Result>, resets = this.#resets): Promise<Result> {
-    if (this.#rebuilding !== null || resets !== this.#resets) throw this.#createNotReadyError();
+  async #runGuarded<Result>(operation: () => Promise<Result>, resetCount = this.#resetCount): Promise<Result> {
+    if (this.#rebuilding !== null || resetCount !== this.#resetCount) throw this.#createNotReadyError();
     try {
       const result = await operation();
-      if (resets === this.#resets) return result;
+      if (resetCount === this.#resetCount) return result;
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      if (resets === this.#resets) this.#startRebuild(error.message);
+      if (resetCount === this.#resetCount) this.#startRebuild(error.message);
     }
     // The index has been reset in the meantime, so the outcome is not valid for either the old or the new index.
     throw this.#createNotReadyError();
@@ -274,7 +282,7 @@ export class TraceIndexer {
    */
   async verifyBlock(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<boolean> {
     if (this.#rebuilding !== null || block > this.#index.applied) return true;
-    const resets = this.#resets;
+    const resetCount = this.#resetCount;
     let reason: string;
     try {
       const unindexed = await this.#index.scanner.findUnindexed(block, fingerprints);
@@ -284,7 +292,7 @@ export class TraceIndexer {
       if (!(error instanceof CorruptionError)) throw error;
       reason = error.message;
     }
-    if (this.#rebuilding !== null || resets !== this.#resets) return true;
+    if (this.#rebuilding !== null || resetCount !== this.#resetCount) return true;
     this.#startRebuild(reason);
     return false;
   }
@@ -300,18 +308,21 @@ export class TraceIndexer {
   ): Promise<ReadonlyMap<LogIndex, Error>> {
     const { entries, platform } = this.#options;
     if (!this.#canFlush) throw this.#createNotReadyError();
-    return this.#guard(async () => {
+    return this.#runGuarded(async () => {
       const failures = new Map<LogIndex, Error>();
       await this.#index.flush();
       for (const window of this.#index.updater.findWindows(blocks)) {
-        if (this.#stopped) throw this.#createNotReadyError();
+        if (this.#isStopped) throw this.#createNotReadyError();
         const postings = await this.#index.scanner.readPostings(window);
         const base = this.#base.index;
-        const info = { first: window.first, last: window.last, ...window.stats };
-        const rebuilt = await rebuildWindow(info, { platform, entries, base, postings, isDeleted }).catch(toError);
-        if (!(rebuilt instanceof Error)) await this.#index.updater.replace(window, rebuilt);
+        const windowInfo = { first: window.first, last: window.last, ...window.stats };
+        const rebuiltWindow = await rebuildWindow(windowInfo, { platform, entries, base, postings, isDeleted }).catch(
+          toError,
+        );
+        if (!(rebuiltWindow instanceof Error)) await this.#index.updater.replace(window, rebuiltWindow);
         else
-          for (const block of blocks) if (block >= window.first && block <= window.last) failures.set(block, rebuilt);
+          for (const block of blocks)
+            if (block >= window.first && block <= window.last) failures.set(block, rebuiltWindow);
       }
       return failures;
     });
@@ -322,7 +333,7 @@ export class TraceIndexer {
   }
 
   #startRebuild(reason: string): void {
-    if (this.#rebuilding !== null || this.#stopped) return;
+    if (this.#rebuilding !== null || this.#isStopped) return;
     this.#options.logger.warn({}, `the index is rebuilt from the log, because ${reason}; no action is needed`);
     this.#rebuilding = this.#rebuildWithRetry();
   }
@@ -333,12 +344,12 @@ export class TraceIndexer {
    */
   async #rebuildWithRetry(): Promise<void> {
     let hasLogged = false;
-    while (!this.#stopped) {
+    while (!this.#isStopped) {
       try {
         await this.#replay();
         return;
       } catch (error) {
-        if (this.#stopped) return;
+        if (this.#isStopped) return;
         // The log was trimmed past the entry that was being read.
         if (error instanceof NotInLogError && this.#isBelowBase) continue;
         if (!hasLogged)
@@ -356,26 +367,26 @@ export class TraceIndexer {
     const { entries: reader, platform } = this.#options;
     await this.#index.waitForFlush();
     await this.#resetToBase();
-    while (this.#index.applied < this.#applied && !this.#stopped) {
+    while (this.#index.applied < this.#applied && !this.#isStopped) {
       if (this.#isBelowBase) {
         await this.#resetToBase();
         continue;
       }
       const entries = await reader.readRange(asIndex(this.#index.applied + 1), this.#applied, limits.appendBytesMax);
-      for (const entry of entries) this.#add(entry);
+      for (const entry of entries) this.#indexEntry(entry);
       // If the flush fails, the windows stay in memory and the rebuild continues.
       if (this.#canFlush) await this.#index.maybeFlush().catch(() => false);
       await platform.executor.nextTurn();
     }
     // This must run in the same event loop turn as the last check of the loop condition. Otherwise an entry applied in
     // between would be missing from the index.
-    if (!this.#stopped) this.#rebuilding = null;
+    if (!this.#isStopped) this.#rebuilding = null;
   }
 
   /** The log's base, or a later installed base that the log does not have yet. */
   get #base(): LogPosition {
     const base = this.#options.log.base?.position ?? emptyLog;
-    return base.index > this.#installed.index ? base : this.#installed;
+    return base.index > this.#installedBase.index ? base : this.#installedBase;
   }
 
   get #isBelowBase(): boolean {
@@ -384,7 +395,7 @@ export class TraceIndexer {
 
   async #resetToBase(): Promise<void> {
     const { index, hash } = this.#base;
-    this.#resets += 1;
+    this.#resetCount += 1;
     this.#index.trimTo(index);
     await this.#index.reset({ applied: index, hash });
   }
@@ -415,7 +426,7 @@ export class TraceIndexer {
 
   /** Aborts any rebuild or backfill in progress. */
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#backfill.stop();
     this.#sleeper.wake();
   }

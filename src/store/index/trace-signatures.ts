@@ -35,8 +35,8 @@ export function findNextSignatureGroup(
 ): readonly StoredWindow[] | null {
   const withFilters = windows.filter(({ hasSignatures }) => !hasSignatures);
   if (withFilters.reduce((sum, { filterBytes }) => sum + filterBytes, 0) <= maxBytes) return null;
-  const from = withFilters.findIndex(({ number }) => number % windowsPerGroup === 0);
-  const group = from < 0 ? [] : withFilters.slice(from, from + windowsPerGroup);
+  const groupStart = withFilters.findIndex(({ number }) => number % windowsPerGroup === 0);
+  const group = groupStart < 0 ? [] : withFilters.slice(groupStart, groupStart + windowsPerGroup);
   // A window's record includes its filter, so the filter can be dropped only if the record will not be rewritten by a
   // backfill.
   return group.length === windowsPerGroup && group.every(({ isComplete }) => isComplete) ? group : null;
@@ -51,14 +51,14 @@ interface SignatureBucket {
 
 /** Builds the signature records of one group of windows. */
 export class SignatureWriter {
-  readonly #last: number;
+  readonly #lastWindow: number;
   readonly #buckets: readonly SignatureBucket[] = Array.from({ length: bucketCount }, () => ({
     counts: new Uint32Array(windowsPerGroup),
     signatures: new ByteWriter(),
   }));
 
-  constructor([first]: readonly StoredWindow[]) {
-    this.#last = getLastWindowInGroup(first?.number ?? 0);
+  constructor([firstWindow]: readonly StoredWindow[]) {
+    this.#lastWindow = getLastWindowInGroup(firstWindow?.number ?? 0);
   }
 
   /** Adds all traces in one bucket of a window. Windows must be added in order. */
@@ -78,17 +78,17 @@ export class SignatureWriter {
       const record = new ByteWriter();
       record.varints(counts);
       record.put(signatures.bytes);
-      const key = signaturesKey(this.#last, bucket);
+      const key = signaturesKey(this.#lastWindow, bucket);
       return { type: 'put', key, value: addRecordChecksum(key, record.bytes) };
     });
   }
 }
 
 export class SignatureReader {
-  readonly #get: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>;
+  readonly #readRecords: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>;
 
-  constructor(get: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>) {
-    this.#get = get;
+  constructor(readRecords: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>) {
+    this.#readRecords = readRecords;
   }
 
   /** Returns the windows that may contain the trace. Rejects with `CorruptionError`. */
@@ -98,12 +98,15 @@ export class SignatureReader {
     limiter: Limiter,
   ): Promise<StoredWindow[]> {
     const withSignatures = windows.filter(({ hasSignatures }) => hasSignatures);
-    const groups = [...new Set(withSignatures.map(({ number }) => getLastWindowInGroup(number)))];
-    if (groups.length === 0) return [...windows];
-    const keys = groups.map((last) => signaturesKey(last, getPostingBucket(fingerprint)));
-    const records = await limiter(() => this.#get(keys));
+    const groupLastWindows = [...new Set(withSignatures.map(({ number }) => getLastWindowInGroup(number)))];
+    if (groupLastWindows.length === 0) return [...windows];
+    const keys = groupLastWindows.map((lastWindow) => signaturesKey(lastWindow, getPostingBucket(fingerprint)));
+    const records = await limiter(() => this.#readRecords(keys));
     const matches = new Map(
-      groups.map((last, i) => [last, matchWindows(keys[i] as Uint8Array, records[i], fingerprint)]),
+      groupLastWindows.map((lastWindow, i) => [
+        lastWindow,
+        matchWindows(keys[i] as Uint8Array, records[i], fingerprint),
+      ]),
     );
     // Keep any window whose group was not read, even if it has gained signatures in the meantime.
     return windows.filter(
@@ -121,7 +124,7 @@ export class SignatureReader {
   ): Promise<Fingerprint | null> {
     if (!window.hasSignatures) return null;
     const keys = [...byBucket.keys()].map((bucket) => signaturesKey(getLastWindowInGroup(window.number), bucket));
-    const records = await this.#get(keys);
+    const records = await this.#readRecords(keys);
     for (const [i, fingerprints] of [...byBucket.values()].entries())
       for (const fingerprint of fingerprints)
         if (matchWindows(keys[i] as Uint8Array, records[i], fingerprint)[window.number % windowsPerGroup] !== true)

@@ -12,7 +12,7 @@ interface Sized {
 
 export interface WindowCacheOptions<Value> {
   /** Loads the value for a window on a cache miss. */
-  readonly read: (number: number, limiter: Limiter) => Promise<Value>;
+  readonly read: (windowNumber: number, limiter: Limiter) => Promise<Value>;
   readonly maxBytes: number;
 }
 
@@ -29,36 +29,36 @@ export class WindowCache<Value extends Sized> {
   }
 
   /** Rejects like `read`. */
-  async get(number: number, limiter: Limiter): Promise<Value> {
-    const cached = this.#cached.get(number);
+  async get(windowNumber: number, limiter: Limiter): Promise<Value> {
+    const cached = this.#cached.get(windowNumber);
     if (cached !== undefined) return cached.value;
     // Share concurrent reads: a dashboard sends many queries at once, and all of them need the same windows.
-    const inFlight = this.#reads.get(number);
-    if (inFlight !== undefined) return (await inFlight) ?? this.get(number, limiter);
-    const read = this.#options.read(number, limiter);
-    const shared = read.catch(() => null);
-    this.#reads.set(number, shared);
-    const isCurrent = (): boolean => this.#reads.get(number) === shared;
+    const inFlight = this.#reads.get(windowNumber);
+    if (inFlight !== undefined) return (await inFlight) ?? this.get(windowNumber, limiter);
+    const pendingRead = this.#options.read(windowNumber, limiter);
+    const sharedRead = pendingRead.catch(() => null);
+    this.#reads.set(windowNumber, sharedRead);
+    const isCurrent = (): boolean => this.#reads.get(windowNumber) === sharedRead;
     try {
-      const value = await read;
-      if (isCurrent()) this.#insert(number, value);
+      const value = await pendingRead;
+      if (isCurrent()) this.#insert(windowNumber, value);
       return value;
     } finally {
-      if (isCurrent()) this.#reads.delete(number);
+      if (isCurrent()) this.#reads.delete(windowNumber);
     }
   }
 
   /** Call this when the window has changed on disk. Reads in progress may still return the old value. */
-  invalidate(number: number): void {
-    this.#reads.delete(number);
-    this.#cachedBytes -= this.#cached.get(number)?.bytes ?? 0;
-    this.#cached.delete(number);
+  invalidate(windowNumber: number): void {
+    this.#reads.delete(windowNumber);
+    this.#cachedBytes -= this.#cached.get(windowNumber)?.bytes ?? 0;
+    this.#cached.delete(windowNumber);
   }
 
-  #insert(number: number, value: Value): void {
-    if (this.#cached.has(number)) return;
+  #insert(windowNumber: number, value: Value): void {
+    if (this.#cached.has(windowNumber)) return;
     const { memoryBytes: bytes } = value;
-    this.#cached.set(number, { value, bytes });
+    this.#cached.set(windowNumber, { value, bytes });
     this.#cachedBytes += bytes;
     while (this.#cachedBytes > this.#options.maxBytes && this.#cached.size > 1) {
       const oldest = Math.min(...this.#cached.keys());

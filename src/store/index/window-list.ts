@@ -27,7 +27,7 @@ export class WindowList {
   get first(): LogIndex {
     return (this.stored[0] ?? this.full[0] ?? this.open).first;
   }
-  closeOpen(): void {
+  closeOpenWindow(): void {
     const { last, lastHash } = this.open;
     this.full.push(this.open);
     this.open = new IndexWindow(last, lastHash);

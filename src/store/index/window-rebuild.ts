@@ -32,10 +32,15 @@ export async function rebuildWindow(
 ): Promise<IndexWindow> {
   const rebuilt = new IndexWindow(asIndex(first - 1), zeroHash);
   const summarizer = new Summarizer();
-  const expired = groupExpiredTraces(postings, base, isDeleted);
+  const expiredTraces = groupExpiredTraces(postings, base, isDeleted);
   for (let index = first; index <= last; index = asIndex(index + 1)) {
     if (index <= base) {
-      rebuilt.add(index, zeroHash, { fingerprints: expired.get(index) ?? [], summary: null }, { bytes: 0, timeMs });
+      rebuilt.add(
+        index,
+        zeroHash,
+        { fingerprints: expiredTraces.get(index) ?? [], summary: null },
+        { bytes: 0, timeMs },
+      );
       continue;
     }
     // A corrupt entry may have no intact copy anywhere. The read then times out, and the node retries later.

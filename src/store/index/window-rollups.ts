@@ -15,7 +15,7 @@ import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 
 const formatVersion = 1;
-const headBytes = 5;
+const headerBytes = 5;
 const location = 'the rows of an index window';
 const minuteMs = 60_000;
 /** The approximate memory usage of one series' labels. */
@@ -34,19 +34,19 @@ export class WindowRollups extends BlockRollups {
    */
   encode(codec: Codec): Uint8Array {
     const raw = new ByteWriter();
-    const time = new Uint8Array(8);
+    const timeBytes = new Uint8Array(8);
     const timeMs = minuteMs * (this.columns.minute.at(-1) ?? 0);
-    setUint64(toDataView(time), 0, timeMs);
-    raw.put(time);
+    setUint64(toDataView(timeBytes), 0, timeMs);
+    raw.put(timeBytes);
     raw.stringColumn(this.strings);
     // Only searches need the `longest` and `frames` columns. Zeros compress to almost nothing.
     const zeros = new Uint8Array(this.columns.bits.length);
     writeRollupColumns(raw, { ...this.columns, longest: zeros, frames: zeros }, timeMs);
     const frame = codec.compress(raw.bytes);
-    const record = new Uint8Array(headBytes + frame.length);
+    const record = new Uint8Array(headerBytes + frame.length);
     record[0] = formatVersion;
     toDataView(record).setUint32(1, raw.bytes.length);
-    record.set(frame, headBytes);
+    record.set(frame, headerBytes);
     return record;
   }
 
@@ -54,16 +54,16 @@ export class WindowRollups extends BlockRollups {
   static decode(record: Uint8Array, codec: Codec): WindowRollups {
     const [version = 0] = record;
     if (version > formatVersion) throw new UnsupportedFormatError(location, `format ${version}`);
-    if (record.length <= headBytes) throw new CorruptionError(location, 'they are cut');
+    if (record.length <= headerBytes) throw new CorruptionError(location, 'they are cut');
     let raw: Uint8Array;
     try {
-      raw = codec.decompress(record.subarray(headBytes), toDataView(record).getUint32(1));
+      raw = codec.decompress(record.subarray(headerBytes), toDataView(record).getUint32(1));
     } catch (error) {
       throw new CorruptionError(location, 'they cannot be decompressed', { cause: error });
     }
     const reader = new VarintReader(raw);
-    const time = reader.take(8);
-    const timeMs = reader.ok ? getUint64(toDataView(time), 0) : 0;
+    const timeBytes = reader.take(8);
+    const timeMs = reader.ok ? getUint64(toDataView(timeBytes), 0) : 0;
     const strings = reader.stringColumn();
     const columns: RollupColumns = readRollupColumns(reader, timeMs);
     if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'their columns do not fill them');

@@ -1,6 +1,6 @@
 /**
- * The merged summaries of all blocks in an index window (rule S2). A search evaluates a whole window at once, and opens
- * only the blocks that may match. Strings are stored once per window.
+ * The merged summaries of all blocks in an index window (rule S2 in docs/protocol.md). A search evaluates a whole
+ * window at once, and opens only the blocks that may match. Strings are stored once per window.
  *
  * The blocks' Bloom filters are stored separately, in 16 shards, because a search needs only one or two shards.
  */
@@ -86,48 +86,54 @@ export class WindowSummary {
     return this.#isComplete;
   }
 
-  /** Adds an entry that may be a block with any spans, assuming only that their clocks were correct. */
+  /**
+   * Adds an entry that may be a block with any spans. The only assumption is that the spans' timestamps are not in the
+   * future.
+   */
   addUnknown(index: LogIndex, timeMs: number): void {
     this.#isComplete = false;
-    this.#push({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearRangeMs.after } });
+    this.#appendBlock({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearRangeMs.after } });
     this.#filters.push(noFilter);
   }
 
   /** Adds the block at `index`. Every node runs this for every block, so it creates no object per series. */
-  add(index: LogIndex, { columns: encodeColumns, filter }: Pick<BlockSummary, 'columns' | 'filter'>): void {
-    const first = encodeColumns.frames[0] === 0 ? 1 : 0;
-    const series = new Uint16Array(encodeColumns.bits.length - first);
-    const services: number[] = [];
+  add(index: LogIndex, { columns, filter }: Pick<BlockSummary, 'columns' | 'filter'>): void {
+    const firstSeries = columns.frames[0] === 0 ? 1 : 0;
+    const series = new Uint16Array(columns.bits.length - firstSeries);
+    const serviceIds: number[] = [];
     const tables = (this.#tables ??= createTables());
-    for (let i = 0; i < series.length; i += 1) series[i] = this.#mapSeries(encodeColumns, first + i, services, tables);
-    const names = this.#mapNames(encodeColumns, tables);
-    const ids = new Uint16Array(names.length);
-    const nameFlags = new Uint8Array(names.length);
-    for (let i = 0; i < names.length; i += 1) {
-      ids[i] = (names[i] as number) >>> 8;
-      nameFlags[i] = names[i] as number;
+    for (let i = 0; i < series.length; i += 1)
+      series[i] = this.#mapSeries(columns, firstSeries + i, serviceIds, tables);
+    const packedNames = this.#mapNames(columns, tables);
+    const nameIds = new Uint16Array(packedNames.length);
+    const nameFlags = new Uint8Array(packedNames.length);
+    for (let i = 0; i < packedNames.length; i += 1) {
+      nameIds[i] = (packedNames[i] as number) >>> 8;
+      nameFlags[i] = packedNames[i] as number;
     }
-    this.#push({
+    this.#appendBlock({
       index,
-      near: encodeColumns.near,
-      far: encodeColumns.far,
+      near: columns.near,
+      far: columns.far,
       series,
-      longest: encodeColumns.longest.slice(first),
-      frames: encodeColumns.frames.slice(first),
-      names: ids,
+      longest: columns.longest.slice(firstSeries),
+      frames: columns.frames.slice(firstSeries),
+      names: nameIds,
       nameFlags,
-      hasMoreNames: encodeColumns.hasMoreNames || names.length < encodeColumns.names.length,
+      hasMoreNames: columns.hasMoreNames || packedNames.length < columns.names.length,
       salt: filter.salt,
       shardBytes: filter.bytes.length / filterShards,
     });
     this.#filters.push(filter);
   }
 
-  /** Maps a series of a block to its ID in the window. `services` caches the same mapping for the block's services. */
-  #mapSeries(encodeColumns: SummaryColumns, blockSeries: number, services: number[], tables: InternTables): number {
+  /**
+   * Maps a series of a block to its ID in the window. `serviceIds` caches the same mapping for the block's services.
+   */
+  #mapSeries(columns: SummaryColumns, blockSeries: number, serviceIds: number[], tables: InternTables): number {
     if (blockSeries === 0) return catchAllSeries;
-    const { strings, service, operation, bits } = encodeColumns;
-    const serviceId = (services[service[blockSeries] as number] ??= internString(
+    const { strings, service, operation, bits } = columns;
+    const serviceId = (serviceIds[service[blockSeries] as number] ??= internString(
       tables.services,
       strings,
       service[blockSeries] as number,
@@ -135,7 +141,7 @@ export class WindowSummary {
     if (serviceId === noId) return catchAllSeries;
     const label = (serviceId << 8) | (bits[blockSeries] as number);
     const id = internString(tables.series, strings, operation[blockSeries] as number, label) + 1;
-    if (id === this.labels.length) this.labels.push(getSeriesLabels(encodeColumns, blockSeries));
+    if (id === this.labels.length) this.labels.push(getSeriesLabels(columns, blockSeries));
     return id;
   }
 
@@ -155,7 +161,7 @@ export class WindowSummary {
     return packed.subarray(0, length).sort();
   }
 
-  #push(block: SummarizedBlock): void {
+  #appendBlock(block: SummarizedBlock): void {
     this.blocks.push(block);
     this.near = unionRanges(this.near, block.near);
     this.far = unionRanges(this.far, block.far);
@@ -175,12 +181,12 @@ export class WindowSummary {
 
   /** Encodes everything except the filters: version u8, raw size u32, and the columns as one compressed frame. */
   encode(codec: Codec): Uint8Array {
-    const encodeColumns = this.encodeColumns();
-    const frame = codec.compress(encodeColumns);
-    const record = new Uint8Array(headBytes + frame.length);
+    const columns = this.encodeColumns();
+    const frame = codec.compress(columns);
+    const record = new Uint8Array(headerBytes + frame.length);
     record[0] = formatVersion;
-    toDataView(record).setUint32(1, encodeColumns.length);
-    record.set(frame, headBytes);
+    toDataView(record).setUint32(1, columns.length);
+    record.set(frame, headerBytes);
     return record;
   }
 
@@ -190,10 +196,10 @@ export class WindowSummary {
     writeLabels(raw, this.labels.slice(1) as SeriesLabels[]);
     raw.strings(this.names);
     raw.varint(this.blocks.length);
-    const times = new Uint8Array(8);
-    const writeUint64 = (ms: number): void => {
-      setUint64(toDataView(times), 0, ms);
-      raw.put(times);
+    const scratch = new Uint8Array(8);
+    const writeUint64 = (value: number): void => {
+      setUint64(toDataView(scratch), 0, value);
+      raw.put(scratch);
     };
     for (const { index } of this.blocks) writeUint64(index);
     for (const { near, far } of this.blocks)
@@ -218,7 +224,7 @@ export class WindowSummary {
     if ((record[0] ?? 0) > formatVersion) throw new UnsupportedFormatError(location, `format ${record[0]}`);
     let reader: VarintReader;
     try {
-      reader = new VarintReader(codec.decompress(record.subarray(headBytes), toDataView(record).getUint32(1)));
+      reader = new VarintReader(codec.decompress(record.subarray(headerBytes), toDataView(record).getUint32(1)));
     } catch (error) {
       throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
     }
@@ -232,33 +238,33 @@ export class WindowSummary {
   #read(reader: VarintReader): void {
     this.labels.push(...readLabels(reader));
     this.names.push(...reader.strings());
-    const count = reader.next();
+    const blockCount = reader.next();
     const readVarint = (): number => reader.next();
     const readByte = (): number => reader.byte();
     const readUint64 = (): number => reader.uint64();
     /** Reads the lists of all blocks into one backing array, because a window has thousands of them. */
     const readUint16Lists = (lengths: readonly number[]): Uint16Array[] => {
-      const all = reader.uint16s(lengths.reduce((sum, length) => sum + length, 0));
+      const backingArray = reader.uint16s(lengths.reduce((sum, length) => sum + length, 0));
       let end = 0;
-      return lengths.map((length) => all.subarray(end, (end += length)));
+      return lengths.map((length) => backingArray.subarray(end, (end += length)));
     };
     const readRange = (): TimeRange => fromStoredRange(readUint64(), readUint64());
-    const indices = readColumn(count, reader, readUint64);
-    const ranges = readColumn(count, reader, () => [readRange(), readRange()] as const);
-    const seriesCounts = readColumn(count, reader, readVarint);
+    const indices = readColumn(blockCount, reader, readUint64);
+    const ranges = readColumn(blockCount, reader, () => [readRange(), readRange()] as const);
+    const seriesCounts = readColumn(blockCount, reader, readVarint);
     const series = readUint16Lists(seriesCounts);
     const longest = seriesCounts.map((length) => reader.take(length));
     const frames = seriesCounts.map((length) => reader.take(length));
-    const nameCounts = readColumn(count, reader, readVarint);
+    const nameCounts = readColumn(blockCount, reader, readVarint);
     const names = readUint16Lists(nameCounts);
     for (const ids of names)
       for (let i = 1; i < ids.length; i += 1) ids[i] = (ids[i] as number) + (ids[i - 1] as number);
     const nameFlags = nameCounts.map((length) => reader.take(length));
-    const hasMoreNames = readColumn(count, reader, readByte);
-    const salts = readColumn(count, reader, readVarint);
-    const shardBytes = readColumn(count, reader, readVarint);
+    const hasMoreNames = readColumn(blockCount, reader, readByte);
+    const salts = readColumn(blockCount, reader, readVarint);
+    const shardBytes = readColumn(blockCount, reader, readVarint);
     for (const [i, [near, far]] of ranges.entries())
-      this.#push({
+      this.#appendBlock({
         index: asIndex(indices[i] as number),
         near,
         far,
@@ -305,7 +311,7 @@ export const unknownBlock: SummarizedBlock = {
 };
 
 const location = 'the search summary of an index window';
-const headBytes = 5;
+const headerBytes = 5;
 
 function writeLabels(raw: ByteWriter, labels: readonly SeriesLabels[]): void {
   const services = [...new Set(labels.map(({ service }) => service))];
@@ -334,15 +340,15 @@ function readLabels(reader: VarintReader): SeriesLabels[] {
   });
 }
 
-/** Returns the string's ID in `table`, or `none` if the table is full. */
+/** Returns the string's ID in `table`, or `noId` if the table is full. */
 function internString(table: NameTable, strings: StringColumn, stringId: number, label = 0): number {
   return table.add(strings.view, strings.startOffset(stringId), strings.ends[stringId] as number, label);
 }
 
 /** Reads `length` values, or fewer if the reader fails. */
-function readColumn<Value>(length: number, reader: VarintReader, next: () => Value): Value[] {
+function readColumn<Value>(length: number, reader: VarintReader, readValue: () => Value): Value[] {
   const values: Value[] = [];
-  while (values.length < length && reader.ok) values.push(next());
+  while (values.length < length && reader.ok) values.push(readValue());
   return values;
 }
 

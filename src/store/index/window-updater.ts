@@ -54,9 +54,7 @@ export class WindowUpdater {
 
   /** The newest block in memory that has no rollups, or null. */
   get nextBlockWithoutRollups(): LogIndex | null {
-    const newest = this.#windows.inMemory.findLast(
-      ({ blocksWithoutRollups: nextBlockWithoutRollups }) => nextBlockWithoutRollups.size > 0,
-    );
+    const newest = this.#windows.inMemory.findLast(({ blocksWithoutRollups }) => blocksWithoutRollups.size > 0);
     return [...(newest?.blocksWithoutRollups ?? [])].at(-1) ?? null;
   }
 
@@ -82,8 +80,9 @@ export class WindowUpdater {
       const store = await this.#store.keyValue;
       const write = (operations: KeyValueOperation[]): Promise<void> => this.#store.writeUnsynced(store, operations);
       // The times record makes the summary visible to searches, so it is written last.
-      const [times, ...rest] = window.times === null ? createSummaryRecords(number, summary, codec) : [];
-      if (rest.length > 0) await write(rest);
+      const [timesRecord, ...summaryRecords] =
+        window.times === null ? createSummaryRecords(number, summary, codec) : [];
+      if (summaryRecords.length > 0) await write(summaryRecords);
       const value = window.encode({ hasRollups: true });
       const record: KeyValueOperation = { type: 'put', key: windowKey(number), value };
       // A window from 0.2.0-dev has its size and time under this key, which the new window record makes obsolete.
@@ -91,7 +90,7 @@ export class WindowUpdater {
       await write([
         record,
         createRollupsRecord(number, rollups, codec),
-        ...(times === undefined ? [] : [times, deleteLegacyTimes]),
+        ...(timesRecord === undefined ? [] : [timesRecord, deleteLegacyTimes]),
       ]);
       window.hasRollups = true;
       window.times ??= { near: summary.near, far: summary.far };
@@ -195,11 +194,11 @@ export class WindowUpdater {
       if (!this.#windows.isCurrent(window)) return;
       this.#windows.stored = this.#windows.stored.map((stored) => (stored === window ? replacement : stored));
       this.#store.summaries.invalidate(window);
-      const hour = findHourWindows(this.#windows.stored, replacement);
-      const { number: lastWindowOfHour } = getHourlyRollupRef(hour);
-      if (await this.#store.has(hourlyRollupsKey(lastWindowOfHour))) await this.rollUpHour(hour);
-      for (const changed of new Set([number, lastWindowOfHour]))
-        await store.compact({ gte: windowKey(changed), lt: windowKey(changed + 1) });
+      const hourWindows = findHourWindows(this.#windows.stored, replacement);
+      const { number: lastWindowOfHour } = getHourlyRollupRef(hourWindows);
+      if (await this.#store.has(hourlyRollupsKey(lastWindowOfHour))) await this.rollUpHour(hourWindows);
+      for (const changedWindow of new Set([number, lastWindowOfHour]))
+        await store.compact({ gte: windowKey(changedWindow), lt: windowKey(changedWindow + 1) });
     });
   }
 

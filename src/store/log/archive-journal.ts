@@ -23,7 +23,7 @@ export class ArchiveJournal {
   #holds: readonly Hold[] = [];
   #links: JournalLinks = { previous: noEntry };
   #newest: ArchiveState['newest'] | null = null;
-  #reading: Promise<void> | null = null;
+  #loading: Promise<void> | null = null;
 
   constructor(options: JournalEntryFetcherOptions) {
     this.#log = options.log;
@@ -47,7 +47,7 @@ export class ArchiveJournal {
     return this.#links;
   }
 
-  has({ newest }: ArchiveState): boolean {
+  hasLoaded({ newest }: ArchiveState): boolean {
     return this.#newest?.index === newest.index;
   }
 
@@ -56,25 +56,25 @@ export class ArchiveJournal {
    * connected node has it.
    */
   async loadUpTo(target: ArchiveState): Promise<readonly JournalEntry[]> {
-    while (!this.has(target) && (this.#newest?.index ?? 0) < target.newest.index) {
-      this.#reading ??= this.#read(target).finally(() => (this.#reading = null));
-      await this.#reading;
+    while (!this.hasLoaded(target) && (this.#newest?.index ?? 0) < target.newest.index) {
+      this.#loading ??= this.#load(target).finally(() => (this.#loading = null));
+      await this.#loading;
     }
     return this.#entries;
   }
 
-  async #read({ newest }: ArchiveState): Promise<void> {
+  async #load({ newest }: ArchiveState): Promise<void> {
     const record = await this.#readRecord(newest);
     const isHoldsEntry = record.what === 'holds';
     const previous = isHoldsEntry ? record.previous : newest;
-    const holds = isHoldsEntry ? newest : record.holds;
+    const holdsHead = isHoldsEntry ? newest : record.holds;
     const entries = await this.#readChain(previous, this.#entries, (entry) => entry.previous);
-    const holdsEntries = await this.#readChain(holds, this.#holdsEntries, (entry) => entry.holds);
+    const holdsEntries = await this.#readChain(holdsHead, this.#holdsEntries, (entry) => entry.holds);
     await this.#deleteObsoleteCopies(entries, holdsEntries);
     this.#entries = entries;
     if (holdsEntries !== this.#holdsEntries) this.#holds = replayHolds(holdsEntries);
     this.#holdsEntries = holdsEntries;
-    this.#links = { previous, ...(holds === undefined ? {} : { holds }) };
+    this.#links = { previous, ...(holdsHead === undefined ? {} : { holds: holdsHead }) };
     this.#newest = newest;
   }
 
@@ -93,7 +93,7 @@ export class ArchiveJournal {
   ): Promise<readonly Link[]> {
     const { links, stoppedAt } = await walkHashChain(last, {
       read: (ref) => this.#readRecord(ref) as Promise<Link>,
-      previous: getPrevious,
+      getPrevious,
       isKnown: ({ index }) => index === loaded.at(-1)?.index,
     });
     if (stoppedAt === null) return links;
@@ -104,12 +104,12 @@ export class ArchiveJournal {
   async #deleteObsoleteCopies(entries: readonly JournalEntry[], [snapshot]: readonly HoldsEntry[]): Promise<void> {
     const [previousSnapshot] = this.#holdsEntries;
     if (snapshot === undefined || snapshot.index === previousSnapshot?.index) return;
-    const retained = new Set(entries.map(({ index }) => index));
+    const retainedIndexes = new Set(entries.map(({ index }) => index));
     // Copies that precede the journal belong to a previous cluster, and `findAbandoned` needs them.
     await this.#log.journal.deleteArchiveRange(
       previousSnapshot?.index ?? entries[0]?.index ?? emptyLog.index,
       snapshot.index,
-      retained,
+      retainedIndexes,
     );
   }
 
@@ -117,7 +117,7 @@ export class ArchiveJournal {
   async readPayloads(): Promise<readonly Uint8Array[]> {
     const { links } = await walkHashChain(this.#links.previous, {
       read: (ref) => this.#fetcher.find(ref),
-      previous: ({ payload }) => decodeArchiveRecord(payload).previous,
+      getPrevious: ({ payload }) => decodeArchiveRecord(payload).previous,
     });
     return links.map(({ payload }) => payload);
   }
@@ -150,7 +150,8 @@ export class ArchiveJournal {
 
 /**
  * Returns the settings for a file that starts at the entry `first`, taken from the newest `archive` entry before it.
- * Every node that has applied `first` therefore has the settings, and no later entry changes them (rule J1).
+ * Every node that has applied `first` therefore has the settings, and no later entry changes them (rule J1 in
+ * docs/protocol.md).
  */
 export function findArchiveSettings(entries: readonly JournalEntry[], first: LogIndex): ArchiveSettings | null {
   return (entries.findLast(({ index }) => index < first) ?? entries[0])?.settings ?? null;

@@ -148,6 +148,7 @@ const commonFields = {
   settings,
 };
 
+/** A discriminated union whose `what` field is the record type. */
 const archiveRecord = variants(
   'what',
   {
@@ -166,8 +167,8 @@ const archiveRecord = variants(
      */
     expire: { names: list(string), held: list(archivedFile) },
     /**
-     * Changes to the legal holds. `holdsBack` repeats the previous value, because a hold can be released after
-     * archiving has stopped.
+     * Changes to the legal holds. `holdsBack` is true if log entries must be archived before they expire. It repeats
+     * the previous value, because a hold can be released after archiving has stopped.
      */
     holds: {
       added: list(storedHold),
@@ -180,9 +181,9 @@ const archiveRecord = variants(
     stop: {},
     /**
      * Written by a recovery or a restore (format level 6, like the records below). The new cluster reads the files
-     * listed in the journal, but writes nothing to the archive until it has taken it over (rule J8). `cluster` is the
-     * previous cluster. `holdsAsOf` is the last entry of the previous log that this cluster has; it is absent if some
-     * holds of that log were lost.
+     * listed in the journal, but writes nothing to the archive until it has taken it over (rule J8 in
+     * docs/protocol.md). `cluster` is the previous cluster. `holdsAsOf` is the last entry of the previous log that this
+     * cluster has; it is absent if some holds of that log were lost.
      */
     inherit: {
       cluster: string,

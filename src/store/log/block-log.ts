@@ -8,7 +8,7 @@
  *   up the difference. The disk matches the accepted log up to `written`.
  * - A new base is staged like any other write, whether it trims the log or replaces it. Entries at or below the base
  *   are treated as gone as soon as it is staged. `LogCompactor` deletes them once the base is durable and no reader
- *   needs them (rules E1, D3).
+ *   needs them (rules E1 and D3 in docs/protocol.md).
  * - A write error is permanent: every later call fails, and nothing is retried (rule A5).
  * - A missing or corrupt entry inside the log causes a `CorruptEntryError`, never an empty result. `repair` restores
  *   the entry.
@@ -44,7 +44,7 @@ import type { DurableTail } from './verified-tail.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
 import { findTermRuns } from './term-runs.ts';
 import { JournalStore } from './journal-store.ts';
-import { assertChained, encodeBatch, markReplacedEntries } from './log-batch.ts';
+import { assertChained, encodeBatch, createBatchReplacedMarkers } from './log-batch.ts';
 import { LogCompactor } from './log-compactor.ts';
 import { decodeStoredEntry, LogStorage } from './log-storage.ts';
 
@@ -106,16 +106,16 @@ export class BlockLog {
   /** The entries on disk match the accepted log up to this index. */
   #written: LogIndex = emptyLog.index;
   readonly #staged = new StagedWrites();
-  #flushing = false;
+  #isFlushing = false;
   /** The position in the base record on disk. */
   #durableBase: LogPosition = emptyLog;
   readonly #pins = new Set<Pin>();
   /** The index that `repair` is currently writing. */
-  #repairing: LogIndex | null = null;
+  #repairingIndex: LogIndex | null = null;
   /** Resolves when the repair write in flight, if any, has finished. */
-  #repairWritten: Promise<void> = Promise.resolve();
+  #pendingRepairWrite: Promise<void> = Promise.resolve();
   /** Incremented by every truncation. A disk read is retried if this value changed during the read. */
-  #truncations = 0;
+  #truncationCount = 0;
 
   private constructor(options: BlockLogOptions) {
     this.#storage = new LogStorage(options.keyValue);
@@ -194,7 +194,7 @@ export class BlockLog {
     this.#storage.assertUsable();
     const { index, hash } = base.position;
     if (index <= this.#requireBase().position.index) return;
-    invariant(!this.#flushing && this.#staged.isEmpty, 'a base is adopted before the log is used');
+    invariant(!this.#isFlushing && this.#staged.isEmpty, 'a base is adopted before the log is used');
     const localHash = index > this.#last.index ? 'none' : await this.#storage.readEntryHash(index);
     this.stage({ sequence: 1, base, replacesLog: localHash !== null && localHash !== hash });
     await this.flush();
@@ -205,7 +205,7 @@ export class BlockLog {
   async deleteFrom(index: LogIndex): Promise<void> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
-    invariant(!this.#flushing && this.#durable.index === this.#last.index, 'a log is cut before it is used');
+    invariant(!this.#isFlushing && this.#durable.index === this.#last.index, 'a log is cut before it is used');
     await deleteEntriesAbove(this.#storage.keyValue, index - 1);
     await this.#open();
   }
@@ -265,7 +265,7 @@ export class BlockLog {
       invariant(position.index <= this.#last.index, `the log ends before the base at ${position.index}`);
       return;
     }
-    this.#truncations += 1;
+    this.#truncationCount += 1;
     this.#cache = new EntryCache(position.index, this.#options.maxCacheBytes);
     this.#written = position.index;
     this.#last = position;
@@ -282,24 +282,28 @@ export class BlockLog {
         `${truncateFrom} is not in the log`,
       );
       invariant(first.index === truncateFrom, 'a truncation comes with the entry that conflicts');
-      invariant(truncateFrom > (this.#repairing ?? 0), 'an entry under repair is committed and never truncated');
+      invariant(truncateFrom > (this.#repairingIndex ?? 0), 'an entry under repair is committed and never truncated');
       this.#truncate(truncateFrom, first);
     }
-    for (const entry of entries) this.#push(entry);
+    for (const entry of entries) this.#appendEntry(entry);
   }
 
-  #truncate(from: LogIndex, conflicting: Entry): void {
-    const previousIndex = asIndex(from - 1);
-    const getCached =
+  #truncate(fromIndex: LogIndex, conflictingEntry: Entry): void {
+    const previousIndex = asIndex(fromIndex - 1);
+    const previousPosition =
       previousIndex === this.#base?.position.index ? this.#base.position : this.#cache.get(previousIndex);
-    this.#truncations += 1;
-    this.#cache.truncate(from);
+    this.#truncationCount += 1;
+    this.#cache.truncate(fromIndex);
     this.#written = asIndex(Math.min(this.#written, previousIndex));
     // If the previous entry is not cached, `flush` verifies its hash on disk before writing anything.
-    this.#last = getCached ?? { index: previousIndex, term: conflicting.term, hash: conflicting.previousHash };
+    this.#last = previousPosition ?? {
+      index: previousIndex,
+      term: conflictingEntry.term,
+      hash: conflictingEntry.previousHash,
+    };
   }
 
-  #push(entry: Entry): void {
+  #appendEntry(entry: Entry): void {
     invariant(entry.index === this.#last.index + 1, `entry ${entry.index} does not follow entry ${this.#last.index}`);
     invariant(
       entry.previousHash === this.#last.hash,
@@ -317,18 +321,18 @@ export class BlockLog {
    */
   async flush(): Promise<FlushResult> {
     this.#storage.assertUsable();
-    invariant(!this.#flushing, 'one log write is in flight at a time (rule C7)');
+    invariant(!this.#isFlushing, 'one log write is in flight at a time (rule C7)');
     invariant(!this.#staged.isEmpty, 'there is nothing to flush');
-    this.#flushing = true;
+    this.#isFlushing = true;
     try {
       const batch = this.#staged.takeBatch(this.#durable, this.#options.maxBatchBytes);
       await assertChained(batch, { storage: this.#storage, base: this.#durableBase, last: this.#durable });
       // Wait for a repair in flight, which could otherwise write an entry at or below the new base.
-      if (batch.base !== null) await this.#repairWritten;
+      if (batch.base !== null) await this.#pendingRepairWrite;
       const operations = encodeBatch(batch, this.#durable.index, this.#requireBase().clusterId);
-      const replaced = markReplacedEntries(batch, this.#durable.index);
-      await this.#storage.write([...operations, ...replaced]);
-      if (replaced.length > 0) this.compactor.markReplaced();
+      const replacedMarkers = createBatchReplacedMarkers(batch, this.#durable.index);
+      await this.#storage.write([...operations, ...replacedMarkers]);
+      if (replacedMarkers.length > 0) this.compactor.markReplaced();
       this.#durable = batch.position;
       if (batch.base !== null) this.#durableBase = batch.base.position;
       // The accepted log may have been truncated below the batch's position during the write.
@@ -339,7 +343,7 @@ export class BlockLog {
       this.#storage.fail(error instanceof Error ? error : new Error(String(error)));
       throw error;
     } finally {
-      this.#flushing = false;
+      this.#isFlushing = false;
     }
   }
 
@@ -375,14 +379,14 @@ export class BlockLog {
     for (;;) {
       this.#storage.assertUsable();
       this.#assertInLog(first);
-      const truncations = this.#truncations;
+      const truncationCount = this.#truncationCount;
       const entries = await this.#tryReadRange(first, Math.min(last, this.#last.index), maxBytes);
-      if (truncations === this.#truncations) return entries;
+      if (truncationCount === this.#truncationCount) return entries;
     }
   }
 
   async #tryReadRange(first: number, last: number, maxBytes: number): Promise<Entry[]> {
-    const truncations = this.#truncations;
+    const truncationCount = this.#truncationCount;
     const entries: Entry[] = [];
     let bytes = 0;
     const handleCorruption = (error: unknown): 'damaged' => {
@@ -390,9 +394,10 @@ export class BlockLog {
       return 'damaged';
     };
     for (let index = first; index <= last; index += 1) {
-      const entry = this.#cache.get(asIndex(index)) ?? (await this.#readDisk(asIndex(index)).catch(handleCorruption));
+      const entry =
+        this.#cache.get(asIndex(index)) ?? (await this.#readFromDisk(asIndex(index)).catch(handleCorruption));
       if (entry === 'damaged') break;
-      if (truncations !== this.#truncations || entry === null) return entries;
+      if (truncationCount !== this.#truncationCount || entry === null) return entries;
       const previous = entries.at(-1);
       if (previous !== undefined) {
         if (bytes + entry.payload.length > maxBytes) break;
@@ -407,10 +412,10 @@ export class BlockLog {
   }
 
   /** Returns null if the log was truncated during the read. */
-  async #readDisk(index: LogIndex): Promise<Entry | null> {
-    const truncations = this.#truncations;
+  async #readFromDisk(index: LogIndex): Promise<Entry | null> {
+    const truncationCount = this.#truncationCount;
     const record = await this.#storage.readEntryRecord(index);
-    return truncations === this.#truncations ? decodeStoredEntry(index, record) : null;
+    return truncationCount === this.#truncationCount ? decodeStoredEntry(index, record) : null;
   }
 
   /**
@@ -421,7 +426,7 @@ export class BlockLog {
     this.#storage.assertUsable();
     this.#assertInLog(index);
     if (index > this.#written) return null;
-    const entry = await this.#readDisk(index);
+    const entry = await this.#readFromDisk(index);
     const reason = entry === null ? null : findHashError(entry);
     if (reason !== null) throw new CorruptEntryError(index, reason);
     return entry;
@@ -453,11 +458,11 @@ export class BlockLog {
   ): Promise<boolean> {
     this.#storage.assertUsable();
     const { index } = entry;
-    invariant(this.#repairing === null, 'one entry is repaired at a time');
+    invariant(this.#repairingIndex === null, 'one entry is repaired at a time');
     const isTrimmed = (): boolean => index <= this.#requireBase().position.index;
     if (isTrimmed()) return false;
     invariant(index <= this.#written, `entry ${index} is not in the durable log`);
-    this.#repairing = index;
+    this.#repairingIndex = index;
     try {
       verifyEntry(entry);
       const expected = await this.getExpectedHash(index).catch((error: unknown) => {
@@ -468,17 +473,17 @@ export class BlockLog {
       invariant(entry.hash === expected.hash, `entry ${index} is not the one that the log names`);
       this.#storage.assertUsable();
       const markers = needsCompaction ? [createReplacedMarker(index, index)] : [];
-      const written = this.#storage.write([
+      const pendingWrite = this.#storage.write([
         { type: 'put', key: entryKey(index), value: encodeEntry(entry) },
         ...markers,
       ]);
-      this.#repairWritten = written.catch(() => undefined);
-      await written;
+      this.#pendingRepairWrite = pendingWrite.catch(() => undefined);
+      await pendingWrite;
       if (needsCompaction) this.compactor.markReplaced();
       this.#cache.replace(entry);
       return true;
     } finally {
-      this.#repairing = null;
+      this.#repairingIndex = null;
     }
   }
 

@@ -1,8 +1,8 @@
 /**
- * Reclaims the disk space of trimmed entries in small steps (rule E2). Deleted keys use space until LevelDB compacts
- * them. Compacting much of the log at once stalls synced writes for over a second, while a step of tens of MiB stalls
- * them for about 50 ms. Smaller steps increase write amplification, because a compaction also rewrites the data that
- * its step does not delete.
+ * Reclaims the disk space of trimmed entries in small steps (rule E2 in docs/protocol.md). Deleted keys use space until
+ * LevelDB compacts them. Compacting much of the log at once stalls synced writes for over a second, while a step of
+ * tens of MiB stalls them for about 50 ms. Smaller steps increase write amplification, because a compaction also
+ * rewrites the data that its step does not delete.
  *
  * Splitting the log across several LevelDB directories would not help: removing one of 512 MiB also stalls writes for
  * 100 ms. In addition, a batch cannot span two directories, so a crash could leave a truncation half done.
@@ -25,28 +25,28 @@ const keysPerRead = 32;
  * Returns the keys to delete next: about `limits.trimStepBytes` of the oldest entries up to `end`, or none if all are
  * deleted. Rejects with `DiskError`, without changing anything, if those entries or their neighbors are unreadable.
  */
-export async function findNextStep(keyValue: KeyValueStore, end: LogIndex): Promise<readonly Uint8Array[]> {
+export async function findNextKeysToDelete(keyValue: KeyValueStore, end: LogIndex): Promise<readonly Uint8Array[]> {
   const limit = limits.trimStepEntriesMax;
   const candidates = await keyValue.keys({ gte: entryKey(0), lt: entryKey(end + 1), limit });
   const keys = candidates.slice(0, await estimateStepEntries(keyValue, candidates));
-  const last = keys.at(-1);
-  if (last === undefined) return [];
-  const following = await keyValue.keys({ gte: successorKey(last), lt: entriesEnd, limit: keys.length });
-  const keysToVerify = [...keys, ...following];
+  const lastKey = keys.at(-1);
+  if (lastKey === undefined) return [];
+  const followingKeys = await keyValue.keys({ gte: successorKey(lastKey), lt: entriesEnd, limit: keys.length });
+  const keysToVerify = [...keys, ...followingKeys];
   for (let i = 0; i < keysToVerify.length; i += keysPerRead)
     await keyValue.getMany(keysToVerify.slice(i, i + keysPerRead));
   return keys;
 }
 
 /** Deletes the keys and compacts their range. After a rejection, the store is unusable (rule A5). */
-export async function deleteStep(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<void> {
-  const last = keys.at(-1);
-  if (last === undefined) return;
+export async function deleteAndCompact(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<void> {
+  const lastKey = keys.at(-1);
+  if (lastKey === undefined) return;
   await keyValue.batch(
     keys.map((key) => ({ type: 'del', key })),
     { sync: false },
   );
-  await keyValue.compact({ gte: entryKey(0), lt: successorKey(last) });
+  await keyValue.compact({ gte: entryKey(0), lt: successorKey(lastKey) });
 }
 
 /**
@@ -61,8 +61,12 @@ export async function verifyRangeReadable(
   const [gte, lt] = [entryKey(first), entryKey(last + 1)];
   await keyValue.getMany(await keyValue.keys({ gte: entryKey(0), lt: gte, reverse: true, limit: keysPerRead }));
   let lastKey: Uint8Array | undefined = gte;
-  for (let from = gte; lastKey !== undefined && Buffer.compare(lastKey, lt) < 0; from = successorKey(lastKey ?? lt)) {
-    const keys = await keyValue.keys({ gte: from, lt: entriesEnd, limit: keysPerRead });
+  for (
+    let startKey = gte;
+    lastKey !== undefined && Buffer.compare(lastKey, lt) < 0;
+    startKey = successorKey(lastKey ?? lt)
+  ) {
+    const keys = await keyValue.keys({ gte: startKey, lt: entriesEnd, limit: keysPerRead });
     await keyValue.getMany(keys);
     lastKey = keys.at(-1);
   }
@@ -76,6 +80,6 @@ const successorKey = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0);
 async function estimateStepEntries(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
   const samples = [keys[0], keys[keys.length >> 1], keys.at(-1)].filter((key) => key !== undefined);
   const records = await keyValue.getMany(samples);
-  const largest = Math.max(1, ...records.map((record) => record?.length ?? 0));
-  return Math.max(1, Math.floor(limits.trimStepBytes / largest));
+  const largestBytes = Math.max(1, ...records.map((record) => record?.length ?? 0));
+  return Math.max(1, Math.floor(limits.trimStepBytes / largestBytes));
 }

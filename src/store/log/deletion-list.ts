@@ -37,7 +37,7 @@ interface Header extends Omit<DeletionList, 'parts'> {
 }
 
 const formatVersion = 1;
-const header = shape({
+const headerReader = shape({
   format: wholeNumber,
   clusterId: string,
   atMs: wholeNumber,
@@ -73,7 +73,7 @@ export function decodeDeletions(record: Uint8Array, location: string): DeletionL
   const fields = parseJson(headerChunk, location) as { readonly format?: unknown };
   if (typeof fields.format === 'number' && fields.format > formatVersion)
     throw new UnsupportedFormatError(location, `format ${fields.format}`);
-  const { indexes, clusterId, atMs, isClean } = readFields(header, fields, location);
+  const { indexes, clusterId, atMs, isClean } = readFields(headerReader, fields, location);
   const parts = payloads.map((payload, i) => ({ ...decodeTombstoneRecord(payload), index: indexes[i] ?? asIndex(0) }));
   return { clusterId, atMs, isClean, parts };
 }
@@ -105,8 +105,8 @@ export function mergeDeletionLists(lists: readonly DeletionList[]): DeletionList
 export function addMissingDeletions(existing: DeletionList, entries: readonly ListedPart[]): DeletionList {
   const existingKeys = new Set(existing.parts.map(getPartKey));
   // Compare individual parts, because the first parts of a deletion may have expired.
-  const missing = groupCompleteDeletions(entries).filter(
+  const missingDeletions = groupCompleteDeletions(entries).filter(
     (deletion) => !deletion.every((part) => existingKeys.has(getPartKey(part))),
   );
-  return mergeDeletionLists([existing, { ...existing, parts: missing.flat() }]) ?? existing;
+  return mergeDeletionLists([existing, { ...existing, parts: missingDeletions.flat() }]) ?? existing;
 }

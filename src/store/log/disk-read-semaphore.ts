@@ -1,6 +1,6 @@
 /**
- * Limits concurrent disk reads (rule F4). Each read occupies a thread of the pool until the disk responds, and log
- * writes need threads from the same pool.
+ * Limits concurrent disk reads (rule F4 in docs/protocol.md). Each read occupies a thread of the pool until the disk
+ * responds, and log writes need threads from the same pool.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { Semaphore } from '../../platform/semaphore.ts';

@@ -1,29 +1,29 @@
 /**
  * An in-memory cache of the newest entries. It always holds a contiguous suffix of the log, and all earlier entries are
- * on disk.
+ * on disk. With `written` as the last index that is on disk:
  *
- *   first <= written + 1,  entries [first, last] are cached
+ *   firstIndex <= written + 1,  entries [firstIndex, last] are cached
  *
  * Entries above `written` are never evicted, because the cache has the only readable copy.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
-import { entryHeadBytes } from './entry.ts';
+import { entryPrefixBytes } from './entry.ts';
 import { invariant } from '../../raft/invariant.ts';
 
 export class EntryCache {
   readonly #maxBytes: number;
   readonly #entries = new Map<number, Entry>();
-  #first: number;
-  #bytes = 0;
+  #firstIndex: number;
+  #totalBytes = 0;
 
   /** Creates an empty cache for a log that ends at `last`. */
   constructor(last: LogIndex, maxBytes: number) {
-    this.#first = last + 1;
+    this.#firstIndex = last + 1;
     this.#maxBytes = maxBytes;
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#totalBytes;
   }
 
   get(index: LogIndex): Entry | undefined {
@@ -32,9 +32,12 @@ export class EntryCache {
 
   /** Appends the next entry. */
   push(entry: Entry): void {
-    invariant(entry.index === this.#first + this.#entries.size, `entry ${entry.index} would leave a gap in the cache`);
+    invariant(
+      entry.index === this.#firstIndex + this.#entries.size,
+      `entry ${entry.index} would leave a gap in the cache`,
+    );
     this.#entries.set(entry.index, entry);
-    this.#bytes += getEntryBytes(entry);
+    this.#totalBytes += getEntryBytes(entry);
   }
 
   /** Replaces the cached entry with the same index, if there is one. */
@@ -42,21 +45,21 @@ export class EntryCache {
     const cached = this.#entries.get(entry.index);
     if (cached === undefined) return;
     this.#entries.set(entry.index, entry);
-    this.#bytes += getEntryBytes(entry) - getEntryBytes(cached);
+    this.#totalBytes += getEntryBytes(entry) - getEntryBytes(cached);
   }
 
   /** Drops the entries with an index of `from` or higher. */
   truncate(from: LogIndex): void {
-    for (let index = this.#first + this.#entries.size - 1; index >= from && index >= this.#first; index -= 1)
+    for (let index = this.#firstIndex + this.#entries.size - 1; index >= from && index >= this.#firstIndex; index -= 1)
       this.#drop(index);
-    this.#first = Math.min(this.#first, from);
+    this.#firstIndex = Math.min(this.#firstIndex, from);
   }
 
   /** Evicts the oldest entries, but none above `written`, until the cache is within its limit. */
   evict(written: LogIndex): void {
-    while (this.#bytes > this.#maxBytes && this.#first <= written && this.#entries.size > 0) {
-      this.#drop(this.#first);
-      this.#first += 1;
+    while (this.#totalBytes > this.#maxBytes && this.#firstIndex <= written && this.#entries.size > 0) {
+      this.#drop(this.#firstIndex);
+      this.#firstIndex += 1;
     }
   }
 
@@ -64,10 +67,10 @@ export class EntryCache {
     const entry = this.#entries.get(index);
     invariant(entry !== undefined, `entry ${index} is missing from the cache`);
     this.#entries.delete(index);
-    this.#bytes -= getEntryBytes(entry);
+    this.#totalBytes -= getEntryBytes(entry);
   }
 }
 
 function getEntryBytes(entry: Entry): number {
-  return entry.payload.length + entryHeadBytes;
+  return entry.payload.length + entryPrefixBytes;
 }

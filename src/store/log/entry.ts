@@ -8,7 +8,8 @@
  *   record: CRC-32 of the rest | payload length u32 | header | payload
  *   header: version u8 | kind u8 | six zeros | term u64 | index u64 | time u64 | previous hash | payload hash
  *
- * The payload length is outside the hashed header, so rewriting a payload leaves the hash chain intact (rule C5).
+ * The payload length is outside the hashed header, so rewriting a payload leaves the hash chain intact (rule C5 in
+ * docs/protocol.md).
  *
  * If deleted traces were purged from the payload, the top bit of the length is set and a rewrite mark follows the
  * payload. The mark holds the hash of the new payload and, as a u64, the index of the newest `erase` entry that the
@@ -47,7 +48,7 @@ const lengthBytes = 4;
 const headerBytes = 32 + 2 * digestBytes;
 const headerOffset = checksumBytes + lengthBytes;
 /** The size of the part of a record that precedes the payload. */
-export const entryHeadBytes = headerOffset + headerBytes;
+export const entryPrefixBytes = headerOffset + headerBytes;
 const rewrittenBit = 0x8000_0000;
 const markBytes = digestBytes + 8;
 
@@ -79,7 +80,7 @@ export interface EntryStats {
 }
 
 export function getEntryStats(entry: Entry): EntryStats {
-  return { bytes: entry.payload.length + entryHeadBytes, timeMs: entry.timeMs };
+  return { bytes: entry.payload.length + entryPrefixBytes, timeMs: entry.timeMs };
 }
 
 export function getPosition(entry: Entry): LogPosition {
@@ -112,11 +113,11 @@ export function verifyEntry(entry: Entry): void {
 /** Encodes an entry into a new record, copying the payload. */
 export function encodeEntry(entry: Entry): Uint8Array {
   const { payload, rewritten } = entry;
-  const markOffset = entryHeadBytes + payload.length;
+  const markOffset = entryPrefixBytes + payload.length;
   const record = Buffer.allocUnsafeSlow(markOffset + (rewritten === undefined ? 0 : markBytes));
   toDataView(record).setUint32(checksumBytes, payload.length + (rewritten === undefined ? 0 : rewrittenBit));
-  writeHeader(record.subarray(headerOffset, entryHeadBytes), entry);
-  record.set(payload, entryHeadBytes);
+  writeHeader(record.subarray(headerOffset, entryPrefixBytes), entry);
+  record.set(payload, entryPrefixBytes);
   if (rewritten !== undefined) {
     writeHash(record, markOffset, rewritten.payloadHash);
     setUint64(toDataView(record), markOffset + digestBytes, rewritten.cleanTo);
@@ -126,13 +127,13 @@ export function encodeEntry(entry: Entry): Uint8Array {
 }
 
 /** Returns the total length of a record, given the bytes that precede its payload. Those bytes are not verified. */
-export function readEntryLength(head: Uint8Array): number {
-  const { payloadBytes, isRewritten } = readPayloadLength(head);
-  return entryHeadBytes + payloadBytes + (isRewritten ? markBytes : 0);
+export function readEntryLength(prefix: Uint8Array): number {
+  const { payloadBytes, isRewritten } = readPayloadLength(prefix);
+  return entryPrefixBytes + payloadBytes + (isRewritten ? markBytes : 0);
 }
 
-function readPayloadLength(head: Uint8Array): { readonly payloadBytes: number; readonly isRewritten: boolean } {
-  const length = getUint32(head, checksumBytes);
+function readPayloadLength(prefix: Uint8Array): { readonly payloadBytes: number; readonly isRewritten: boolean } {
+  const length = getUint32(prefix, checksumBytes);
   return { payloadBytes: length % rewrittenBit, isRewritten: length >= rewrittenBit };
 }
 
@@ -176,7 +177,7 @@ export function attachRecord(entry: Entry, record: Uint8Array): void {
 export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry {
   const location = expectedIndex === undefined ? 'an entry' : `entry ${expectedIndex} of the log`;
   verifyChecksum(record, location);
-  if (record.length < entryHeadBytes) throw new CorruptionError(location, `it has only ${record.length} bytes`);
+  if (record.length < entryPrefixBytes) throw new CorruptionError(location, `it has only ${record.length} bytes`);
   const view = toDataView(record);
   const version = view.getUint8(headerOffset);
   if (version > formatVersion) throw new UnsupportedFormatError(location, `entry format ${version}`);
@@ -188,9 +189,9 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
   if (record.length !== readEntryLength(record))
     throw new CorruptionError(location, `it has ${record.length} bytes instead of ${readEntryLength(record)}`);
   const { payloadBytes, isRewritten } = readPayloadLength(record);
-  const markOffset = entryHeadBytes + payloadBytes;
-  const payload = record.subarray(entryHeadBytes, markOffset);
-  const header = record.subarray(headerOffset, entryHeadBytes);
+  const markOffset = entryPrefixBytes + payloadBytes;
+  const payload = record.subarray(entryPrefixBytes, markOffset);
+  const header = record.subarray(headerOffset, entryPrefixBytes);
   const term = getUint64(view, headerOffset + 8);
   const index = getUint64(view, headerOffset + 16);
   const timeMs = getUint64(view, headerOffset + 24);
@@ -232,6 +233,6 @@ function writeHeader(target: Buffer, header: Header): void {
 }
 
 function writeHash(target: Buffer, offset: number, hash: EntryHash): void {
-  const written = target.write(hash, offset, digestBytes, 'hex');
-  if (written !== digestBytes || hash.length !== 2 * digestBytes) throw new RangeError(`not a hash: ${hash}`);
+  const writtenBytes = target.write(hash, offset, digestBytes, 'hex');
+  if (writtenBytes !== digestBytes || hash.length !== 2 * digestBytes) throw new RangeError(`not a hash: ${hash}`);
 }

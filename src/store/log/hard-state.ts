@@ -1,7 +1,7 @@
 /**
- * A replica's Raft hard state, stored in a small file next to the log (rule A1). LevelDB can lose data silently, and
- * this file must not. The file has four slots. Generation g is written to both slot 2(g mod 2) and the next slot, so a
- * torn write leaves the previous generation intact.
+ * A replica's Raft hard state, stored in a small file next to the log (rule A1 in docs/protocol.md). LevelDB can lose
+ * data silently, and this file must not. The file has four slots. Generation g is written to both slot 2(g mod 2) and
+ * the next slot, so a torn write leaves the previous generation intact.
  *
  * Invariant: the state read after a crash is the last one whose write resolved, or one that was passed to `write`
  * later.
@@ -70,7 +70,7 @@ const counterField = shape({ counter: wholeNumber });
 export type HardStateProblem = 'none' | 'fresh' | 'copy damaged' | 'generation lost' | 'unreadable';
 
 export const hardStateSlots = { slotBytes: 4096, slotCount: 4 } as const;
-const copies = 2;
+const copyCount = 2;
 const formatVersion = 1;
 /**
  * The 0.2.0-dev build wrote format 2 and treats the current format 1 as corruption, which would make it discard its
@@ -99,10 +99,10 @@ export class HardStateFile {
   #requested: HardState | null;
   #writing: Promise<void> | null = null;
   /** The write queued behind the one in flight. */
-  #next: Promise<void> | null = null;
+  #queuedWrite: Promise<void> | null = null;
   #failure: Error | null = null;
   /** Holds both copies of the generation being written. One buffer is enough, because only one write is in flight. */
-  readonly #buffer = new Uint8Array(copies * hardStateSlots.slotBytes);
+  readonly #buffer = new Uint8Array(copyCount * hardStateSlots.slotBytes);
 
   private constructor(slots: SlotFile, newest: Generation | null, problem: HardStateProblem) {
     this.#slots = slots;
@@ -150,12 +150,12 @@ export class HardStateFile {
    */
   write(state: HardState): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
-    assertFollows(this.#requested, state);
+    assertNoRegression(this.#requested, state);
     this.#requested = state;
-    if (this.#next !== null) return this.#next;
-    if (this.#writing === null) return this.#start();
-    this.#next = this.#writing.then(() => this.#start());
-    return this.#next;
+    if (this.#queuedWrite !== null) return this.#queuedWrite;
+    if (this.#writing === null) return this.#startWrite();
+    this.#queuedWrite = this.#writing.then(() => this.#startWrite());
+    return this.#queuedWrite;
   }
 
   /**
@@ -165,7 +165,7 @@ export class HardStateFile {
    */
   reinitialize(state: HardState): Promise<void> {
     const previous = this.#requested;
-    invariant(this.#writing === null && this.#next === null, 'a hard state is founded again before it is used');
+    invariant(this.#writing === null && this.#queuedWrite === null, 'a hard state is founded again before it is used');
     invariant(
       previous === null || (previous.incarnation !== state.incarnation && previous.clusterId !== state.clusterId),
       'another life has another incarnation and another cluster',
@@ -174,8 +174,8 @@ export class HardStateFile {
     return this.write(state);
   }
 
-  #start(): Promise<void> {
-    this.#next = null;
+  #startWrite(): Promise<void> {
+    this.#queuedWrite = null;
     this.#writing = this.#writeRequested();
     return this.#writing;
   }
@@ -186,7 +186,7 @@ export class HardStateFile {
     const counter = this.#counter + 1;
     this.#encode({ counter, state, format: this.#format });
     try {
-      await this.#slots.write(copies * (counter % 2), this.#buffer);
+      await this.#slots.write(copyCount * (counter % 2), this.#buffer);
     } catch (error) {
       this.#failure ??= createWriteError('the hard state', error);
       throw this.#failure;
@@ -199,12 +199,12 @@ export class HardStateFile {
   #encode(generation: Generation): void {
     const { slotBytes } = hardStateSlots;
     encodeSlot(generation, this.#buffer.subarray(0, slotBytes));
-    for (let copy = 1; copy < copies; copy += 1) this.#buffer.copyWithin(copy * slotBytes, 0, slotBytes);
+    for (let copy = 1; copy < copyCount; copy += 1) this.#buffer.copyWithin(copy * slotBytes, 0, slotBytes);
   }
 
   async close(): Promise<void> {
     this.#failure ??= new Error('the hard-state file is closed');
-    await (this.#next ?? this.#writing)?.catch(() => undefined);
+    await (this.#queuedWrite ?? this.#writing)?.catch(() => undefined);
     await this.#slots.close();
   }
 }
@@ -221,7 +221,7 @@ export function readHardState(
 }
 
 /** Asserts that the incarnation, cluster, term and vote never regress (Raft thesis, figure 3.1). */
-function assertFollows(previous: HardState | null, next: HardState): void {
+function assertNoRegression(previous: HardState | null, next: HardState): void {
   if (previous === null) return;
   invariant(next.incarnation === previous.incarnation, 'hard state belongs to one incarnation');
   invariant(previous.clusterId === null || next.clusterId === previous.clusterId, 'hard state belongs to one cluster');
@@ -264,7 +264,7 @@ function readSlot(slot: Uint8Array, position: number, maxFormatLevel: number): S
     const location = `slot ${position} of the hard state`;
     if (length > slot.length - lengthBytes) throw new CorruptionError(location, 'its length does not fit');
     const generation = decodeGeneration(slot.subarray(lengthBytes, lengthBytes + length), location, maxFormatLevel);
-    return generation.counter % 2 === Math.floor(position / copies) ? generation : 'damaged';
+    return generation.counter % 2 === Math.floor(position / copyCount) ? generation : 'damaged';
   } catch (error) {
     if (error instanceof CorruptionError) return 'damaged';
     throw error;
@@ -289,17 +289,17 @@ function decodeGeneration(record: Uint8Array, location: string, maxFormatLevel: 
 }
 
 function assessSlots(slots: readonly Slot[]): { newest: Generation | null; problem: HardStateProblem } {
-  const intact = slots.filter((slot): slot is Generation => typeof slot === 'object');
-  const newest = intact.reduce<Generation | null>(
-    (best, slot) => (slot.counter > (best?.counter ?? 0) ? slot : best),
+  const intactSlots = slots.filter((slot): slot is Generation => typeof slot === 'object');
+  const newest = intactSlots.reduce<Generation | null>(
+    (newestSoFar, slot) => (slot.counter > (newestSoFar?.counter ?? 0) ? slot : newestSoFar),
     null,
   );
   if (newest === null) return { newest, problem: slots.every((slot) => slot === 'empty') ? 'fresh' : 'unreadable' };
-  const countCopies = (counter: number): number => intact.filter((slot) => slot.counter === counter).length;
-  const previous = newest.counter - 1;
-  if (previous > 0 && countCopies(previous) === 0) return { newest, problem: 'generation lost' };
-  const isIntact = (counter: number): boolean => countCopies(counter) === copies || isInterrupted(slots, counter);
-  const areBothIntact = isIntact(newest.counter) && (previous === 0 || isIntact(previous));
+  const countCopies = (counter: number): number => intactSlots.filter((slot) => slot.counter === counter).length;
+  const previousCounter = newest.counter - 1;
+  if (previousCounter > 0 && countCopies(previousCounter) === 0) return { newest, problem: 'generation lost' };
+  const isIntact = (counter: number): boolean => countCopies(counter) === copyCount || isInterrupted(slots, counter);
+  const areBothIntact = isIntact(newest.counter) && (previousCounter === 0 || isIntact(previousCounter));
   return { newest, problem: areBothIntact ? 'none' : 'copy damaged' };
 }
 
@@ -307,7 +307,7 @@ function assessSlots(slots: readonly Slot[]): { newest: Generation | null; probl
  * The kernel checks for SIGKILL between the pages of a write, so the second slot may still have its previous contents.
  */
 function isInterrupted(slots: readonly Slot[], counter: number): boolean {
-  const [first, second] = slots.slice(copies * (counter % 2));
+  const [first, second] = slots.slice(copyCount * (counter % 2));
   if (typeof first !== 'object' || first.counter !== counter) return false;
   // Generations 1 and 2 are written to empty slots.
   return typeof second === 'object' ? second.counter < counter : second === 'empty' && counter <= 2;

@@ -7,7 +7,7 @@ import { emptyLog, type EntryRef } from '../../raft/types.ts';
 export interface HashChain<Link> {
   /** Reads an entry and verifies its hash. Returns null if the entry is missing, which ends the walk. */
   readonly read: (entry: EntryRef) => Promise<Link | null>;
-  readonly previous: (link: Link) => EntryRef | undefined;
+  readonly getPrevious: (link: Link) => EntryRef | undefined;
   /** Ends the walk at an entry that the caller already has. */
   readonly isKnown?: (entry: EntryRef) => boolean;
 }
@@ -22,14 +22,14 @@ export interface ChainWalk<Link> {
 /** Reads the chain backward from `newest`. */
 export async function walkHashChain<Link>(
   newest: EntryRef | undefined,
-  { read, previous, isKnown }: HashChain<Link>,
+  { read, getPrevious, isKnown }: HashChain<Link>,
 ): Promise<ChainWalk<Link>> {
   const links: Link[] = [];
   for (let ref = newest; ref !== undefined && ref.index > emptyLog.index;) {
     const link = isKnown?.(ref) === true ? null : await read(ref);
     if (link === null) return { links: links.toReversed(), stoppedAt: ref };
     links.push(link);
-    ref = previous(link);
+    ref = getPrevious(link);
   }
   return { links: links.toReversed(), stoppedAt: null };
 }

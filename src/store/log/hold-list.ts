@@ -16,12 +16,12 @@ const formatHoldKey = ({ traceId, ticket }: HoldKey): string => `${traceId} ${ti
 
 /** Returns the active holds after these changes. The first change must be a snapshot. */
 export function replayHolds(changes: readonly HoldChange[]): readonly Hold[] {
-  const held = new Map<string, Hold>();
+  const activeHolds = new Map<string, Hold>();
   for (const { added, ended } of changes) {
-    for (const hold of ended) held.delete(formatHoldKey(hold));
-    for (const hold of added) held.set(formatHoldKey(hold), hold);
+    for (const hold of ended) activeHolds.delete(formatHoldKey(hold));
+    for (const hold of added) activeHolds.set(formatHoldKey(hold), hold);
   }
-  return [...held.values()];
+  return [...activeHolds.values()];
 }
 
 /** Returns the holds in `candidates` that are not in `existing`, without duplicates. */
@@ -38,7 +38,7 @@ export function createHoldsUpdate(
   entries: readonly HoldsEntry[],
   change: HoldChange,
 ): HoldChange & { readonly isSnapshot: boolean } {
-  const all = replayHolds([...entries, change]);
-  const isSnapshot = all.length <= maxHoldChanges || entries.length >= maxHoldChanges;
-  return isSnapshot ? { added: all, ended: [], isSnapshot } : { ...change, isSnapshot };
+  const activeHolds = replayHolds([...entries, change]);
+  const isSnapshot = activeHolds.length <= maxHoldChanges || entries.length >= maxHoldChanges;
+  return isSnapshot ? { added: activeHolds, ended: [], isSnapshot } : { ...change, isSnapshot };
 }

@@ -6,7 +6,7 @@
 import type { Entry, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { decodeArchiveRecord, type Hold } from './archive-record.ts';
-import { decodeEntry, encodeEntry, entryHeadBytes, readEntryLength, findHashError, verifyEntry } from './entry.ts';
+import { decodeEntry, encodeEntry, entryPrefixBytes, readEntryLength, findHashError, verifyEntry } from './entry.ts';
 import { walkHashChain } from './hash-chain.ts';
 import { replayHolds } from './hold-list.ts';
 
@@ -32,24 +32,24 @@ export async function readJournalChain(newest: Entry, find: FindEntry): Promise<
     return entry?.hash === ref.hash && findHashError(entry) === null ? entry : null;
   };
   const record = decodeArchiveRecord(newest.payload);
-  const files = await walkHashChain(record.what === 'holds' ? record.previous : newest, {
+  const fileChain = await walkHashChain(record.what === 'holds' ? record.previous : newest, {
     read,
-    previous: ({ payload }) => decodeArchiveRecord(payload).previous,
+    getPrevious: ({ payload }) => decodeArchiveRecord(payload).previous,
   });
-  const holds = await walkHashChain(record.what === 'holds' ? newest : record.holds, {
+  const holdsChain = await walkHashChain(record.what === 'holds' ? newest : record.holds, {
     read,
-    previous: ({ payload }) => decodeArchiveRecord(payload).holds,
+    getPrevious: ({ payload }) => decodeArchiveRecord(payload).holds,
   });
-  const changes = holds.links
+  const changes = holdsChain.links
     .map(({ payload }) => decodeArchiveRecord(payload))
     .filter((link) => link.what === 'holds');
   return {
     newest,
-    entries: files.links,
-    isComplete: files.stoppedAt === null,
-    holdsEntries: holds.links,
+    entries: fileChain.links,
+    isComplete: fileChain.stoppedAt === null,
+    holdsEntries: holdsChain.links,
     holds: replayHolds(changes),
-    hasAllHolds: holds.stoppedAt === null,
+    hasAllHolds: holdsChain.stoppedAt === null,
   };
 }
 
@@ -60,7 +60,7 @@ export const encodeJournal = (chain: JournalChain | null): Uint8Array =>
 export function decodeJournal(bytes: Uint8Array, location: string): readonly Entry[] {
   const entries: Entry[] = [];
   for (let remaining = bytes; remaining.length > 0;) {
-    const length = remaining.length < entryHeadBytes ? Infinity : readEntryLength(remaining);
+    const length = remaining.length < entryPrefixBytes ? Infinity : readEntryLength(remaining);
     if (length > remaining.length) throw new CorruptionError(location, 'it is truncated');
     try {
       const entry = decodeEntry(remaining.subarray(0, length));

@@ -33,12 +33,12 @@ export class JournalEntryFetcher {
   async find(ref: EntryRef): Promise<Entry> {
     const { log } = this.#options;
     const { index, hash } = ref;
-    const stored = await log.journal.read(index, this.#kind);
-    if (stored?.hash === hash && findHashError(stored) === null) return stored;
+    const journalCopy = await log.journal.read(index, this.#kind);
+    if (journalCopy?.hash === hash && findHashError(journalCopy) === null) return journalCopy;
     // The journal copy is corrupt or missing, or the log was restored from a backup. The log itself still has the entry
     // unless it was trimmed.
-    const inLog = log.getCached(index, index)?.[0] ?? (await log.readStored(index).catch(() => null));
-    const entry = inLog?.hash === hash && findHashError(inLog) === null ? inLog : await this.#fetchFromPeers(ref);
+    const logCopy = log.getCached(index, index)?.[0] ?? (await log.readStored(index).catch(() => null));
+    const entry = logCopy?.hash === hash && findHashError(logCopy) === null ? logCopy : await this.#fetchFromPeers(ref);
     await log.journal.put(entry);
     return entry;
   }

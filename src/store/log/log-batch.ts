@@ -39,7 +39,10 @@ export async function assertChained({ puts, base, previous, position }: Batch, d
   }
 }
 
-/** Asserts that the local entry at the new base matches the cluster's. A diverged log must not be trimmed (rule E1). */
+/**
+ * Asserts that the local entry at the new base matches the cluster's. A diverged log must not be trimmed (rule E1 in
+ * docs/protocol.md).
+ */
 async function assertBaseMatches(
   storage: LogStorage,
   { index, hash }: LogPosition,
@@ -73,7 +76,10 @@ export function encodeBatch(
 }
 
 /** Returns the marker for the entries on disk that a batch replaces or deletes, if there are any. */
-export function markReplacedEntries({ puts, position, sequence }: Batch, durableLast: LogIndex): KeyValueOperation[] {
+export function createBatchReplacedMarkers(
+  { puts, position, sequence }: Batch,
+  durableLast: LogIndex,
+): KeyValueOperation[] {
   const first = puts[0]?.index ?? position.index + 1;
   return first <= durableLast ? [createReplacedMarker(first, durableLast, sequence)] : [];
 }

@@ -1,14 +1,14 @@
 /**
- * Physically removes data that the log no longer contains: trimmed entries (rule E2), and the old bytes of truncated or
- * rewritten entries. No reader can reach those bytes, but LevelDB keeps them until a compaction (see
- * replaced-entries.ts).
+ * Physically removes data that the log no longer contains: trimmed entries (rule E2 in docs/protocol.md), and the old
+ * bytes of truncated or rewritten entries. No reader can reach those bytes, but LevelDB keeps them until a compaction
+ * (see replaced-entries.ts).
  *
  *   deletedTo <= durable base,  deletedTo <= every pin
  */
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
 import { type PurgeRecord, decodePurgeRecord, encodePurgeRecord } from './purge-record.ts';
 import { purgeKey } from './log-keys.ts';
-import { deleteStep, findNextStep, verifyRangeReadable } from './delete-steps.ts';
+import { deleteAndCompact, findNextKeysToDelete, verifyRangeReadable } from './delete-steps.ts';
 import type { LogStorage } from './log-storage.ts';
 import { listReplacedMarkers } from './replaced-entries.ts';
 
@@ -57,15 +57,15 @@ export class LogCompactor {
   async deleteTrimmed(): Promise<number> {
     this.#storage.assertUsable();
     const end = this.#deletableTo;
-    const step = await findNextStep(this.#storage.keyValue, end);
-    if (step.length === 0) this.#deletedTo = end;
+    const keys = await findNextKeysToDelete(this.#storage.keyValue, end);
+    if (keys.length === 0) this.#deletedTo = end;
     this.#storage.assertUsable();
     try {
-      await deleteStep(this.#storage.keyValue, step);
+      await deleteAndCompact(this.#storage.keyValue, keys);
     } catch (error) {
       throw this.#storage.failWrite(error);
     }
-    return step.length;
+    return keys.length;
   }
 
   /** Whether the old bytes of replaced entries may still be on disk; see `compactReplaced`. */
@@ -100,10 +100,10 @@ export class LogCompactor {
    */
   async compactRange(first: LogIndex, last: LogIndex): Promise<void> {
     this.#storage.assertUsable();
-    const keys = await verifyRangeReadable(this.#storage.keyValue, first, last);
+    const keyRange = await verifyRangeReadable(this.#storage.keyValue, first, last);
     this.#storage.assertUsable();
     try {
-      await this.#storage.keyValue.compact(keys);
+      await this.#storage.keyValue.compact(keyRange);
     } catch (error) {
       throw this.#storage.failWrite(error);
     }

@@ -1,6 +1,6 @@
 /**
  * Tracks `LogMetadata`, which is accumulated entry by entry and stored in every record from which a log can start (rule
- * H3).
+ * H3 in docs/protocol.md).
  */
 import {
   type ArchiveState,
@@ -40,7 +40,10 @@ const archiveState: Reader<ArchiveState> = shape({
   holdsBack: boolean,
 } satisfies ReadersOf<ArchiveState>);
 
-/** The schema of the `facts` field in records. `early` maps each origin to its newest local block in the log. */
+/**
+ * The schema of the `facts` field in records. `early` maps each origin to its newest local block in the log, and
+ * `erased` is the head of the tombstone journal.
+ */
 export const storedMetadata: Reader<LogMetadata> = shape({
   modeEpoch: wholeNumber,
   early: dictionary(string, shape({ start: wholeNumber, number: wholeNumber, index: logIndex })),
@@ -126,13 +129,13 @@ export class LogMetadataTracker {
    * never decrease.
    */
   snapshotAt(index: LogIndex): LogMetadata {
-    const early: Record<string, LocalBlockLocation> = {};
+    const localBlocks: Record<string, LocalBlockLocation> = {};
     for (const [origin, locations] of this.#localBlocks) {
       const position = locations.findLastIndex((location) => location.index <= index);
       if (position > 0) locations.splice(0, position);
-      if (position >= 0) early[origin] = locations[0] as LocalBlockLocation;
+      if (position >= 0) localBlocks[origin] = locations[0] as LocalBlockLocation;
     }
-    return { ...this.#current, early };
+    return { ...this.#current, early: localBlocks };
   }
 
   merge(metadata: LogMetadata | undefined): void {
@@ -153,17 +156,17 @@ export class LogMetadataTracker {
 /** Combines two metadata values, keeping the newer of each field. */
 function mergeMetadata(a: LogMetadata, b: LogMetadata | undefined): LogMetadata {
   if (b === undefined) return a;
-  const newest = { ...a.early };
+  const newestLocalBlocks = { ...a.early };
   for (const [origin, location] of Object.entries(b.early)) {
-    const existing = newest[origin];
-    if (existing === undefined || !isAtOrBefore(location, existing)) newest[origin] = location;
+    const existing = newestLocalBlocks[origin];
+    if (existing === undefined || !isAtOrBefore(location, existing)) newestLocalBlocks[origin] = location;
   }
   const modeEpoch = Math.max(a.modeEpoch, b.modeEpoch);
   const archive = pickNewer(a.archive, b.archive);
   const erased = pickNewer(a.erased, b.erased);
   return {
     modeEpoch,
-    early: newest,
+    early: newestLocalBlocks,
     ...(archive === undefined ? {} : { archive }),
     ...(erased === undefined ? {} : { erased }),
   };

@@ -1,6 +1,6 @@
 /**
- * Reads the log, and repairs committed entries that the disk lost or altered (rule A4). A read that encounters a
- * corrupt entry waits until a peer has sent a copy. Invariants:
+ * Reads the log, and repairs committed entries that the disk lost or altered (rule A4 in docs/protocol.md). A read that
+ * encounters a corrupt entry waits until a peer has sent a copy. Invariants:
  *
  * - Only committed entries are repaired, so an entry under repair is never truncated.
  * - An entry is requested by the hash stored in its successor. If the successor is also corrupt, it is repaired first.
@@ -86,7 +86,7 @@ export class LogReader {
   #fetchesInFlight = 0;
   #repairLoop: Promise<void> | null = null;
   #writeQueue: Promise<void> = Promise.resolve();
-  #closed = false;
+  #isClosed = false;
 
   constructor(options: LogReaderOptions) {
     this.#options = options;
@@ -188,10 +188,10 @@ export class LogReader {
     const { committed, termAt } = this.#raftState;
     const getExpectedTerm = (index: LogIndex): Term | undefined => (index <= committed() ? termAt(index) : undefined);
     const staleOffset = entries.findIndex(({ index, term }) => (getExpectedTerm(index) ?? term) !== term);
-    const stale = entries[staleOffset];
-    if (stale === undefined) return entries;
+    const staleEntry = entries[staleOffset];
+    if (staleEntry === undefined) return entries;
     if (staleOffset > 0) return entries.slice(0, staleOffset);
-    const { index, term } = stale;
+    const { index, term } = staleEntry;
     const reason = `it is of term ${term} instead of ${getExpectedTerm(index)}`;
     await this.#options.log.deleteStaleEntry(index);
     throw new CorruptEntryError(index, reason);
@@ -226,7 +226,7 @@ export class LogReader {
     const { log, logger } = this.#options;
     const base = log.base?.position.index ?? Infinity;
     const isCommitted = index > base && index <= this.#raftState.committed();
-    if (this.#closed || this.#repairs.has(index) || !isCommitted) return;
+    if (this.#isClosed || this.#repairs.has(index) || !isCommitted) return;
     logger.warn({ index, reason }, 'a log entry is damaged on this node, which gets it from another node by itself');
     this.#repairs.set(index, {
       index,
@@ -240,36 +240,36 @@ export class LogReader {
       hasCopy: false,
     });
     this.#sleeper.wake();
-    this.#start();
+    this.#startRepairLoop();
   }
 
-  #start(): void {
-    if (this.#repairs.size === 0 || this.#closed) return;
+  #startRepairLoop(): void {
+    if (this.#repairs.size === 0 || this.#isClosed) return;
     this.#repairLoop ??= this.#runRepairLoop()
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         this.#repairLoop = null;
         // Pick up any corruption that was reported while the loop was exiting.
-        this.#start();
+        this.#startRepairLoop();
       });
   }
 
   /** Requests copies of the corrupt entries, with limited concurrency, until none are left. */
   async #runRepairLoop(): Promise<void> {
-    while (this.#repairs.size > 0 && !this.#closed) {
-      this.#cancelTrimmed();
+    while (this.#repairs.size > 0 && !this.#isClosed) {
+      this.#cancelTrimmedRepairs();
       // Start the delay before sending, so that a response that arrives in between interrupts it.
       const delay = this.#sleeper.sleep(limits.repairRetryMs);
       for (const repair of this.#getDueRepairs()) {
         await this.#requestCopy(repair);
-        if (this.#closed) return;
+        if (this.#isClosed) return;
       }
       await delay;
     }
   }
 
   /** Cancels the repair of trimmed entries (rule E1). Their readers resume and find that the entry is gone. */
-  #cancelTrimmed(): void {
+  #cancelTrimmedRepairs(): void {
     const base = this.#options.log.base?.position.index ?? emptyLog.index;
     for (const repair of this.#repairs.values()) if (repair.index <= base) this.#endRepair(repair);
   }
@@ -280,12 +280,12 @@ export class LogReader {
    */
   #getDueRepairs(): PendingRepair[] {
     const nowMs = this.#options.clock.monotonicMs();
-    const eligible = [...this.#repairs.values()].filter(
+    const eligibleRepairs = [...this.#repairs.values()].filter(
       ({ index, hasCopy }) => !hasCopy && !this.#repairs.has(asIndex(index + 1)),
     );
-    const due = eligible.filter(({ retryAtMs }) => retryAtMs <= nowMs);
-    const capacity = limits.repairsAtOnce - (eligible.length - due.length);
-    return due.toSorted((a, b) => a.retryAtMs - b.retryAtMs).slice(0, Math.max(0, capacity));
+    const dueRepairs = eligibleRepairs.filter(({ retryAtMs }) => retryAtMs <= nowMs);
+    const capacity = limits.repairsAtOnce - (eligibleRepairs.length - dueRepairs.length);
+    return dueRepairs.toSorted((a, b) => a.retryAtMs - b.retryAtMs).slice(0, Math.max(0, capacity));
   }
 
   async #requestCopy(repair: PendingRepair): Promise<void> {
@@ -295,7 +295,7 @@ export class LogReader {
     const hash = await this.#getExpectedHash(index);
     // The successor is also corrupt, so retry as soon as it has been repaired.
     if (this.#repairs.has(asIndex(index + 1))) repair.retryAtMs = 0;
-    if (hash === null || this.#closed || this.#repairs.get(index) !== repair || repair.hasCopy) return;
+    if (hash === null || this.#isClosed || this.#repairs.get(index) !== repair || repair.hasCopy) return;
     const stored = await log.readStored(index).catch(() => null);
     if (stored?.hash === hash) {
       // Nothing to repair: the read error was transient, or the corrupt entry was the successor.
@@ -362,7 +362,7 @@ export class LogReader {
     } catch (error) {
       if (error instanceof CorruptEntryError || error instanceof NotInLogError || error instanceof DiskError)
         return null;
-      if (this.#closed) return null;
+      if (this.#isClosed) return null;
       throw error;
     } finally {
       this.#fetchesInFlight -= 1;
@@ -391,14 +391,14 @@ export class LogReader {
   /** Handles an entry from a peer. It is ignored unless it was requested and has the expected hash. */
   receive(from: NodeId, entry: Entry): void {
     const repair = this.#repairs.get(entry.index);
-    if (this.#closed || repair === undefined || repair.hasCopy || repair.hash !== entry.hash) return;
+    if (this.#isClosed || repair === undefined || repair.hasCopy || repair.hash !== entry.hash) return;
     const expectedTerm = this.#raftState.termAt(entry.index) ?? entry.term;
-    const fault =
+    const copyError =
       findHashError(entry) ??
       (expectedTerm === entry.term ? null : `it is of term ${entry.term} instead of ${expectedTerm}`);
-    if (fault !== null) {
+    if (copyError !== null) {
       this.#options.logger.warn(
-        { index: entry.index, peer: from, fault },
+        { index: entry.index, peer: from, fault: copyError },
         'another node sent a wrong copy of a damaged log entry. This node drops it and asks again',
       );
       return;
@@ -416,7 +416,7 @@ export class LogReader {
   async #writeCopy(repair: PendingRepair, entry: Entry, from: NodeId | 'memory'): Promise<void> {
     const { log, logger } = this.#options;
     const { index, reason } = repair;
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     const { purge = async (unchanged: Entry) => unchanged } = this.#options;
     const purged = await purge(entry);
     if (purged === null) {
@@ -447,12 +447,12 @@ export class LogReader {
    */
   rewrite(entry: Entry): Promise<boolean> {
     // Calls to `BlockLog.repair` must not overlap.
-    const written = this.#writeQueue.then(() => !this.#closed && this.#options.log.repair(entry));
-    this.#writeQueue = written.then(
+    const pendingWrite = this.#writeQueue.then(() => !this.#isClosed && this.#options.log.repair(entry));
+    this.#writeQueue = pendingWrite.then(
       () => undefined,
       (error: unknown) => (error instanceof CorruptEntryError ? undefined : this.#fail(error)),
     );
-    return written;
+    return pendingWrite;
   }
 
   /** Resumes the readers of the entry, and wakes the repair loop. */
@@ -464,14 +464,14 @@ export class LogReader {
   }
 
   #fail(error: unknown): void {
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     this.close();
     this.#options.fatal(toError(error));
   }
 
   /** Rejects all reads that are waiting for a repair. */
   close(): void {
-    this.#closed = true;
+    this.#isClosed = true;
     for (const { waiters } of this.#repairs.values()) {
       for (const waiter of waiters) waiter.fail(createClosedError());
       waiters.clear();

@@ -1,8 +1,8 @@
 /**
- * Finds the end of the log on disk at startup (rule F3). LevelDB can lose or alter data without reporting an error, so
- * the tail of the log is verified: checksums, indexes, both hashes, the hash chain and the absence of gaps.
- * `VerifiedTail` decides which entries to keep. Entries after the verified end are durably deleted and reported. The
- * rest of the log is verified when it is read.
+ * Finds the end of the log on disk at startup (rule F3 in docs/protocol.md). LevelDB can lose or alter data without
+ * reporting an error, so the tail of the log is verified: checksums, indexes, both hashes, the hash chain and the
+ * absence of gaps. `VerifiedTail` decides which entries to keep. Entries after the verified end are durably deleted and
+ * reported. The rest of the log is verified when it is read.
  */
 import { limits } from '../../common/limits.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
@@ -58,11 +58,11 @@ export async function recoverLog(
   let verifiedBytes = 0;
   /** The index that the next lower key should have. */
   let nextIndex = 0;
-  let reachedBase = true;
+  let hasReachedBase = true;
   for await (const [key, value] of scanBackward(keyValue, base)) {
     // Peers cannot repair entries that are not known to be committed, so all of those are verified now.
     if (verifiedBytes >= verifyBytes && nextIndex <= (durableTail?.commit ?? Infinity)) {
-      reachedBase = false;
+      hasReachedBase = false;
       break;
     }
     const keyIndex = parseEntryKey(key);
@@ -72,11 +72,11 @@ export async function recoverLog(
     if (!tail.add(index, decoded)) verifiedBytes = 0;
     if (!('fault' in decoded)) verifiedBytes += value.length;
   }
-  if (reachedBase) tail.finishAtBase();
+  if (hasReachedBase) tail.finishAtBase();
 
   const { end, reason, holes, staleEntries, configurations, formatLevelEntries } = tail;
-  const mayLackTrim = tail.lostSyncedEntries && !reachedBase;
-  const trims = [...(mayLackTrim ? await findOlderTrim(keyValue, base, asIndex(nextIndex)) : []), ...tail.trims];
+  const mayHaveLostTrim = tail.hasLostSyncedEntries && !hasReachedBase;
+  const trims = [...(mayHaveLostTrim ? await findOlderTrim(keyValue, base, asIndex(nextIndex)) : []), ...tail.trims];
   const verifiedEnd = end === null ? base.position : getPosition(end);
   const timeMs = end === null ? base.timeMs : end.timeMs;
   if (staleEntries.length > 0) {
@@ -85,8 +85,8 @@ export async function recoverLog(
       { sync: true },
     );
   }
-  const dropped = await deleteEntriesAbove(keyValue, verifiedEnd.index);
-  return { verifiedEnd, timeMs, dropped, reason, holes, configurations, formatLevelEntries, trims };
+  const droppedCount = await deleteEntriesAbove(keyValue, verifiedEnd.index);
+  return { verifiedEnd, timeMs, dropped: droppedCount, reason, holes, configurations, formatLevelEntries, trims };
 }
 
 /**
@@ -95,13 +95,13 @@ export async function recoverLog(
  * the log.
  */
 async function findOlderTrim(keyValue: KeyValueStore, base: BaseRecord, last: LogIndex): Promise<Entry[]> {
-  let bytes = 0;
+  let scannedBytes = 0;
   for await (const [key, value] of scanBackward(keyValue, base, entryKey(last + 1))) {
     const index = parseEntryKey(key);
     const entry = tryDecode(index === null ? null : asIndex(index), value);
     if (!('fault' in entry) && entry.kind === 'trim') return [entry];
-    bytes += value.length;
-    if (bytes > limits.uncommittedBytesMax) break;
+    scannedBytes += value.length;
+    if (scannedBytes > limits.uncommittedBytesMax) break;
   }
   return [];
 }
@@ -131,9 +131,9 @@ async function* scanBackward(
   for (;;) {
     const pairs = await keyValue.range({ gte, lt, reverse: true, limit });
     yield* pairs;
-    const lowest = pairs.at(-1);
-    if (lowest === undefined || pairs.length < limit) return;
-    lt = lowest[0];
+    const lowestPair = pairs.at(-1);
+    if (lowestPair === undefined || pairs.length < limit) return;
+    lt = lowestPair[0];
     const meanBytes = 1 + pairs.reduce((sum, [, value]) => sum + value.length, 0) / pairs.length;
     limit = Math.max(1, Math.min(maxEntriesPerRead, limit * 4, Math.floor(targetReadBytes / meanBytes)));
   }
@@ -144,7 +144,7 @@ async function* scanBackward(
  * entries.
  */
 export async function deleteEntriesAbove(keyValue: KeyValueStore, end: number): Promise<number> {
-  let dropped = 0;
+  let droppedCount = 0;
   for (;;) {
     const keys = await keyValue.keys({
       gte: entryKey(end + 1),
@@ -152,10 +152,10 @@ export async function deleteEntriesAbove(keyValue: KeyValueStore, end: number): 
       reverse: true,
       limit: maxDeletesPerBatch,
     });
-    const [highest] = keys;
-    if (highest === undefined) return dropped;
-    const marker = createReplacedMarker(end + 1, parseEntryKey(highest) ?? Number.MAX_SAFE_INTEGER - 1);
+    const [highestKey] = keys;
+    if (highestKey === undefined) return droppedCount;
+    const marker = createReplacedMarker(end + 1, parseEntryKey(highestKey) ?? Number.MAX_SAFE_INTEGER - 1);
     await keyValue.batch([...keys.map((key) => ({ type: 'del' as const, key })), marker], { sync: true });
-    dropped += keys.length;
+    droppedCount += keys.length;
   }
 }

@@ -11,7 +11,7 @@ import { asIndex, type Entry, type LogPosition } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { toDataView } from '../record.ts';
 import { type BaseRecord, decodeBaseRecord, encodeBaseRecord } from './base-record.ts';
-import { decodeEntry, readEntryLength, entryHeadBytes, getPosition, verifyEntry } from './entry.ts';
+import { decodeEntry, readEntryLength, entryPrefixBytes, getPosition, verifyEntry } from './entry.ts';
 
 const lengthBytes = 4;
 
@@ -31,31 +31,31 @@ export interface LogSegment {
 
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote the segment. */
 export async function readSegment(chunks: AsyncIterable<Uint8Array>): Promise<LogSegment> {
-  const bytes = new ByteQueue(chunks);
-  const length = toDataView(await bytes.take(lengthBytes, 'its beginning')).getUint32(0);
+  const queue = new ByteQueue(chunks);
+  const length = toDataView(await queue.take(lengthBytes, 'its beginning')).getUint32(0);
   if (length > limits.frameBytesMax) throw new CorruptionError('its beginning', `it says that it has ${length} bytes`);
-  const base = decodeBaseRecord(await bytes.take(length, 'its beginning'));
-  return { base, entries: readEntries(bytes, base.position) };
+  const base = decodeBaseRecord(await queue.take(length, 'its beginning'));
+  return { base, entries: readEntries(queue, base.position) };
 }
 
-async function* readEntries(bytes: ByteQueue, from: LogPosition): AsyncGenerator<Entry, void, undefined> {
+async function* readEntries(queue: ByteQueue, basePosition: LogPosition): AsyncGenerator<Entry, void, undefined> {
   try {
-    for (let previous = from; await bytes.hasMore();) {
-      const entry = await readEntry(bytes, previous);
+    for (let previous = basePosition; await queue.hasMore();) {
+      const entry = await readEntry(queue, previous);
       yield entry;
       previous = getPosition(entry);
     }
   } finally {
-    await bytes.close();
+    await queue.close();
   }
 }
 
-async function readEntry(bytes: ByteQueue, previous: LogPosition): Promise<Entry> {
+async function readEntry(queue: ByteQueue, previous: LogPosition): Promise<Entry> {
   const index = asIndex(previous.index + 1);
   const location = `entry ${index}`;
-  const length = readEntryLength(await bytes.peek(entryHeadBytes, location));
+  const length = readEntryLength(await queue.peek(entryPrefixBytes, location));
   if (length > limits.frameBytesMax) throw new CorruptionError(location, `it says that it has ${length} bytes`);
-  const record = await bytes.take(length, location);
+  const record = await queue.take(length, location);
   try {
     const entry = decodeEntry(record, index);
     verifyEntry(entry);
@@ -70,7 +70,7 @@ async function readEntry(bytes: ByteQueue, previous: LogPosition): Promise<Entry
 class ByteQueue {
   readonly #chunks: AsyncIterator<Uint8Array>;
   #buffered: Uint8Array[] = [];
-  #length = 0;
+  #bufferedBytes = 0;
 
   constructor(chunks: AsyncIterable<Uint8Array>) {
     this.#chunks = chunks[Symbol.asyncIterator]();
@@ -97,17 +97,17 @@ class ByteQueue {
     const result = await this.peek(length, location);
     const [first = result, ...rest] = this.#buffered;
     this.#buffered = first.length === length ? rest : [first.subarray(length), ...rest];
-    this.#length -= length;
+    this.#bufferedBytes -= length;
     return result;
   }
 
   /** Buffers at least `length` bytes. Returns false if the stream ends first. */
   async #fill(length: number): Promise<boolean> {
-    while (this.#length < length) {
+    while (this.#bufferedBytes < length) {
       const next = await this.#chunks.next();
       if (next.done === true) return false;
       this.#buffered.push(next.value);
-      this.#length += next.value.length;
+      this.#bufferedBytes += next.value.length;
     }
     return true;
   }

@@ -1,6 +1,6 @@
 /**
  * The key-value store under the log, shared by `BlockLog`, `JournalStore` and `LogCompactor`. It is fail-stop: after
- * the first failed write, `assertUsable` throws that error and nothing is retried (rule A5).
+ * the first failed write, `assertUsable` throws that error and nothing is retried (rule A5 in docs/protocol.md).
  */
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';

@@ -47,7 +47,7 @@ export class LogVerifier {
   /** The index in the last entry key, or the base index if there are no entries. */
   readonly last: LogIndex;
   #previous: LogPosition | null;
-  #timeMs: number;
+  #latestTimeMs: number;
   /** The start of the run of missing entries that has not been reported yet. */
   #missingFrom: LogIndex | null = null;
 
@@ -56,7 +56,7 @@ export class LogVerifier {
     this.base = base;
     this.last = last;
     this.#previous = base.position;
-    this.#timeMs = base.timeMs;
+    this.#latestTimeMs = base.timeMs;
   }
 
   /**
@@ -65,7 +65,7 @@ export class LogVerifier {
    */
   static async open(options: LogVerifierOptions): Promise<LogVerifier | null> {
     const { keyValue, onFinding, part = 'log' } = options;
-    const report = (where: string, what: string): void => onFinding({ part, where, what });
+    const report = (location: string, problem: string): void => onFinding({ part, where: location, what: problem });
     const record = await keyValue.get(baseKey).catch(captureDiskError);
     const keys = await keyValue
       .keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: 1 })
@@ -90,19 +90,21 @@ export class LogVerifier {
     return new LogVerifier(options, base, asIndex(Math.max(last ?? 0, base.position.index)));
   }
 
-  /** Yields the entries from the base up to `to`, in order. `checked` is null for a missing or corrupt entry. */
-  async *entries(to: LogIndex = this.last): AsyncGenerator<{ index: LogIndex; checked: CheckedEntry | null }> {
-    for (let first = this.base.position.index + 1; first <= to; first += entriesPerRead) {
-      const indices = Array.from({ length: Math.min(entriesPerRead, to - first + 1) }, (_, n) => asIndex(first + n));
+  /** Yields the entries from the base up to `lastIndex`, in order. `checked` is null for a missing or corrupt entry. */
+  async *entries(lastIndex: LogIndex = this.last): AsyncGenerator<{ index: LogIndex; checked: CheckedEntry | null }> {
+    for (let first = this.base.position.index + 1; first <= lastIndex; first += entriesPerRead) {
+      const indices = Array.from({ length: Math.min(entriesPerRead, lastIndex - first + 1) }, (_, n) =>
+        asIndex(first + n),
+      );
       const records = await Promise.all(
         indices.map((index) => this.#options.keyValue.get(entryKey(index)).catch(captureDiskError)),
       );
-      for (const [i, index] of indices.entries()) yield { index, checked: this.#check(index, records[i]) };
+      for (const [i, index] of indices.entries()) yield { index, checked: this.#checkEntry(index, records[i]) };
     }
-    this.#reportMissing(asIndex(to + 1));
+    this.#reportMissing(asIndex(lastIndex + 1));
   }
 
-  #check(index: LogIndex, record: Uint8Array | DiskError | undefined): CheckedEntry | null {
+  #checkEntry(index: LogIndex, record: Uint8Array | DiskError | undefined): CheckedEntry | null {
     if (record === undefined) {
       this.#missingFrom ??= index;
       this.#previous = null;
@@ -121,9 +123,9 @@ export class LogVerifier {
       if (entry.term < previous.term)
         this.#report(index, `its term ${entry.term} is below term ${previous.term} of entry ${previous.index}`);
     }
-    if (entry.timeMs < this.#timeMs) this.#report(index, 'its time is before that of an entry below it');
+    if (entry.timeMs < this.#latestTimeMs) this.#report(index, 'its time is before that of an entry below it');
     this.#previous = getPosition(entry);
-    this.#timeMs = Math.max(this.#timeMs, entry.timeMs);
+    this.#latestTimeMs = Math.max(this.#latestTimeMs, entry.timeMs);
     const block = this.#verifyBlock(entry);
     return block === null ? null : { entry, block };
   }
@@ -162,18 +164,18 @@ export class LogVerifier {
     }
   }
 
-  #report(index: LogIndex, what: string): void {
-    this.#options.onFinding({ part: this.#options.part ?? 'log', where: `entry ${index}`, what });
+  #report(index: LogIndex, problem: string): void {
+    this.#options.onFinding({ part: this.#options.part ?? 'log', where: `entry ${index}`, what: problem });
   }
 
-  #reportMissing(next: LogIndex): void {
-    const from = this.#missingFrom;
-    if (from === null) return;
+  #reportMissing(nextIndex: LogIndex): void {
+    const firstMissing = this.#missingFrom;
+    if (firstMissing === null) return;
     this.#missingFrom = null;
-    const isRange = next - from > 1;
+    const isRange = nextIndex - firstMissing > 1;
     this.#options.onFinding({
       part: this.#options.part ?? 'log',
-      where: isRange ? `entries ${from} to ${next - 1}` : `entry ${from}`,
+      where: isRange ? `entries ${firstMissing} to ${nextIndex - 1}` : `entry ${firstMissing}`,
       what: isRange ? 'they are missing' : 'it is missing',
     });
   }

@@ -1,6 +1,6 @@
 /**
  * A queue of log writes that are not yet on disk. They are written in the order in which they were staged. No write is
- * lost or reordered, even if the log is truncated, extended and truncated again during a flush (bug e9).
+ * lost or reordered, even if the log is truncated, extended and truncated again during a flush.
  */
 import { invariant } from '../../raft/invariant.ts';
 import {
@@ -12,7 +12,7 @@ import {
   type LogPosition,
   type LogWrite,
 } from '../../raft/types.ts';
-import { entryHeadBytes, getPosition } from './entry.ts';
+import { entryPrefixBytes, getPosition } from './entry.ts';
 
 export const isBaseWrite = (write: LogWrite): write is BaseWrite => 'base' in write;
 
@@ -29,7 +29,7 @@ export interface Batch {
   readonly sequence: number;
 }
 
-const getEntryBytes = ({ payload }: Entry): number => payload.length + entryHeadBytes;
+const getEntryBytes = ({ payload }: Entry): number => payload.length + entryPrefixBytes;
 
 export class StagedWrites {
   #writes: LogWrite[] = [];
@@ -71,19 +71,19 @@ export class StagedWrites {
         continue;
       }
       const { truncateFrom, entries } = write;
-      let count = 0;
+      let entryCount = 0;
       for (const entry of entries) {
-        if (bytes + getEntryBytes(entry) > maxBytes && puts.length + count > 0) break;
+        if (bytes + getEntryBytes(entry) > maxBytes && puts.length + entryCount > 0) break;
         bytes += getEntryBytes(entry);
-        count += 1;
+        entryCount += 1;
       }
-      if (count === 0) break;
+      if (entryCount === 0) break;
       if (truncateFrom !== null) puts = puts.filter(({ index }) => index < truncateFrom);
-      puts.push(...entries.slice(0, count));
+      puts.push(...entries.slice(0, entryCount));
       ({ sequence } = write);
       this.#writes.shift();
-      if (count === entries.length) continue;
-      this.#writes.unshift({ sequence, truncateFrom: null, entries: entries.slice(count) });
+      if (entryCount === entries.length) continue;
+      this.#writes.unshift({ sequence, truncateFrom: null, entries: entries.slice(entryCount) });
       break;
     }
     this.#bytes -= bytes;
@@ -93,11 +93,11 @@ export class StagedWrites {
 
   /** Given a log on disk that ends at `end`, returns the highest index that the staged writes leave unchanged. */
   getMatchingPrefix(end: LogIndex): LogIndex {
-    let matching: number = end;
+    let lastUnchanged: number = end;
     for (const write of this.#writes) {
-      if (!isBaseWrite(write)) matching = Math.min(matching, (write.truncateFrom ?? Infinity) - 1);
-      else if (write.replacesLog) matching = write.base.position.index;
+      if (!isBaseWrite(write)) lastUnchanged = Math.min(lastUnchanged, (write.truncateFrom ?? Infinity) - 1);
+      else if (write.replacesLog) lastUnchanged = write.base.position.index;
     }
-    return asIndex(matching);
+    return asIndex(lastUnchanged);
   }
 }

@@ -7,8 +7,8 @@ import { CorruptionError } from '../storage-errors.ts';
 
 /**
  * Returns the term runs in [first, last], or none if the range is empty. A corrupt entry between two entries of the
- * same term is skipped, so it does not keep the node from voting or leading (rule A4). Rejects with `CorruptEntryError`
- * if a corrupt entry may be at a term boundary.
+ * same term is skipped, so it does not keep the node from voting or leading (rule A4 in docs/protocol.md). Rejects with
+ * `CorruptEntryError` if a corrupt entry may be at a term boundary.
  */
 export async function findTermRuns(
   first: number,

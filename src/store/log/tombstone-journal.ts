@@ -1,6 +1,6 @@
 /**
- * All `erase` entries of this cluster, including trimmed ones. They form a hash chain whose head is recorded in the log
- * metadata.
+ * All tombstone entries (kind `erase`) of this cluster, including trimmed ones. They form a hash chain whose head is
+ * recorded in the log metadata.
  */
 import { emptyLog, type Entry, type TombstoneState } from '../../raft/types.ts';
 import type { BlockLog } from './block-log.ts';
@@ -12,7 +12,7 @@ import { walkHashChain } from './hash-chain.ts';
 export class TombstoneJournal {
   readonly #fetcher: JournalEntryFetcher;
   #parts: readonly TombstonePart[] = [];
-  #reading: Promise<void> | null = null;
+  #loading: Promise<void> | null = null;
 
   constructor(options: JournalEntryFetcherOptions) {
     this.#fetcher = new JournalEntryFetcher('erase', options);
@@ -23,7 +23,7 @@ export class TombstoneJournal {
     return this.#parts;
   }
 
-  has({ newest }: TombstoneState): boolean {
+  hasLoaded({ newest }: TombstoneState): boolean {
     return (this.#parts.at(-1)?.index ?? emptyLog.index) >= newest.index;
   }
 
@@ -32,18 +32,18 @@ export class TombstoneJournal {
    * connected node has it.
    */
   async loadUpTo(target: TombstoneState): Promise<readonly TombstonePart[]> {
-    while (!this.has(target)) {
-      this.#reading ??= this.#read(target).finally(() => (this.#reading = null));
-      await this.#reading;
+    while (!this.hasLoaded(target)) {
+      this.#loading ??= this.#load(target).finally(() => (this.#loading = null));
+      await this.#loading;
     }
     return this.#parts;
   }
 
-  async #read({ newest }: TombstoneState): Promise<void> {
+  async #load({ newest }: TombstoneState): Promise<void> {
     const lastLoaded = this.#parts.at(-1)?.index ?? emptyLog.index;
     const { links, stoppedAt } = await walkHashChain<TombstonePart>(newest, {
       read: async (ref) => ({ ...decodeTombstoneRecord((await this.#fetcher.find(ref)).payload), ...ref }),
-      previous: (part) => part.previous,
+      getPrevious: (part) => part.previous,
       isKnown: ({ index }) => index <= lastLoaded,
     });
     // A restored cluster starts a new chain, which repeats all deletions of the old cluster.

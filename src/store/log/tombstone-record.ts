@@ -1,7 +1,7 @@
 /**
  * The payload of an `erase` entry: tombstones for traces that must no longer be visible. Each entry links to its
- * predecessor, so together they form a journal that survives trimming (rule J6). The query that selected the traces is
- * never stored, because a list of deleted users would itself be personal data.
+ * predecessor, so together they form a journal that survives trimming (rule J6 in docs/protocol.md). The query that
+ * selected the traces is never stored, because a list of deleted users would itself be personal data.
  *
  *   length of the JSON u32 | fields as JSON | trace IDs, 16 bytes each
  */
@@ -70,6 +70,7 @@ export const toTombstoneState = ({ index, hash }: Pick<Entry, 'index' | 'hash'>)
   newest: { index, hash },
 });
 
+/** One `erase` entry, which holds all or part of a deletion. */
 export type TombstonePart = TombstoneRecord & EntryRef;
 
 /** Groups the `erase` entries in `parts` by deletion, and omits deletions that lack their last part. */
@@ -93,9 +94,9 @@ export function collectDeletedIds(
   parts: readonly TombstonePart[],
   { after, upTo }: { readonly after: LogIndex; readonly upTo: LogIndex },
 ): Uint8Array {
-  const inRange = groupCompleteDeletions(parts).filter((deletion) => {
+  const deletionsInRange = groupCompleteDeletions(parts).filter((deletion) => {
     const index = deletion.at(-1)?.index ?? 0;
     return index > after && index <= upTo;
   });
-  return Buffer.concat(inRange.flat().map(({ traceIds }) => traceIds));
+  return Buffer.concat(deletionsInRange.flat().map(({ traceIds }) => traceIds));
 }

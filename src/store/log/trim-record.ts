@@ -1,6 +1,7 @@
 /**
- * Encodes the payload of a trim entry, which is the new base of the log (rule E1). The leader computes the complete
- * base as of that position, so every node installs an identical base, even one that has not seen all earlier entries.
+ * Encodes the payload of a trim entry, which is the new base of the log (rule E1 in docs/protocol.md). The leader
+ * computes the complete base as of that position, so every node installs an identical base, even one that has not seen
+ * all earlier entries.
  */
 import type { LogBase } from '../../raft/types.ts';
 import { parseJson, readFields } from '../record.ts';

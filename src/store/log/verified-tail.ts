@@ -1,7 +1,8 @@
 /**
  * Decides which entries at the end of a log to trust, examining them one at a time from the last entry backward. The
  * log is truncated below a corrupt or missing entry, unless that entry is committed. In that case it becomes a hole,
- * and is repaired from a peer using the hash in the entry above it (rule A4). Each hole must satisfy these conditions:
+ * and is repaired from a peer using the hash in the entry above it (rule A4 in docs/protocol.md). Each hole must
+ * satisfy these conditions:
  *
  * - The durable tail recorded in the hard state is above the hole, with matching index, term and hash, and the log is
  *   intact from that tail to its end. A log that has lost its durable tail may have reverted to stale entries, to which
@@ -84,7 +85,7 @@ export class VerifiedTail {
   }
 
   /** Whether the disk lost entries that it had synced. If so, it may also have lost the base record of a trim. */
-  get lostSyncedEntries(): boolean {
+  get hasLostSyncedEntries(): boolean {
     return this.#durableTail !== null && !this.#hasDurableTail;
   }
 
@@ -108,22 +109,26 @@ export class VerifiedTail {
   }
 
   #addIntact(entry: Entry): boolean {
-    const above = this.#lowestTrusted;
-    if (above === null) {
+    const entryAbove = this.#lowestTrusted;
+    if (entryAbove === null) {
       this.#trust(entry);
       return true;
     }
     if (this.#pendingHoles.length > 0) {
-      if (entry.term === above.term) this.#holes.push(...this.#pendingHoles.splice(0));
+      if (entry.term === entryAbove.term) this.#holes.push(...this.#pendingHoles.splice(0));
       else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
       this.#trust(entry);
       return false;
     }
-    if (above.previousHash === entry.hash) {
+    if (entryAbove.previousHash === entry.hash) {
       this.#trust(entry);
       return true;
     }
-    this.#handleCorruption(entry.index, `entry ${above.index} does not follow it`, describeBrokenChain(above, entry));
+    this.#handleCorruption(
+      entry.index,
+      `entry ${entryAbove.index} does not follow it`,
+      describeBrokenChain(entryAbove, entry),
+    );
     if (this.#pendingHoles.length > 0) this.#staleEntries.push(entry.index);
     else this.#trust(entry);
     return false;
@@ -181,19 +186,19 @@ export class VerifiedTail {
   finishAtBase(): void {
     const { index, term, hash } = this.#base;
     if (this.#lowestTrusted !== null && (this.#lowestSeen ?? 0) > index + 1) this.#handleGap(index);
-    const above = this.#lowestTrusted;
-    if (above === null) return;
+    const entryAbove = this.#lowestTrusted;
+    if (entryAbove === null) return;
     if (this.#pendingHoles.length > 0) {
-      if (term === above.term) this.#holes.push(...this.#pendingHoles.splice(0));
+      if (term === entryAbove.term) this.#holes.push(...this.#pendingHoles.splice(0));
       else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
-    } else if (this.#lowestSeen === index + 1 && above.index === index + 1 && above.previousHash !== hash) {
-      this.#truncate(describeBrokenChain(above, this.#base));
+    } else if (this.#lowestSeen === index + 1 && entryAbove.index === index + 1 && entryAbove.previousHash !== hash) {
+      this.#truncate(describeBrokenChain(entryAbove, this.#base));
     }
   }
 }
 
-const describeBrokenChain = (above: LogPosition, below: LogPosition): string =>
-  `entry ${above.index} of the log does not follow entry ${below.index}: the hash chain is broken`;
+const describeBrokenChain = (entryAbove: LogPosition, entryBelow: LogPosition): string =>
+  `entry ${entryAbove.index} of the log does not follow entry ${entryBelow.index}: the hash chain is broken`;
 
 const describeCorruptBoundary = (hole: Hole | undefined): string =>
   `entry ${hole?.index} of the log is damaged, where a term may begin: ${hole?.reason}`;

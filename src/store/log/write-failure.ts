@@ -1,6 +1,6 @@
 /**
- * The error that stops a node after a failed write, which is never retried (rule A5). Requests in flight fail with the
- * same error. It is retryable, because another node can serve them.
+ * The error that stops a node after a failed write, which is never retried (rule A5 in docs/protocol.md). Requests in
+ * flight fail with the same error. It is retryable, because another node can serve them.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { DiskError } from '../../platform/disk-error.ts';
