@@ -63,18 +63,18 @@ const clusterCommands = [
 const listCommandNames = (commands: readonly CommandModule[]): string[] =>
   commands.map(({ command }) => String(command).replace(/ .*/, ''));
 
-/** Defines a command that only groups subcommands. `advice` is shown if the subcommand is missing. */
+/** Defines a command that only groups subcommands. `hint` is shown if the subcommand is missing. */
 const defineGroup = (
   command: string,
   describe: string,
   subcommands: readonly CommandModule[],
-  advice: string,
+  hint: string,
 ): CommandModule => ({
   command,
   describe,
   builder: (parser) => {
     for (const subcommand of subcommands) parser.command(subcommand);
-    return parser.demandCommand(1, `A command is missing. ${advice}`).strictCommands();
+    return parser.demandCommand(1, `A command is missing. ${hint}`).strictCommands();
   },
   handler: () => undefined,
 });

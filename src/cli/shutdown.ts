@@ -11,8 +11,8 @@ interface Stoppable {
 
 /**
  * Resolves with the first SIGTERM, SIGINT or SIGHUP. On a second signal, calls `onForcedExit` and exits. SIGHUP never
- * counts as the second signal, because a closing terminal sends several. Until this is called, any of them terminates
- * the process (bin/quorate).
+ * counts as the second signal, because a closing terminal sends several. Until this function is called, any of the
+ * three signals terminates the process (bin/quorate).
  * @param onHangup handles SIGHUP instead, so that it does not stop the command
  */
 export function waitForSignal(onForcedExit: () => void, onHangup?: () => void): Promise<NodeJS.Signals> {
@@ -34,9 +34,9 @@ export function waitForSignal(onForcedExit: () => void, onHangup?: () => void): 
 
 /** Like `waitForSignal`, for a node or a gateway. Without a terminal, SIGHUP calls `reload` unless that is null. */
 export function waitForStopSignal(name: string, log: Logger, reload: (() => void) | null): Promise<NodeJS.Signals> {
-  const isIgnored = process.env['IGNORE_SIGHUP'] !== undefined;
-  const hasTerminal = !isIgnored && [0, 1, 2].some((stream) => isatty(stream));
-  const onHangup = reload !== null && !hasTerminal ? reload : isIgnored ? () => undefined : undefined;
+  const shouldIgnoreHangup = process.env['IGNORE_SIGHUP'] !== undefined;
+  const hasTerminal = !shouldIgnoreHangup && [0, 1, 2].some((fd) => isatty(fd));
+  const onHangup = reload !== null && !hasTerminal ? reload : shouldIgnoreHangup ? () => undefined : undefined;
   return waitForSignal(
     () => log.warn(`${name} stopped at once because of a second signal; requests in progress were not answered`),
     onHangup,

@@ -1,7 +1,7 @@
 /** The archive flags of `quorate start`. */
 import { resolve } from 'node:path';
 import { dayMs } from '../common/units.ts';
-import { parseAge } from './flag-values.ts';
+import { parseDurationMs } from './flag-values.ts';
 import { InvalidValue } from './settings.ts';
 
 export interface ArchiveConfig {
@@ -23,7 +23,7 @@ export interface ArchiveConfig {
 export function parseKeepRules(text: string): ArchiveConfig['keep'] | InvalidValue {
   const rules = text.split(',').map((rule) => {
     const separator = rule.lastIndexOf('=');
-    const age = parseAge(rule.slice(separator + 1).trim());
+    const age = parseDurationMs(rule.slice(separator + 1).trim());
     return { service: rule.slice(0, Math.max(0, separator)).trim(), days: typeof age === 'number' ? age / dayMs : 0 };
   });
   const areValid = rules.every(({ service, days }) => service !== '' && Number.isInteger(days) && days > 0);

@@ -79,7 +79,7 @@ function decodeAuthFile(value: unknown): AuthFile {
 
 function parseIdentity(entry: Readonly<Record<string, unknown>>, path: string): Identity {
   const { name } = entry;
-  if (!isClientName(name)) throw new ConfigError(`${path}.name ${clientNameRule}`);
+  if (!isClientName(name)) throw new ConfigError(`${path}.name ${invalidClientNameMessage}`);
   return { name, ...parsePermissions(entry, path) };
 }
 
@@ -96,7 +96,7 @@ function parseSan(value: unknown, path: string): string {
 }
 
 /** Completes an error message that starts with an invalid client name. */
-export const clientNameRule = `must be 1 to 63 letters, digits, dots, dashes or underscores, and not "${anonymousName}"`;
+export const invalidClientNameMessage = `must be 1 to 63 letters, digits, dots, dashes or underscores, and not "${anonymousName}"`;
 
 export const isClientName = (name: unknown): name is string =>
   typeof name === 'string' && /^[\w.-]{1,63}$/.test(name) && name !== anonymousName;

@@ -15,7 +15,7 @@ export interface CellConfig {
   readonly state: CellState;
   /** HTTP addresses of the cell's nodes. */
   readonly urls: readonly string[];
-  /** Relative share of the traces when spans are routed by trace ID. Defaults to 1. */
+  /** Relative weight of the cell when spans are routed by trace ID. Defaults to 1. */
   readonly weight?: number;
 }
 

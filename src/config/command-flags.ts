@@ -5,7 +5,7 @@ import { groupOrderNames } from '../common/group-orders.ts';
 import { limits } from '../common/limits.ts';
 import { isNodeId } from '../raft/types.ts';
 import {
-  parseAge,
+  parseDurationMs,
   createBooleanParser,
   parseChoice,
   parseCount,
@@ -177,7 +177,7 @@ export const servicesSettings = registerTable({
   last: {
     placeholder: 'AGE',
     description: 'Time range that the statistics cover, ending now, for example 15m or 24h.',
-    parse: parseAge,
+    parse: parseDurationMs,
     default: '1h',
   },
   json: jsonSetting,
@@ -213,7 +213,7 @@ export const okToStopSettings = registerTable({
   wait: {
     placeholder: 'AGE',
     description: 'How long to wait until it is safe to stop the node. The command fails after this time.',
-    parse: parseAge,
+    parse: parseDurationMs,
     default: '5m',
   },
   all: {
@@ -281,7 +281,7 @@ export const importSettings = registerTable({
   last: {
     placeholder: 'AGE',
     description: 'How far back the traces of --from go.',
-    parse: parseAge,
+    parse: parseDurationMs,
     default: '30d',
   },
   ...connectionSettings,

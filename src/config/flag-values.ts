@@ -81,16 +81,16 @@ export function formatSize(bytes: number): string {
   return bytes % KiB === 0 ? `${bytes / KiB}KiB` : `${bytes}B`;
 }
 
-const ageUnits = [
+const durationUnits = [
   ['d', dayMs],
   ['h', hourMs],
   ['m', minuteMs],
   ['s', 1_000],
 ] as const;
-const maxAgeMs = 36_500 * dayMs;
+const maxDurationMs = 36_500 * dayMs;
 
 /** `M` is not accepted, because it could mean months. */
-const ageUnitPatterns: readonly (readonly [word: RegExp, ms: number])[] = [
+const durationUnitPatterns: readonly (readonly [word: RegExp, ms: number])[] = [
   [/^(?:w|weeks?)$/i, 7 * dayMs],
   [/^(?:d|days?)$/i, dayMs],
   [/^(?:h|hrs?|hours?)$/i, hourMs],
@@ -100,16 +100,16 @@ const ageUnitPatterns: readonly (readonly [word: RegExp, ms: number])[] = [
 ];
 
 /** Parses a duration such as `7d`, `36h`, `1h30m`, `2 weeks` or `168h0m0s`, and returns milliseconds. */
-export function parseAge(text: string): number | InvalidValue {
-  const isAge = /^(?:\d{1,10}(?:\.\d{1,9})?\s*[a-z]+[\s,]*)+$/i.test(text);
-  const parts = isAge ? [...text.matchAll(/([\d.]+)\s*([a-z]+)/gi)] : [];
+export function parseDurationMs(text: string): number | InvalidValue {
+  const isDuration = /^(?:\d{1,10}(?:\.\d{1,9})?\s*[a-z]+[\s,]*)+$/i.test(text);
+  const parts = isDuration ? [...text.matchAll(/([\d.]+)\s*([a-z]+)/gi)] : [];
   const partsMs = parts.map(
     ([, number, unit = '']) =>
-      Number(number) * (ageUnitPatterns.find(([pattern]) => pattern.test(unit))?.[1] ?? Number.NaN),
+      Number(number) * (durationUnitPatterns.find(([pattern]) => pattern.test(unit))?.[1] ?? Number.NaN),
   );
-  const ageMs = Math.round(partsMs.reduce((sum, partMs) => sum + partMs, 0));
-  return ageMs > 0 && ageMs <= maxAgeMs && ageMs % 1_000 === 0
-    ? ageMs
+  const durationMs = Math.round(partsMs.reduce((sum, partMs) => sum + partMs, 0));
+  return durationMs > 0 && durationMs <= maxDurationMs && durationMs % 1_000 === 0
+    ? durationMs
     : new InvalidValue('is not an age. Use 1s to 36500d, for example 7d, 36h, 90m or 45s');
 }
 
@@ -119,25 +119,25 @@ export function parseAge(text: string): number | InvalidValue {
  */
 export function parseTime(text: string): string | InvalidValue {
   if (/^now$/i.test(text)) return new Date().toISOString();
-  const ageMs = parseAge(text.replace(/^(?:now)?\s*-\s*|\s+ago$/gi, ''));
+  const ageMs = parseDurationMs(text.replace(/^(?:now)?\s*-\s*|\s+ago$/gi, ''));
   if (typeof ageMs === 'number') return new Date(Date.now() - ageMs).toISOString();
   // Seconds, milliseconds, microseconds or nanoseconds: times of this century have 10, 13, 16 or 19 digits.
   if (/^(?:\d{10}|\d{13}|\d{16,19})$/.test(text)) return text.length > 16 ? text : text.padEnd(19, '0');
   const [, day = '', time = ' 00:00', zone = ''] =
     /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?(?:\s*(Z|UTC|GMT|[+-]\d\d:?\d\d))?)?$/i.exec(text) ?? [];
   const offset = /^[a-z]/i.test(zone) ? 'Z' : zone.replace(/(\d\d):?(\d\d)$/, '$1:$2');
-  const clock = time
+  const timeOfDay = time
     .slice(1, time.length - zone.length)
     .trim()
     .replace(',', '.');
-  const ms = Date.parse(`${day}T${clock}${offset}`);
+  const ms = Date.parse(`${day}T${timeOfDay}${offset}`);
   return Number.isNaN(ms)
     ? new InvalidValue('is not a time. Use an age, for example 90m, or a time, for example "2026-12-21 13:52"')
     : new Date(ms).toISOString();
 }
 
-/** The inverse of `parseAge`. Uses the largest unit that divides the value exactly. */
-export const formatAge = (ageMs: number): string => formatInLargestUnit(ageMs, ageUnits);
+/** The inverse of `parseDurationMs`. Uses the largest unit that divides the value exactly. */
+export const formatDurationFlag = (durationMs: number): string => formatInLargestUnit(durationMs, durationUnits);
 
 const byteUnits = [
   ['TB', 1e12],
@@ -227,10 +227,10 @@ export function parseCluster(text: string): ReadonlyMap<string, Address> | Inval
     addresses.add(address);
   }
   if (members.size === 0) return new InvalidValue(syntaxError);
-  const unreachable = [...members].find(([, { host }]) => members.size > 1 && isWildcard(host));
-  if (unreachable !== undefined)
+  const wildcardMember = [...members].find(([, { host }]) => members.size > 1 && isWildcard(host));
+  if (wildcardMember !== undefined)
     return new InvalidValue(
-      `gives ${unreachable[0]} the host ${unreachable[1].host}, where no other node reaches it. Use its name or address`,
+      `gives ${wildcardMember[0]} the host ${wildcardMember[1].host}, where no other node reaches it. Use its name or address`,
     );
   if (members.size > limits.votersMax) {
     return new InvalidValue(

@@ -1,11 +1,11 @@
-/** The flags of `quorate gateway`. A flag that nodes also have means the same here. */
+/** The flags of `quorate gateway`. Flags that are shared with `quorate start` have the same meaning. */
 import type { ClientLimits } from '../common/limits.ts';
 import type { Address } from '../platform/pipe.ts';
 import { parseUrl, splitList } from './flag-values.ts';
 import { credentialSettings, type NodeCredentials, readNodeCredentials } from './node-credentials.ts';
 import { resolveLimits } from './limit-flags.ts';
 import {
-  resolveConnectionAgeMs,
+  resolveMaxConnectionAgeMs,
   rejectOidcWithoutAuth,
   rejectPortConflicts,
   type LogLevel,
@@ -168,7 +168,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
       headers: { metrics: values['metrics-headers'] ?? {}, logs: values['logs-headers'] ?? {} },
     },
     corsOrigins: values['cors-origins'] ?? [],
-    connectionAgeMs: resolveConnectionAgeMs(values),
+    connectionAgeMs: resolveMaxConnectionAgeMs(values),
     auth: values.auth ?? null,
     oidc: values.oidc ?? null,
     tls: resolveClientTls(values),

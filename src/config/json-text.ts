@@ -83,16 +83,16 @@ class LenientJsonParser {
     return [name, this.#parseValue(path === '' ? name : `${path}.${name}`)];
   }
 
-  #parseList<Item>(close: string, parseItem: (index: number) => Item): Item[] {
+  #parseList<Item>(closingBracket: string, parseItem: (index: number) => Item): Item[] {
     const items: Item[] = [];
     this.#advance();
-    while (this.#peek() !== close) {
+    while (this.#peek() !== closingBracket) {
       items.push(parseItem(items.length));
       const next = this.#peek();
       if (next === ',') this.#advance();
       else if (next === '')
-        throw this.#createError(`the file ends too early: write "${close}" at its end`, this.#tokenEnd);
-      else if (next !== close) throw this.#createError('write a comma at the end', this.#tokenEnd);
+        throw this.#createError(`the file ends too early: write "${closingBracket}" at its end`, this.#tokenEnd);
+      else if (next !== closingBracket) throw this.#createError('write a comma at the end', this.#tokenEnd);
     }
     this.#advance();
     return items;
@@ -117,8 +117,8 @@ class LenientJsonParser {
     return this.#createError(`put the ${expected} in double quotes`);
   }
 
-  #createError(advice: string, offset = this.#offset): SyntaxError {
-    return new SyntaxError(`line ${getLineNumber(this.#text, offset)}: ${advice}`);
+  #createError(hint: string, offset = this.#offset): SyntaxError {
+    return new SyntaxError(`line ${getLineNumber(this.#text, offset)}: ${hint}`);
   }
 
   /** Skips whitespace and comments, and returns the next character, or '' at the end of the input. */

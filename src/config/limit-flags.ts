@@ -1,7 +1,7 @@
 /** The flags for the limits that an operator can configure. */
 import { type ClientLimits, limits, settableLimits } from '../common/limits.ts';
 import { KiB, MiB } from '../common/units.ts';
-import { formatSize, parseAge, parseCount, parseSize, type NumberRange } from './flag-values.ts';
+import { formatSize, parseDurationMs, parseCount, parseSize, type NumberRange } from './flag-values.ts';
 import { ConfigError, type InvalidValue, type Settings } from './settings.ts';
 
 /** Converts `requestBytesMax` to `request-bytes-max`. */
@@ -11,8 +11,8 @@ export const toLimitFlagName = (name: string): string =>
 /** Creates the setting for a numeric limit. A limit in milliseconds also accepts a duration such as `30s`. */
 function createCountLimitSetting(name: keyof ClientLimits, range: NumberRange, description: string) {
   const parse = (text: string): number | InvalidValue => {
-    const ageMs = name.endsWith('Ms') ? parseAge(text) : null;
-    return parseCount(typeof ageMs === 'number' ? String(ageMs) : text, range);
+    const durationMs = name.endsWith('Ms') ? parseDurationMs(text) : null;
+    return parseCount(typeof durationMs === 'number' ? String(durationMs) : text, range);
   };
   return { placeholder: 'NUMBER', description, parse, default: String(limits[name]) };
 }

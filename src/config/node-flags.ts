@@ -11,7 +11,7 @@ import { type Mode, modes } from '../raft/types.ts';
 import { type ArchiveConfig, parseKeepRules, parseArchiveLocation } from './archive-flags.ts';
 import {
   parseAddress,
-  parseAge,
+  parseDurationMs,
   parseAttributeNames,
   createBooleanParser,
   parseBytes,
@@ -56,7 +56,7 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly data: string;
   /**
    * The peer addresses of all members by node ID, including this node. After bootstrap, the log determines membership,
-   * and this map only supplies addresses (rule B1). Empty for a joining node.
+   * and this map only supplies addresses (rule B1 in docs/protocol.md). Empty for a joining node.
    */
   readonly cluster: ReadonlyMap<string, Address>;
   /** The peer address of any member if this node is joining, or null if it is in `cluster`. */
@@ -184,7 +184,7 @@ const clientSettings = {
   'max-connection-age': {
     placeholder: 'AGE',
     description: 'Clients are asked to connect again after about this time, so that new nodes get their share.',
-    parse: parseAge,
+    parse: parseDurationMs,
     default: '5m',
   },
 } as const satisfies Settings;
@@ -259,7 +259,7 @@ const storageSettings = {
   retention: {
     placeholder: 'AGE',
     description: 'How long spans are kept, for example 7d or 90m, on all nodes alike.',
-    parse: parseAge,
+    parse: parseDurationMs,
     default: '<forever>',
   },
   'retention-bytes': {
@@ -279,7 +279,7 @@ const storageSettings = {
     placeholder: 'AGE',
     description:
       'How often a new archive file is written. A file is written earlier if enough spans have accumulated. Use the same value on all nodes.',
-    parse: parseAge,
+    parse: parseDurationMs,
     default: '1h',
   },
   'archive-keep': {
@@ -465,30 +465,30 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     values.advertise,
   );
   const warnings: string[] = [];
-  const exposed = Object.entries({ http, grpc }).filter(([, { host }]) => !isLoopback(host));
-  if (values.auth === undefined && values['client-certificates'] !== 'required' && exposed.length > 0) {
-    const flags = exposed.map(([name, address]) => `--${name} ${formatAddress(address)}`).join(' and ');
+  const exposedListeners = Object.entries({ http, grpc }).filter(([, { host }]) => !isLoopback(host));
+  if (values.auth === undefined && values['client-certificates'] !== 'required' && exposedListeners.length > 0) {
+    const flags = exposedListeners.map(([name, address]) => `--${name} ${formatAddress(address)}`).join(' and ');
     warnings.push(
       `Everybody who reaches ${flags} may read all spans, write, and change the cluster. Use --auth FILE to change that (${manualPage('security')}).`,
     );
   }
-  const securesClients = values.auth !== undefined || values.tls !== undefined;
-  if (securesClients && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
+  const hasClientSecurity = values.auth !== undefined || values.tls !== undefined;
+  if (hasClientSecurity && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
     warnings.push(
       `Everybody who reaches --peer ${formatAddress(peer)} can pass for a node, and so read and write all spans. Use --peer-tls DIR to prevent that (${manualPage('security')}).`,
     );
   }
-  const size = cluster?.size ?? 0;
-  if (size !== 1 && isLoopback(http.host) && !isLoopback(advertised.http.host)) {
+  const clusterSize = cluster?.size ?? 0;
+  if (clusterSize !== 1 && isLoopback(http.host) && !isLoopback(advertised.http.host)) {
     warnings.push(
       `Only this machine reaches --http ${formatAddress(http)}, so \`quorate cluster status\` and \`quorate verify\` on other machines get no answer from ${id}. Use --http 0.0.0.0:${http.port} to change that.`,
     );
   }
-  if (size > 0 && size % 2 === 0) {
+  if (clusterSize > 0 && clusterSize % 2 === 0) {
     warnings.push(
-      `A cluster of ${size} nodes survives no more failures than one of ${size - 1}. Use ${size - 1} or ${size + 1} nodes.`,
+      `A cluster of ${clusterSize} nodes survives no more failures than one of ${clusterSize - 1}. Use ${clusterSize - 1} or ${clusterSize + 1} nodes.`,
     );
-  } else if (size === 1) {
+  } else if (clusterSize === 1) {
     warnings.push(
       'A cluster of one node loses its spans when its disk fails. Use three nodes for spans that you want to keep.',
     );
@@ -505,7 +505,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     grpc,
     peer,
     corsOrigins: values['cors-origins'] ?? [],
-    connectionAgeMs: resolveConnectionAgeMs(values),
+    connectionAgeMs: resolveMaxConnectionAgeMs(values),
     tls: resolveClientTls(values),
     peerTls: resolvePeerTls(values),
     nats: resolveNatsConfig(values),
@@ -528,7 +528,7 @@ function resolveArchiveConfig({
   'archive-proofs': proofs,
   duckdb,
 }: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
-  const defaultEveryMs = assertParsed(parseAge(storageSettings['archive-every'].default));
+  const defaultEveryMs = assertParsed(parseDurationMs(storageSettings['archive-every'].default));
   if (location !== undefined)
     return {
       location,
@@ -560,8 +560,8 @@ export function rejectOidcWithoutAuth({
     throw new ConfigError(`--oidc needs --auth FILE, whose "people" say who may do what (${manualPage('sign-in')}).`);
 }
 
-export const resolveConnectionAgeMs = (values: { readonly 'max-connection-age'?: number | undefined }): number =>
-  values['max-connection-age'] ?? assertParsed(parseAge(nodeSettings['max-connection-age'].default));
+export const resolveMaxConnectionAgeMs = (values: { readonly 'max-connection-age'?: number | undefined }): number =>
+  values['max-connection-age'] ?? assertParsed(parseDurationMs(nodeSettings['max-connection-age'].default));
 
 const minHashKeyLength = 32;
 
@@ -621,10 +621,10 @@ function resolveAdvertisedAddresses(
 }
 
 export function rejectPortConflicts(listenAddresses: Readonly<Record<string, Address>>): void {
-  const taken: { readonly name: string; readonly address: Address }[] = [];
+  const boundAddresses: { readonly name: string; readonly address: Address }[] = [];
   for (const [name, address] of Object.entries(listenAddresses)) {
     const { port } = address;
-    const conflict = taken.find(
+    const conflict = boundAddresses.find(
       (entry) => entry.address.port === port && hostsOverlap(entry.address.host, address.host),
     );
     if (conflict !== undefined && port !== 0) {
@@ -632,6 +632,6 @@ export function rejectPortConflicts(listenAddresses: Readonly<Record<string, Add
         `--${conflict.name} and --${name} both listen at port ${port}; give each a port of its own.`,
       );
     }
-    taken.push({ name, address });
+    boundAddresses.push({ name, address });
   }
 }

@@ -3,7 +3,7 @@
  * secrets, only the paths of files that do.
  */
 import { isAbsolute } from 'node:path';
-import { parseAge } from './flag-values.ts';
+import { parseDurationMs } from './flag-values.ts';
 import { expectList, expectObject, parseJsonFile } from './json-file.ts';
 import { ConfigError } from './settings.ts';
 
@@ -73,7 +73,7 @@ function parseSignIn(file: Readonly<Record<string, unknown>>): SignInConfig {
     return value;
   };
   const session = readString('session');
-  const sessionMs = session === null ? null : parseAge(session);
+  const sessionMs = session === null ? null : parseDurationMs(session);
   if (sessionMs !== null && typeof sessionMs !== 'number')
     throw new ConfigError('session must be an age, such as "8h"');
   const clientAuth = clientAuthMethods.find((method) => method === readString('clientAuth')) ?? null;

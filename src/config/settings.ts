@@ -200,10 +200,10 @@ function rejectUnknownSettings(
  */
 const kubernetesVariablePattern = /^QUORATE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_\d+_.+)?)$/;
 
-/** Returns a warning for each variable that starts with `QUORATE_` but matches none of `settings`. */
-export function describeUnknownVariables(variables: readonly string[], settings: readonly string[]): string[] {
-  const knownNames = settings.map(toVariableName);
-  const unknownNames = variables.filter(
+/** Returns a warning for each variable that starts with `QUORATE_` but matches none of `settingNames`. */
+export function describeUnknownVariables(variableNames: readonly string[], settingNames: readonly string[]): string[] {
+  const knownNames = settingNames.map(toVariableName);
+  const unknownNames = variableNames.filter(
     (name) => name.startsWith('QUORATE_') && !knownNames.includes(name) && !kubernetesVariablePattern.test(name),
   );
   return unknownNames.map((name) => {

@@ -2,7 +2,7 @@
  * Derives the pods that Kubernetes would create from the StatefulSet in cluster/k8s, with only the fields that tests
  * need.
  */
-import { parseAge } from '../../src/config/flag-values.ts';
+import { parseDurationMs } from '../../src/config/flag-values.ts';
 import type { Manifest } from './manifest-schema.ts';
 
 export interface StatefulSet extends Manifest {
@@ -47,7 +47,7 @@ export function derivePod({ metadata, spec }: StatefulSet, ordinal: number): Pod
 /** Returns the maximum time that the preStop hook waits. */
 export function getPreStopWaitMs(statefulSet: StatefulSet): number {
   const { preStop } = derivePod(statefulSet, 0);
-  const waitMs = parseAge(preStop[preStop.indexOf('--wait') + 1] ?? '');
+  const waitMs = parseDurationMs(preStop[preStop.indexOf('--wait') + 1] ?? '');
   if (typeof waitMs !== 'number') throw new Error('preStop has no --wait');
   return waitMs;
 }

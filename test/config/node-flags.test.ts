@@ -1,6 +1,6 @@
 import { expect, it, describe } from 'vitest';
 import { traceGetSettings, listVariableWarnings } from '../../src/config/command-flags.ts';
-import { formatAge, formatBytes } from '../../src/config/flag-values.ts';
+import { formatDurationFlag, formatBytes } from '../../src/config/flag-values.ts';
 import { toLimitFlagName } from '../../src/config/limit-flags.ts';
 import { type NodeConfig, nodeSettings, readNodeConfig } from '../../src/config/node-flags.ts';
 import { toVariableName } from '../../src/config/settings.ts';
@@ -205,7 +205,7 @@ describe('retention', () => {
     ['36500d', 36_500 * dayMs],
   ])('parses and formats the age %s', (text, ageMs) => {
     expect(config({ flags: { ...requiredFlags, retention: text } }).retention.ageMs).toBe(ageMs);
-    expect(formatAge(ageMs)).toBe(text);
+    expect(formatDurationFlag(ageMs)).toBe(text);
   });
 
   it.each([

@@ -23,9 +23,12 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly formatLevel: number | null;
+  /** Why the node is not ready, or null if it is ready. */
   readonly waiting: string | null;
+  /** Whether a membership change (joint consensus) is in progress. */
   readonly joint: boolean;
   readonly members: readonly MemberStatus[];
+  /** The nodes that have requested to join, and have not been added yet. */
   readonly applicants: readonly { readonly id: string; readonly peer: string }[];
   readonly eventLoopDelayP99Ms?: number;
   /** The last leadership transfer. `atMs` is wall-clock time. */

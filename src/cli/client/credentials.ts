@@ -25,8 +25,8 @@ export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>)
 }
 
 /**
- * Returns the headers that authenticate a request to `url`. The nodes that the initial node lists receive the same
- * token, but receive the user's session only over TLS or loopback. Throws ConfigError.
+ * Returns the headers that authenticate a request to `url`. A token is sent to every node. The user's session is sent
+ * to nodes other than the initial one only over TLS or loopback. Throws ConfigError.
  */
 export async function getAuthHeaders(url: string): Promise<Readonly<Record<string, string>>> {
   initialUrl ??= url;

@@ -10,7 +10,7 @@ import { sanitize } from '../output/terminal-text.ts';
 export const clientTimeoutMs = limits.readDeadlineMs + 5_000;
 
 /** What to do about archive files that failed verification. */
-export const repairAdvice =
+export const archiveRepairHint =
   'Restore each such file from a copy or from cold storage. If it was rewritten on purpose, run `quorate archive accept FILE`.';
 
 /** A node responded with a status other than 200. */
@@ -137,7 +137,7 @@ export const createTruncatedResponseError = (url: string): CommandError =>
     `The answer of the node at ${url} broke off, so it is not complete. Run the command again, or ask another node with --url URL.`,
   );
 
-/** Converts an error thrown by `fetch` into advice for the operator. */
+/** Converts an error thrown by `fetch` into a message that suggests a fix. */
 export function createConnectionError(url: string, error: unknown, idleTimeoutMs = clientTimeoutMs): CommandError {
   const { code = '', message } = toError(error instanceof Error ? error.cause : error) as NodeJS.ErrnoException;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
@@ -182,7 +182,7 @@ function createApiRequestError(
   // Do not suggest a retry, which cannot repair a file.
   if (details.skippedFiles !== undefined)
     return new ApiRequestError(
-      `The request to ${url} failed (${response.status}): ${message}. ${repairAdvice}`,
+      `The request to ${url} failed (${response.status}): ${message}. ${archiveRepairHint}`,
       details,
     );
   if (response.status === 503) {
@@ -193,11 +193,11 @@ function createApiRequestError(
       details,
     );
   }
-  const advice =
+  const hint =
     code === 'unauthenticated' || code === 'forbidden'
       ? ' Commands send the token of --token-file. With --oidc, `quorate login` signs people in.'
       : '';
-  return new ApiRequestError(`The node at ${url} refused this (${response.status}): ${message}.${advice}`, details);
+  return new ApiRequestError(`The node at ${url} refused this (${response.status}): ${message}.${hint}`, details);
 }
 
 /** Like `fetchResponse`, but parses the body as JSON. */
@@ -214,7 +214,7 @@ function parseJsonBody(url: string, text: string, expected: string): unknown {
   }
 }
 
-const ndjson = 'application/x-ndjson';
+const ndjsonContentType = 'application/x-ndjson';
 
 /** Streams an NDJSON response, and yields each value as its line arrives. Throws CommandError. */
 export async function* fetchLines(
@@ -225,9 +225,10 @@ export async function* fetchLines(
   const decoder = new TextDecoder();
   let partialLine = '';
   const checkContentType = (headers: Headers): void => {
-    if (headers.get('content-type')?.startsWith(ndjson) !== true) throw createNotANodeError(url, 'JSON lines');
+    if (headers.get('content-type')?.startsWith(ndjsonContentType) !== true)
+      throw createNotANodeError(url, 'JSON lines');
   };
-  const chunks = fetchChunks(url, path, ndjson, checkContentType, options);
+  const chunks = fetchChunks(url, path, ndjsonContentType, checkContentType, options);
   for await (const chunk of chunks) {
     const lines = (partialLine + decoder.decode(chunk, { stream: true })).split('\n');
     partialLine = lines.pop() ?? '';
@@ -273,6 +274,9 @@ function decodeUtf8(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
-/** Returns the fields that `error` carries: when a gateway cannot reach every cell, it includes the results of the others. */
+/**
+ * Returns the partial result that `error` carries. A gateway that cannot reach every cell includes the results of the
+ * reachable cells in its error response.
+ */
 export const getPartialResult = <Response>(error: unknown): Partial<Response> =>
   error instanceof ApiRequestError ? (error.details as Partial<Response>) : {};

@@ -1,7 +1,7 @@
 /**
  * Fetches all pages of a trace from a node. Pages are merged in the same way as the node merges blocks, so a resent
- * span that is on two pages appears once. The result is complete unless `missing` reports spans that have expired or
- * could not be read from the archive.
+ * span that is on two pages appears once. The result is complete unless `incompleteReason` reports that spans have
+ * expired or could not be read from the archive.
  */
 import { type FileFault, parseSkippedHeader } from '../../common/archive-faults.ts';
 import { mergeTraceSync } from '../../otlp/trace-merge.ts';
@@ -10,7 +10,7 @@ import { CommandError } from '../command.ts';
 import { limits } from '../../common/limits.ts';
 import { fetchResponse, createNotANodeError, clientTimeoutMs } from './fetch-json.ts';
 
-const protobuf = 'application/x-protobuf';
+const protobufContentType = 'application/x-protobuf';
 /** Allows time for the node to read the archive. */
 const idleTimeoutMs = clientTimeoutMs + limits.archiveReadMs;
 
@@ -23,30 +23,39 @@ export interface FetchedTrace {
   readonly skippedFiles: readonly FileFault[];
 }
 
-/** Throws CommandError. `notFound` is the error message for an unknown trace. */
+/** Throws CommandError, with `notFoundMessage` if the trace is unknown. */
 export async function fetchTrace(
   url: string,
   {
     traceId,
     consistency,
-    notFound,
+    notFound: notFoundMessage,
   }: { readonly traceId: string; readonly consistency: string | null; readonly notFound: string },
 ): Promise<FetchedTrace> {
-  let missing: FetchedTrace['missing'] = null;
+  let incompleteReason: FetchedTrace['missing'] = null;
   const pages: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   const requestedPaths = new Set<string>();
   let path: string | null = `/api/v1/traces/${traceId}${consistency === null ? '' : `?consistency=${consistency}`}`;
   while (path !== null) {
     requestedPaths.add(path);
-    const { headers, body } = await fetchResponse(url, path, { accept: protobuf, notFound, idleTimeoutMs });
-    if (headers.get('content-type')?.startsWith(protobuf) !== true) throw createNotANodeError(url, 'a trace');
+    const { headers, body } = await fetchResponse(url, path, {
+      accept: protobufContentType,
+      notFound: notFoundMessage,
+      idleTimeoutMs,
+    });
+    if (headers.get('content-type')?.startsWith(protobufContentType) !== true)
+      throw createNotANodeError(url, 'a trace');
     pages.push(body);
     skippedFiles.push(...parseSkippedHeader(headers.get('quorate-skipped-files')));
     path = parseNextLink(headers);
-    const partial = headers.get('quorate-partial')?.split(/\s*,\s*/) ?? [];
-    missing = partial.includes('archive') ? 'archive' : partial.includes('expired') ? (missing ?? 'expired') : missing;
-    if (path === null ? partial.includes('page') : requestedPaths.has(path)) {
+    const partialReasons = headers.get('quorate-partial')?.split(/\s*,\s*/) ?? [];
+    incompleteReason = partialReasons.includes('archive')
+      ? 'archive'
+      : partialReasons.includes('expired')
+        ? (incompleteReason ?? 'expired')
+        : incompleteReason;
+    if (path === null ? partialReasons.includes('page') : requestedPaths.has(path)) {
       throw new CommandError(
         `The node at ${url} sent page ${pages.length} of the trace, but did not say where the next page is. Ask another node with --url URL.`,
       );
@@ -54,8 +63,8 @@ export async function fetchTrace(
   }
   try {
     const trace = mergeTraceSync(pages, Buffer.from(traceId, 'hex'));
-    if (trace.length === 0) throw new CommandError(notFound);
-    return { trace, missing, skippedFiles };
+    if (trace.length === 0) throw new CommandError(notFoundMessage);
+    return { trace, missing: incompleteReason, skippedFiles };
   } catch (error) {
     if (error instanceof WireError) throw createNotANodeError(url, 'a trace');
     throw error;

@@ -20,20 +20,20 @@ export async function* followStream(
   parameters: SearchParameters,
   onNotice: (message: string) => void,
 ): AsyncGenerator<unknown, void, void> {
-  const nodes = await listNodeUrls(url);
+  const nodeUrls = await listNodeUrls(url);
   let lastEventId: string | null = null;
   let isDisconnected = false;
   for (let attempt = 0; ; attempt += 1) {
-    const node = nodes[attempt % nodes.length] ?? url;
+    const nodeUrl = nodeUrls[attempt % nodeUrls.length] ?? url;
     const controller = new AbortController();
     const idleTimer = setTimeout(() => controller.abort(), idleTimeoutMs);
     try {
       const requestPath = `${path}${formatQueryString({ ...parameters, after: lastEventId })}`;
-      const { body } = await openResponse(node, requestPath, {
+      const { body } = await openResponse(nodeUrl, requestPath, {
         accept: 'text/event-stream',
         signal: controller.signal,
       });
-      if (isDisconnected) onNotice(`Reading on from ${node}.`);
+      if (isDisconnected) onNotice(`Reading on from ${nodeUrl}.`);
       isDisconnected = false;
       if (body !== null)
         for await (const { id, data } of readServerSentEvents(body)) {
@@ -51,7 +51,7 @@ export async function* followStream(
       clearTimeout(idleTimer);
       controller.abort();
     }
-    if (!isDisconnected) onNotice(`The connection to ${node} broke.`);
+    if (!isDisconnected) onNotice(`The connection to ${nodeUrl} broke.`);
     isDisconnected = true;
     await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
   }

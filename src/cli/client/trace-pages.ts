@@ -91,13 +91,13 @@ export class TracePages {
   async #isArchived(): Promise<boolean> {
     if (this.#parameters['archive'] === 'true') return false;
     // Older nodes lack this route.
-    const extent = await fetchArchiveExtent(this.#url, this.#parameters).catch(() => null);
-    return extent !== null && extent.hasArchive && extent.files > 0;
+    const estimate = await fetchArchiveScanEstimate(this.#url, this.#parameters).catch(() => null);
+    return estimate !== null && estimate.hasArchive && estimate.files > 0;
   }
 }
 
 /** Returns how much data a search with `--archive` would read. */
-export async function fetchArchiveExtent(
+export async function fetchArchiveScanEstimate(
   url: string,
   { q = null, from = null, to = null }: SearchParameters,
 ): Promise<ArchiveScanEstimate> {

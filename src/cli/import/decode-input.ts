@@ -14,7 +14,7 @@ export class SourceError extends Error {
 type Chunks = AsyncIterable<Uint8Array>;
 
 /** Enough to detect the format, even after leading whitespace. */
-const headBytes = 4_096;
+const prefixBytes = 4_096;
 /** Files do get compressed twice, but deeper nesting indicates an error. */
 const maxCompressionDepth = 3;
 
@@ -37,26 +37,26 @@ const startsWith = (bytes: Uint8Array, hex: string): boolean =>
   Buffer.from(hex, 'hex').equals(bytes.subarray(0, hex.length / 2));
 
 export async function* decodeInput(raw: Chunks, depth = 0): AsyncGenerator<Buffer, void, undefined> {
-  const { head, all } = await peek(raw);
-  const compression = compressions.find(([magic]) => startsWith(head, magic));
+  const { head: prefix, all: stream } = await peek(raw);
+  const compression = compressions.find(([magic]) => startsWith(prefix, magic));
   if (compression !== undefined && depth < maxCompressionDepth) {
-    yield* decodeInput(decompress(all, compression[1]()), depth + 1);
+    yield* decodeInput(decompress(stream, compression[1]()), depth + 1);
     return;
   }
-  const unsupported = unsupportedFormats.find(([magic]) => startsWith(head, magic));
+  const unsupported = unsupportedFormats.find(([magic]) => startsWith(prefix, magic));
   if (unsupported !== undefined) throw new SourceError(unsupported[1]);
-  if (head.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: unpack it first');
-  const encoding = detectUtf16(head);
+  if (prefix.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: unpack it first');
+  const encoding = detectUtf16(prefix);
   if (encoding === null) {
-    let bomBytes = startsWith(head, 'efbbbf') ? 3 : 0;
-    for await (const chunk of all) {
+    let bomBytes = startsWith(prefix, 'efbbbf') ? 3 : 0;
+    for await (const chunk of stream) {
       yield chunk.subarray(bomBytes);
       bomBytes = 0;
     }
     return;
   }
   const decoder = new TextDecoder(encoding);
-  for await (const chunk of all) yield Buffer.from(decoder.decode(chunk, { stream: true }));
+  for await (const chunk of stream) yield Buffer.from(decoder.decode(chunk, { stream: true }));
   yield Buffer.from(decoder.decode());
 }
 
@@ -64,32 +64,32 @@ export async function* decodeInput(raw: Chunks, depth = 0): AsyncGenerator<Buffe
  * PowerShell writes UTF-16 with a byte order mark, and other programs without one. JSON starts with ASCII, so the
  * position of the zero bytes reveals the encoding.
  */
-function detectUtf16(head: Buffer): 'utf-16le' | 'utf-16be' | null {
-  if (startsWith(head, 'fffe') || /^[[{\s]\0[^\0]\0/.test(head.toString('latin1', 0, 4))) return 'utf-16le';
-  return startsWith(head, 'feff') || /^\0[[{\s]\0[^\0]\0[^\0]\0/.test(head.toString('latin1', 0, 7))
+function detectUtf16(prefix: Buffer): 'utf-16le' | 'utf-16be' | null {
+  if (startsWith(prefix, 'fffe') || /^[[{\s]\0[^\0]\0/.test(prefix.toString('latin1', 0, 4))) return 'utf-16le';
+  return startsWith(prefix, 'feff') || /^\0[[{\s]\0[^\0]\0[^\0]\0/.test(prefix.toString('latin1', 0, 7))
     ? 'utf-16be'
     : null;
 }
 
-/** Returns the first bytes of a stream as `head`, and the whole stream, including those bytes, as `all`. */
+/** Returns the first bytes of a stream as `prefix`, and the whole stream, including those bytes, as `stream`. */
 export async function peek(chunks: Chunks): Promise<{ readonly head: Buffer; readonly all: AsyncIterable<Buffer> }> {
   const iterator = chunks[Symbol.asyncIterator]();
-  const headChunks: Uint8Array[] = [];
+  const prefixChunks: Uint8Array[] = [];
   let failure: Error | null = null;
-  for (let bytes = 0; bytes < headBytes;) {
+  for (let bytes = 0; bytes < prefixBytes;) {
     const step = await iterator.next().catch((error: unknown) => {
       failure = toError(error);
       return { done: true, value: undefined } as const;
     });
     if (step.done === true) break;
-    headChunks.push(step.value);
+    prefixChunks.push(step.value);
     bytes += step.value.length;
   }
-  const head = Buffer.concat(headChunks);
-  return { head: head.subarray(0, headBytes), all: replay() };
+  const prefix = Buffer.concat(prefixChunks);
+  return { head: prefix.subarray(0, prefixBytes), all: replay() };
 
   async function* replay(): AsyncGenerator<Buffer, void, undefined> {
-    if (head.length > 0) yield head;
+    if (prefix.length > 0) yield prefix;
     if (failure !== null) throw failure;
     for (let step = await iterator.next(); step.done !== true; step = await iterator.next())
       yield Buffer.from(step.value.buffer, step.value.byteOffset, step.value.length);
@@ -97,8 +97,8 @@ export async function peek(chunks: Chunks): Promise<{ readonly head: Buffer; rea
 }
 
 /**
- * Pipes the chunks through `decompressor`. Its own iterator would drop buffered output on an error, so the output goes
- * through a second stream.
+ * Pipes the chunks through `decompressor`. The decompressor's own iterator would drop buffered output on an error, so
+ * the output goes through a second stream.
  */
 async function* decompress(chunks: Chunks, decompressor: Transform): AsyncGenerator<Buffer, void, undefined> {
   const output = new PassThrough();

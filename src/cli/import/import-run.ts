@@ -20,7 +20,7 @@ import { SourceError, decodeInput } from './decode-input.ts';
 /** How long the import keeps retrying while the cluster or the source is unavailable. */
 export const maxOutageMs = 600_000;
 /** The maximum size of a batch of records that are translated together. */
-const batchBytes = MiB;
+const maxBatchBytes = MiB;
 const chunkBytes = MiB;
 /** The maximum number of problems that are printed for one source. */
 const maxReportedProblems = 5;
@@ -57,12 +57,12 @@ export class ImportRun {
   readonly #clusterId: string | null;
   readonly #bar = new ProgressBar();
   readonly #sender: SpanSender;
-  readonly #otherSignals = new Map<string, number>();
-  readonly #warnings = new Map<string, number>();
+  readonly #otherSignalCounts = new Map<string, number>();
+  readonly #warningCounts = new Map<string, number>();
   readonly #checkpointFiles: { write(): void; remove(): void }[] = [];
-  #problems = 0;
+  #problemCount = 0;
   /** The number of records that could not be translated. */
-  #unreadable = 0;
+  #unreadableCount = 0;
   #source: StoreReader | null = null;
   #hadLosses = false;
   #isResumed = false;
@@ -76,11 +76,11 @@ export class ImportRun {
   }
 
   async importFiles(files: readonly InputFile[]): Promise<void> {
-    const total = files.reduce((sum, { bytes }) => sum + bytes, 0);
-    let done = 0;
+    const totalBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
+    let importedBytes = 0;
     for (const file of files) {
-      await this.#importFile(file, (bytes) => this.#showProgress(file.path, done + bytes, total));
-      done += file.bytes;
+      await this.#importFile(file, (bytes) => this.#showProgress(file.path, importedBytes + bytes, totalBytes));
+      importedBytes += file.bytes;
     }
     await this.#sender.flush();
   }
@@ -89,31 +89,31 @@ export class ImportRun {
     const { path, bytes, changedAtMs, isFile } = file;
     const name = path === '-' ? 'The standard input' : path;
     const checkpointFile = this.#openCheckpointFile<Checkpoint<FilePosition>>(path === '-' ? path : resolve(path));
-    const saved: Checkpoint<FilePosition> = checkpointFile.read() ?? startPosition;
-    if (isFile && saved.bytes === bytes && saved.changedAtMs === changedAtMs) {
-      this.#resume(saved);
+    const checkpoint: Checkpoint<FilePosition> = checkpointFile.read() ?? startPosition;
+    if (isFile && checkpoint.bytes === bytes && checkpoint.changedAtMs === changedAtMs) {
+      this.#resume(checkpoint);
       return;
     }
     let position = startPosition;
     const reportProblem = this.#createProblemReporter(name);
-    const read = async function* (this: void): AsyncGenerator<InputRecord, void, undefined> {
+    const readFileRecords = async function* (this: void): AsyncGenerator<InputRecord, void, undefined> {
       let bytesRead = 0;
       const stream = path === '-' ? process.stdin : createReadStream(path, { highWaterMark: chunkBytes });
-      const chunks = async function* (): AsyncGenerator<Buffer, void, undefined> {
+      const readChunks = async function* (): AsyncGenerator<Buffer, void, undefined> {
         for await (const chunk of stream as AsyncIterable<Buffer>) {
           yield chunk;
           progress((bytesRead += chunk.length));
         }
       };
-      yield* readRecords(decodeInput(chunks()));
+      yield* readRecords(decodeInput(readChunks()));
     };
     const batcher = new RecordBatcher(async (records, onAcknowledged) =>
       this.#send(records, reportProblem, onAcknowledged),
     );
     try {
-      for await (const record of read()) {
+      for await (const record of readFileRecords()) {
         if (record.problem !== null) {
-          if (position.pieces >= saved.pieces) reportProblem(record.location, record.problem);
+          if (position.pieces >= checkpoint.pieces) reportProblem(record.location, record.problem);
           continue;
         }
         const nextPosition: FilePosition = {
@@ -121,11 +121,11 @@ export class ImportRun {
           checksum: crc32(record.bytes, position.checksum),
         };
         position = nextPosition;
-        if (nextPosition.pieces > saved.pieces)
+        if (nextPosition.pieces > checkpoint.pieces)
           await batcher.add(record, () => checkpointFile.advance(this.#createCheckpoint(nextPosition)));
-        else if (nextPosition.pieces === saved.pieces) {
-          if (nextPosition.checksum !== saved.checksum) break;
-          this.#resume(saved);
+        else if (nextPosition.pieces === checkpoint.pieces) {
+          if (nextPosition.checksum !== checkpoint.checksum) break;
+          this.#resume(checkpoint);
         }
       }
     } catch (error) {
@@ -133,7 +133,8 @@ export class ImportRun {
       reportProblem('', error instanceof SourceError ? error.message : `cannot be read (${error.message})`);
     }
     const hasChanged =
-      position.pieces < saved.pieces || (position.pieces === saved.pieces && position.checksum !== saved.checksum);
+      position.pieces < checkpoint.pieces ||
+      (position.pieces === checkpoint.pieces && position.checksum !== checkpoint.checksum);
     if (hasChanged) {
       checkpointFile.remove();
       if (isFile) return this.#importFile(file, progress);
@@ -149,24 +150,24 @@ export class ImportRun {
     });
   }
 
-  async importStore(store: StoreReader, from: string, lastMs: number): Promise<void> {
+  async importStore(store: StoreReader, sourceUrl: string, lastMs: number): Promise<void> {
     const { name } = store;
-    const checkpointFile = this.#openCheckpointFile<Checkpoint<Period>>(from);
-    const saved = checkpointFile.read();
+    const checkpointFile = this.#openCheckpointFile<Checkpoint<Period>>(sourceUrl);
+    const checkpoint = checkpointFile.read();
     const nowMs = Date.now();
     // Allow for clocks that run ahead.
     const fullPeriod = { fromMs: nowMs - lastMs, toMs: nowMs + hourMs };
     // Newer traces may still receive spans, so a resumed import fetches them again.
     const completeBeforeMs = nowMs - hourMs;
     this.#source = store;
-    if (saved !== null) this.#resume(saved);
+    if (checkpoint !== null) this.#resume(checkpoint);
     const reportProblem = this.#createProblemReporter(name);
     const batcher = new RecordBatcher(async (records, onAcknowledged) =>
       this.#send(records, reportProblem, onAcknowledged),
     );
-    let reportedGaps = 0;
-    for (const period of getRemainingPeriods(fullPeriod, saved)) {
-      const isNewer = saved !== null && period.toMs === fullPeriod.toMs;
+    let reportedGapCount = 0;
+    for (const period of getRemainingPeriods(fullPeriod, checkpoint)) {
+      const isAfterCheckpoint = checkpoint !== null && period.toMs === fullPeriod.toMs;
       const onProgress = async (downToMs: number): Promise<void> => {
         await batcher.flush();
         await this.#sender.flush();
@@ -175,11 +176,12 @@ export class ImportRun {
           fullPeriod.toMs - downToMs,
           fullPeriod.toMs - fullPeriod.fromMs,
         );
-        for (const gap of [...store.gaps].slice(reportedGaps)) reportProblem('', gap);
-        reportedGaps = store.gaps.size;
-        if (!isNewer) checkpointFile.advance(this.#createCheckpoint({ fromMs: downToMs, toMs: completeBeforeMs }));
+        for (const gap of [...store.gaps].slice(reportedGapCount)) reportProblem('', gap);
+        reportedGapCount = store.gaps.size;
+        if (!isAfterCheckpoint)
+          checkpointFile.advance(this.#createCheckpoint({ fromMs: downToMs, toMs: completeBeforeMs }));
         else if (downToMs === period.fromMs)
-          checkpointFile.advance(this.#createCheckpoint({ fromMs: saved.fromMs, toMs: completeBeforeMs }));
+          checkpointFile.advance(this.#createCheckpoint({ fromMs: checkpoint.fromMs, toMs: completeBeforeMs }));
       };
       for await (const record of store.readTraces(period, onProgress)) await batcher.add(record, () => undefined);
     }
@@ -195,7 +197,7 @@ export class ImportRun {
   }
 
   get #hasLosses(): boolean {
-    return this.#hadLosses || this.#problems + this.#sender.rejected.size > 0;
+    return this.#hadLosses || this.#problemCount + this.#sender.rejected.size > 0;
   }
 
   /** Saves the checkpoints and exits. Called on a signal. */
@@ -223,21 +225,21 @@ export class ImportRun {
     );
     if (this.#source !== null) {
       const { name, counts } = this.#source;
-      const skipped = counts.missing + this.#unreadable;
+      const skippedCount = counts.missing + this.#unreadableCount;
       process.stdout.write(
-        `Found ${formatCount(counts.found, 'trace')} in ${name}: ${counts.found - skipped} imported, ${skipped} skipped.\n`,
+        `Found ${formatCount(counts.found, 'trace')} in ${name}: ${counts.found - skippedCount} imported, ${skippedCount} skipped.\n`,
       );
     }
     if (this.#hadLosses)
       process.stdout.write(
         'The interrupted import skipped some data. Run the command again to retry everything and list what is missing.\n',
       );
-    for (const [warning, warnedSpans] of this.#warnings)
-      process.stdout.write(`Warning: ${formatCount(warnedSpans, 'span')} had ${warning}.\n`);
+    for (const [warning, spanCount] of this.#warningCounts)
+      process.stdout.write(`Warning: ${formatCount(spanCount, 'span')} had ${warning}.\n`);
     for (const [reason, rejectedSpans] of rejected)
       process.stdout.write(`Rejected: ${formatCount(rejectedSpans, 'span')}, because ${sanitize(reason)}.\n`);
-    for (const [signal, exports] of this.#otherSignals)
-      process.stdout.write(`Left out: ${formatCount(exports, 'export')} with ${signal}. Quorate stores traces.\n`);
+    for (const [signal, exportCount] of this.#otherSignalCounts)
+      process.stdout.write(`Left out: ${formatCount(exportCount, 'export')} with ${signal}. Quorate stores traces.\n`);
     if (this.#hasLosses) process.exitCode = 1;
   }
 
@@ -263,7 +265,7 @@ export class ImportRun {
           translated.push(translateRecords([record]));
         } catch (reason) {
           if (!(reason instanceof RecordError)) throw reason;
-          this.#unreadable += 1;
+          this.#unreadableCount += 1;
           reportProblem(record.location, reason.message);
         }
       }
@@ -271,9 +273,10 @@ export class ImportRun {
     for (const { rejected, otherSignalCounts, warnings, truncated } of translated) {
       for (const traceId of truncated)
         reportProblem(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
-      for (const [warning, spans] of warnings) incrementCount(this.#warnings, warning, spans);
+      for (const [warning, spans] of warnings) incrementCount(this.#warningCounts, warning, spans);
       for (const [reason, spans] of rejected) incrementCount(this.#sender.rejected, reason, spans);
-      for (const [signal, exports] of otherSignalCounts) incrementCount(this.#otherSignals, signal, exports);
+      for (const [signal, exportCount] of otherSignalCounts)
+        incrementCount(this.#otherSignalCounts, signal, exportCount);
     }
     await this.#sender.add(
       translated.flatMap(({ requests }) => requests),
@@ -284,7 +287,7 @@ export class ImportRun {
   /** Returns a function that reports and counts the unreadable parts of a source. */
   #createProblemReporter(name: string): ((location: string, problem: string) => void) & { readonly count: number } {
     const report = (location: string, problem: string): void => {
-      this.#problems += 1;
+      this.#problemCount += 1;
       report.count += 1;
       if (report.count <= maxReportedProblems)
         this.#warn(location === '' ? `${name} ${problem}.` : `${name}, ${location}: ${problem}.`);
@@ -330,7 +333,7 @@ class RecordBatcher {
    * batch runs.
    */
   async add(record: InputRecord, onAcknowledged: () => void): Promise<void> {
-    if (this.#records[0]?.format !== record.format || this.#bytes + record.bytes.length > batchBytes)
+    if (this.#records[0]?.format !== record.format || this.#bytes + record.bytes.length > maxBatchBytes)
       await this.flush();
     this.#records.push(record);
     this.#bytes += record.bytes.length;

@@ -91,8 +91,8 @@ export const isMarkedTruncated = ({ warnings }: JaegerSpan): boolean =>
 
 function convertProcess(process: Process): JsonObject {
   const service = fromJaegerServiceName(process.serviceName ?? '');
-  const name = service === '' ? [] : [convertTag({ key: 'service.name', value: service })];
-  return { attributes: [...name, ...listTags(process).map(convertTag)] };
+  const serviceAttributes = service === '' ? [] : [convertTag({ key: 'service.name', value: service })];
+  return { attributes: [...serviceAttributes, ...listTags(process).map(convertTag)] };
 }
 
 function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
@@ -105,9 +105,9 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
     traceId: reference.traceID.padStart(32, '0'),
     spanId: reference.spanID.padStart(16, '0'),
   }));
-  const inTrace = links.filter((link) => link.traceId === traceId);
+  const sameTraceLinks = links.filter((link) => link.traceId === traceId);
   // As in Jaeger, a span without a CHILD_OF reference becomes a child of the span that it follows.
-  const parent = inTrace.find(({ isChild }) => isChild) ?? inTrace[0];
+  const parent = sameTraceLinks.find(({ isChild }) => isChild) ?? sameTraceLinks[0];
   const parentSpanId = parent?.spanId ?? (span.parentSpanID ?? '').padStart(16, '0');
   const warnings = (span.warnings ?? []).filter((text) => !clockSkewWarningPattern.test(text));
   const kind = spanKinds.findIndex((name) => name === tags.getString('span.kind'));

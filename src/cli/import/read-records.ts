@@ -8,7 +8,7 @@
 import { zstdDecompressSync } from 'node:zlib';
 import { MiB } from '../../common/units.ts';
 import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
-import { JsonSplitter, maxRecordBytes, truncatedByTempo } from './split-json.ts';
+import { JsonSplitter, maxRecordBytes, tempoTruncationMessage } from './split-json.ts';
 import { peek, SourceError } from './decode-input.ts';
 
 export interface InputRecord {
@@ -66,21 +66,21 @@ async function* readJsonRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<I
 }
 
 /** Whether the data starts with a length prefix that is followed by a message. */
-function isFramed(head: Buffer): boolean {
-  const length = head.length > lengthPrefixBytes ? head.readUInt32BE(0) : 0;
+function isFramed(prefix: Buffer): boolean {
+  const length = prefix.length > lengthPrefixBytes ? prefix.readUInt32BE(0) : 0;
   if (length === 0 || length > maxMessageBytes) return false;
-  const message = head.subarray(lengthPrefixBytes);
+  const message = prefix.subarray(lengthPrefixBytes);
   return message[0] === recordTag || message[0] === 0x7b || message.subarray(0, zstdMagic.length).equals(zstdMagic);
 }
 
 async function* readFramedMessages(reader: ChunkReader): AsyncGenerator<InputRecord, void, undefined> {
-  for (let number = 1; ; number += 1) {
+  for (let messageNumber = 1; ; messageNumber += 1) {
     const prefix = await reader.read(lengthPrefixBytes);
     if (prefix.length === 0) return;
     const size = prefix.length === lengthPrefixBytes ? prefix.readUInt32BE(0) : Number.NaN;
-    if (size > maxMessageBytes) throw new SourceError(`is damaged: message ${number} cannot have ${size} bytes`);
+    if (size > maxMessageBytes) throw new SourceError(`is damaged: message ${messageNumber} cannot have ${size} bytes`);
     const message = Number.isNaN(size) ? prefix : await reader.read(size);
-    const location = `message ${number}`;
+    const location = `message ${messageNumber}`;
     if (message.length !== size)
       yield { format: 'protobuf', bytes: message, location, problem: 'the file ends in the middle of it' };
     else if (size > 0) yield decompressMessage(message, location);
@@ -112,7 +112,7 @@ async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputReco
     const size = wireType === wireTypes.bytes ? await reader.readVarint() : { 0: 0, 1: 8, 5: 4 }[wireType];
     const value = wireType === wireTypes.varint ? await reader.readVarint() : null;
     if (tag === tempoStatusTag && value === 1)
-      yield { format: 'protobuf', bytes: Buffer.alloc(0), location, problem: truncatedByTempo };
+      yield { format: 'protobuf', bytes: Buffer.alloc(0), location, problem: tempoTruncationMessage };
     if (size == null || size > maxRecordBytes) throw new SourceError(`has no traces in a known form (${location})`);
     const content = await reader.read(size);
     const problem = content.length < size ? 'the file ends in the middle of a message' : null;

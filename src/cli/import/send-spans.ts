@@ -13,7 +13,7 @@ import { createConnectionError, createNotANodeError } from '../client/fetch-json
 import { getAuthHeaders } from '../client/credentials.ts';
 import { incrementCount, tryWalkExport } from './to-otlp.ts';
 
-const protobuf = 'application/x-protobuf';
+const protobufContentType = 'application/x-protobuf';
 const targetRequestBytes = MiB;
 /** Nodes accept much larger requests, but proxies in front of them may not. */
 const maxRequestBytes = 4 * targetRequestBytes;
@@ -103,10 +103,10 @@ export class SpanSender {
     for (const request of runSync(splitTraces(merged, maxRequestBytes))) {
       const rejection = await this.#post(request);
       if (rejection === null) continue;
-      const spans = this.#countSpans(request);
+      const spanCount = this.#countSpans(request);
       // Bisect the request, so that one invalid span does not cause the others to be lost.
       const halves = runSync(splitTraces(request, request.length / 2));
-      if (spans <= 1) incrementCount(this.rejected, rejection, spans);
+      if (spanCount <= 1) incrementCount(this.rejected, rejection, spanCount);
       else
         for (const part of halves.length > 1 ? halves : runSync(splitTraces(request, 1))) await this.#deliver([part]);
     }
@@ -125,14 +125,14 @@ export class SpanSender {
     for (;;) {
       const result = await fetch(`${url}/v1/traces`, {
         method: 'POST',
-        headers: { ...(await getAuthHeaders(url)), 'content-type': protobuf },
+        headers: { ...(await getAuthHeaders(url)), 'content-type': protobufContentType },
         body: Buffer.from(request),
         signal: AbortSignal.timeout(timeoutMs),
       })
         .then(async (response) => ({ response, body: new Uint8Array(await response.arrayBuffer()) }))
         .catch((error: unknown) => createConnectionError(url, error));
       if (!(result instanceof Error) && result.response.status === 200) {
-        if (result.response.headers.get('content-type')?.startsWith(protobuf) !== true)
+        if (result.response.headers.get('content-type')?.startsWith(protobufContentType) !== true)
           throw createNotANodeError(url, 'an acknowledgement');
         this.#recordAcknowledged(request, result.body);
         return null;

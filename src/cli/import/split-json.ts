@@ -15,8 +15,8 @@ export interface JsonRecord {
 }
 
 /** The keys of lists of traces, and of the objects that wrap such lists. */
-const listNames = new Set(['data', 'batches', 'resourceSpans', 'resource_spans', 'traces']);
-const objectNames = new Set(['trace', 'result', 'data']);
+const listKeys = new Set(['data', 'batches', 'resourceSpans', 'resource_spans', 'traces']);
+const wrapperKeys = new Set(['trace', 'result', 'data']);
 const maxEnvelopeDepth = 8;
 /** Keeps a record within the maximum length of a JavaScript string. */
 export const maxRecordBytes = 256 * MiB;
@@ -31,19 +31,19 @@ const [openBrace, closeBrace, openBracket, closeBracket] = [0x7b, 0x7d, 0x5b, 0x
  */
 const separators = [0, 0x09, 0x0a, 0x0d, 0x1e, 0x20, 0x2c];
 const separatorTable = Uint8Array.from({ length: 256 }, (_, byte) => Number(separators.includes(byte)));
-/** Longer than any key in `listNames` or `objectNames`. */
-const maxNameBytes = 64;
+/** Longer than any key in `listKeys` or `wrapperKeys`. */
+const maxKeyBytes = 64;
 /** How the envelope of a response reports that traces or spans are missing from it. */
 const incompleteMarkers = [
   [/"status"\s*:\s*"PARTIAL"/, 'Tempo truncated this trace, so part of it is missing'],
   [/"errors"\s*:\s*\[\s*\{/, 'this response also lists errors, so traces are missing'],
 ] as const;
-export const [[, truncatedByTempo]] = incompleteMarkers;
+export const [[, tempoTruncationMessage]] = incompleteMarkers;
 
 export class JsonSplitter {
   #records: JsonRecord[] = [];
   /** The tail of the previous chunk, held back because an export prefix may straddle two chunks. */
-  #carried: Buffer = Buffer.alloc(0);
+  #carryOver: Buffer = Buffer.alloc(0);
   #line = 1;
   /** The stack of trace lists and wrapper objects that enclose the cursor. */
   #containers: ('list' | 'object')[] = [];
@@ -60,22 +60,22 @@ export class JsonSplitter {
   #envelope = new RecordBuffer();
   #hasRecords = false;
   /** The last string outside any record, which is the key of the next value. */
-  #name = '';
-  #nameParts: Buffer[] = [];
+  #lastKey = '';
+  #keyChunks: Buffer[] = [];
   /** The last character that is not whitespace. */
   #lastCharacter = '';
 
   /** Returns the records that end in `chunk`. */
   add(chunk: Uint8Array): readonly JsonRecord[] {
-    const bytes = Buffer.concat([this.#carried, chunk]);
+    const bytes = Buffer.concat([this.#carryOver, chunk]);
     const end = Math.max(0, bytes.length - exportPrefix.length);
-    this.#carried = bytes.subarray(end);
+    this.#carryOver = bytes.subarray(end);
     return this.#consume(bytes, end);
   }
 
   /** Returns the remaining records at the end of the input. */
   end(): readonly JsonRecord[] {
-    const records = [...this.#consume(this.#carried, this.#carried.length)];
+    const records = [...this.#consume(this.#carryOver, this.#carryOver.length)];
     if (this.#isOpen) records.push(this.#discardOpenValue('the file ends in the middle of a value'));
     return records;
   }
@@ -120,14 +120,14 @@ export class JsonSplitter {
 
   #scan(bytes: Buffer): void {
     /** Bytes before this offset have already been buffered or skipped. */
-    let from = 0;
+    let startOffset = 0;
     for (let offset = 0; offset < bytes.length; offset += 1) {
       if (this.#isInString) {
         const end = this.#findStringEnd(bytes, offset);
         if (this.#depth === 0)
-          this.#nameParts.push(Buffer.from(bytes.subarray(offset, Math.min(end, offset + maxNameBytes))));
+          this.#keyChunks.push(Buffer.from(bytes.subarray(offset, Math.min(end, offset + maxKeyBytes))));
         if (end === bytes.length) break;
-        if (this.#depth === 0) this.#name = Buffer.concat(this.#nameParts).toString();
+        if (this.#depth === 0) this.#lastKey = Buffer.concat(this.#keyChunks).toString();
         this.#isInString = false;
         offset = end;
         continue;
@@ -143,20 +143,20 @@ export class JsonSplitter {
         while (offset + 1 < bytes.length && bytes[offset + 1] === byte) offset += 1;
       } else if (byte === quote && this.#isOpen) {
         this.#isInString = true;
-        this.#nameParts = [];
+        this.#keyChunks = [];
       } else if (byte === openBrace || byte === openBracket) {
         if (this.#depth > 0) this.#depth += 1;
-        else from = this.#open(bytes, offset, from);
+        else startOffset = this.#handleOpeningBracket(bytes, offset, startOffset);
       } else if (byte === closeBrace || byte === closeBracket) {
         if (this.#depth > 1) this.#depth -= 1;
-        else from = this.#close(bytes, offset, from);
+        else startOffset = this.#handleClosingBracket(bytes, offset, startOffset);
       } else if (this.#containers.length === 0) {
         this.#isSkippingLine = true;
         this.#records.push({ text: Buffer.alloc(0), line: this.#line, problem: 'this is no trace in JSON' });
       }
     }
-    if (this.#isInRecord) this.#record.add(bytes.subarray(from));
-    else if (this.#containers.at(-1) === 'object') this.#envelope.add(bytes.subarray(from));
+    if (this.#isInRecord) this.#record.add(bytes.subarray(startOffset));
+    else if (this.#containers.at(-1) === 'object') this.#envelope.add(bytes.subarray(startOffset));
   }
 
   /**
@@ -164,60 +164,60 @@ export class JsonSplitter {
    * none.
    */
   #findStringEnd(bytes: Buffer, offset: number): number {
-    let from = offset;
+    let startOffset = offset;
     if (this.#isEscaped) {
       this.#isEscaped = false;
-      from += 1;
+      startOffset += 1;
     }
     for (;;) {
-      const quoteOffset = bytes.indexOf(quote, from);
+      const quoteOffset = bytes.indexOf(quote, startOffset);
       const end = quoteOffset === -1 ? bytes.length : quoteOffset;
-      let slashes = 0;
-      while (end - slashes > from && bytes[end - slashes - 1] === backslash) slashes += 1;
-      if (quoteOffset === -1) this.#isEscaped = slashes % 2 === 1;
-      if (quoteOffset === -1 || slashes % 2 === 0) return end;
-      from = end + 1;
+      let backslashCount = 0;
+      while (end - backslashCount > startOffset && bytes[end - backslashCount - 1] === backslash) backslashCount += 1;
+      if (quoteOffset === -1) this.#isEscaped = backslashCount % 2 === 1;
+      if (quoteOffset === -1 || backslashCount % 2 === 0) return end;
+      startOffset = end + 1;
     }
   }
 
-  #open(bytes: Buffer, offset: number, from: number): number {
+  #handleOpeningBracket(bytes: Buffer, offset: number, startOffset: number): number {
     const isList = bytes[offset] === openBracket;
-    const outer = this.#containers.at(-1);
-    if (outer === undefined) {
+    const parent = this.#containers.at(-1);
+    if (parent === undefined) {
       this.#envelope = new RecordBuffer(this.#line);
       this.#hasRecords = false;
     }
     const isContainer =
-      outer === undefined || (outer === 'list' ? isList : (isList ? listNames : objectNames).has(this.#name));
+      parent === undefined || (parent === 'list' ? isList : (isList ? listKeys : wrapperKeys).has(this.#lastKey));
     if (isContainer && this.#containers.length < maxEnvelopeDepth) {
       this.#containers.push(isList ? 'list' : 'object');
-      if (!isList) return outer === 'object' ? from : offset;
-      if (outer !== 'list') this.#envelope.add(bytes.subarray(outer === 'object' ? from : offset, offset + 1));
+      if (!isList) return parent === 'object' ? startOffset : offset;
+      if (parent !== 'list') this.#envelope.add(bytes.subarray(parent === 'object' ? startOffset : offset, offset + 1));
       return offset + 1;
     }
     this.#depth = 1;
-    if (outer !== 'list') return from;
+    if (parent !== 'list') return startOffset;
     this.#isInRecord = true;
     this.#hasRecords = true;
     this.#record = new RecordBuffer(this.#line);
     return offset;
   }
 
-  #close(bytes: Buffer, offset: number, from: number): number {
+  #handleClosingBracket(bytes: Buffer, offset: number, startOffset: number): number {
     if (this.#depth === 1) {
       this.#depth = 0;
-      if (!this.#isInRecord) return from;
+      if (!this.#isInRecord) return startOffset;
       this.#isInRecord = false;
-      this.#record.add(bytes.subarray(from, offset + 1));
+      this.#record.add(bytes.subarray(startOffset, offset + 1));
       this.#records.push(this.#record.record);
       return offset + 1;
     }
     const closed = this.#containers.pop();
-    if (closed === undefined) return from;
-    const outer = this.#containers.at(-1);
-    if (closed === 'object' && outer !== undefined) return from;
-    if (outer !== 'list') this.#envelope.add(bytes.subarray(closed === 'list' ? offset : from, offset + 1));
-    if (outer !== undefined) return offset + 1;
+    if (closed === undefined) return startOffset;
+    const parent = this.#containers.at(-1);
+    if (closed === 'object' && parent !== undefined) return startOffset;
+    if (parent !== 'list') this.#envelope.add(bytes.subarray(closed === 'list' ? offset : startOffset, offset + 1));
+    if (parent !== undefined) return offset + 1;
     const envelope = this.#envelope.record;
     const problem = this.#hasRecords ? findIncompleteMarker(envelope.text) : null;
     if (!this.#hasRecords) this.#records.push(envelope);

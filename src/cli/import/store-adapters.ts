@@ -24,7 +24,7 @@ export interface StoreAdapter {
   readonly listServices: () => Promise<readonly (string | null)[]>;
   /** Returns traces with spans in the period: at most `limit`, unless the store paginates. */
   readonly search: (service: string | null, period: Period, limit: number) => Promise<readonly ListedTrace[]>;
-  readonly hasPages: boolean;
+  readonly isPaginated: boolean;
   /** The shortest period that can be searched. */
   readonly minPeriodMs: number;
 }
@@ -35,21 +35,21 @@ export interface StoreAdapter {
 type OnGap = (description: string) => void;
 
 const quoratePageSize = 1_000;
-const protobuf = 'application/protobuf';
+const protobufContentType = 'application/protobuf';
 const withoutServiceFilter = async (): Promise<readonly null[]> => [null];
 
-const quoratePage = z.object({
+const quoratePageSchema = z.object({
   traces: z.array(z.object({ traceId: z.string() })),
   next: z.string().nullable(),
   expired: z.boolean().optional(),
 });
 /** Tempo omits empty fields, so only a strict schema distinguishes an empty result from a proxy's JSON error. */
-const tempoResult = z.union([
+const tempoResultSchema = z.union([
   z.object({ traces: z.array(z.object({ traceID: z.string() })) }),
   z.strictObject({ metrics: z.unknown().optional(), traces: z.null().optional() }),
 ]);
-const zipkinResult = z.array(z.array(z.object({ traceId: z.string() })));
-const jaegerResult = <Item>(item: z.ZodType<Item>) =>
+const zipkinResultSchema = z.array(z.array(z.object({ traceId: z.string() })));
+const createJaegerResultSchema = <Item>(item: z.ZodType<Item>) =>
   z.object({ data: z.array(item).nullable(), errors: z.array(z.never()).nullish() });
 
 /**
@@ -72,16 +72,16 @@ async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAda
   if (status?.clusterId === undefined) return null;
   const hasArchive = (status.archive?.files ?? 0) > 0;
   /** A large trace has several pages. Concatenated protobuf messages form a single message. */
-  const read = async (id: string): Promise<InputRecord | null> => {
+  const readTrace = async (id: string): Promise<InputRecord | null> => {
     const pages: Buffer[] = [];
     for (let path: string | undefined = `/api/v1/traces/${id}`; path !== undefined;) {
       const response = await client.get(path, 'application/x-protobuf');
       if (response === null) return null;
       pages.push(response.body);
-      const missing = (response.headers.get('quorate-partial')?.split(/\s*,\s*/) ?? []).filter(
+      const partialReasons = (response.headers.get('quorate-partial')?.split(/\s*,\s*/) ?? []).filter(
         (reason) => reason !== 'page',
       );
-      if (missing.length > 0) onGap(`returned only part of trace ${id} (${missing.join(', ')})`);
+      if (partialReasons.length > 0) onGap(`returned only part of trace ${id} (${partialReasons.join(', ')})`);
       path = /<([^>]*)>\s*;\s*rel="?next"?/.exec(response.headers.get('link') ?? '')?.[1];
     }
     return toRecord(id, 'protobuf', Buffer.concat(pages));
@@ -89,7 +89,7 @@ async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAda
   return {
     name: 'Quorate',
     listServices: withoutServiceFilter,
-    hasPages: true,
+    isPaginated: true,
     minPeriodMs: 1,
     search: async (_, { fromMs, toMs }) => {
       const listed: ListedTrace[] = [];
@@ -98,12 +98,12 @@ async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAda
         to: new Date(toMs).toISOString(),
         limit: String(quoratePageSize),
       };
-      for (let after: string | null = ''; after !== null;) {
-        const query = new URLSearchParams({ ...range, ...(after === '' ? {} : { after }) });
-        const { value: page } = await client.list(`/api/v1/traces?${String(query)}`, quoratePage);
+      for (let cursor: string | null = ''; cursor !== null;) {
+        const query = new URLSearchParams({ ...range, ...(cursor === '' ? {} : { after: cursor }) });
+        const { value: page } = await client.list(`/api/v1/traces?${String(query)}`, quoratePageSchema);
         if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
-        listed.push(...page.traces.map(({ traceId: id }) => ({ id, read: () => read(id) })));
-        after = page.next;
+        listed.push(...page.traces.map(({ traceId: id }) => ({ id, read: () => readTrace(id) })));
+        cursor = page.next;
       }
       return listed;
     },
@@ -113,9 +113,9 @@ async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAda
 async function probeTempo(client: StoreClient, onGap: OnGap): Promise<StoreAdapter | null> {
   const { status, body } = await client.request('/api/echo');
   if (status !== 200 || body.toString().trim() !== 'echo') return null;
-  const read = async (id: string): Promise<InputRecord | null> => {
-    const v2Response = await client.get(`/api/v2/traces/${id}`, protobuf);
-    const response = v2Response ?? (await client.get(`/api/traces/${id}`, protobuf));
+  const readTrace = async (id: string): Promise<InputRecord | null> => {
+    const v2Response = await client.get(`/api/v2/traces/${id}`, protobufContentType);
+    const response = v2Response ?? (await client.get(`/api/traces/${id}`, protobufContentType));
     if (response === null) return null;
     const { trace, isPartial } =
       v2Response === null ? { trace: response.body, isPartial: false } : unwrapTrace(v2Response.body);
@@ -127,13 +127,13 @@ async function probeTempo(client: StoreClient, onGap: OnGap): Promise<StoreAdapt
   return {
     name: 'Tempo',
     listServices: withoutServiceFilter,
-    hasPages: false,
+    isPaginated: false,
     minPeriodMs: 1_000,
     search: async (_, { fromMs, toMs }, limit) => {
       const period = { start: String(Math.floor(fromMs / 1_000)), end: String(Math.ceil(toMs / 1_000)) };
       const query = new URLSearchParams({ q: '{}', ...period, limit: String(limit), spss: '1' });
-      const { value } = await client.list(`/api/search?${String(query)}`, tempoResult);
-      return (value.traces ?? []).map(({ traceID: id }) => ({ id, read: () => read(id) }));
+      const { value } = await client.list(`/api/search?${String(query)}`, tempoResultSchema);
+      return (value.traces ?? []).map(({ traceID: id }) => ({ id, read: () => readTrace(id) }));
     },
   };
 }
@@ -143,15 +143,15 @@ async function probeZipkin(client: StoreClient): Promise<StoreAdapter | null> {
   return {
     name: 'Zipkin',
     listServices: withoutServiceFilter,
-    hasPages: false,
+    isPaginated: false,
     minPeriodMs: 1,
     search: async (_, { fromMs, toMs }, limit) => {
       const { body } = await client.list(
         `/api/v2/traces?endTs=${toMs}&lookback=${toMs - fromMs}&limit=${limit}`,
-        zipkinResult,
+        zipkinResultSchema,
       );
       // The schema drops the fields that it does not name.
-      const traces = tryParseJson(body) as z.infer<typeof zipkinResult>;
+      const traces = tryParseJson(body) as z.infer<typeof zipkinResultSchema>;
       return traces.map((spans) => toInlineTrace(spans[0]?.traceId ?? '', Buffer.from(JSON.stringify(spans))));
     },
   };
@@ -162,8 +162,9 @@ async function probeJaeger(client: StoreClient): Promise<StoreAdapter | null> {
   if (result === null || typeof result !== 'object' || !('data' in result)) return null;
   return {
     name: 'Jaeger',
-    listServices: async () => (await client.list('/api/services', jaegerResult(z.string()))).value.data ?? [],
-    hasPages: false,
+    listServices: async () =>
+      (await client.list('/api/services', createJaegerResultSchema(z.string()))).value.data ?? [],
+    isPaginated: false,
     minPeriodMs: 1,
     search: async (service, { fromMs, toMs }, limit) => {
       const query = new URLSearchParams({
@@ -176,7 +177,7 @@ async function probeJaeger(client: StoreClient): Promise<StoreAdapter | null> {
       });
       const { body, value } = await client.list(
         `/api/traces?${String(query)}`,
-        jaegerResult(z.object({ traceID: z.string() })),
+        createJaegerResultSchema(z.object({ traceID: z.string() })),
       );
       // The original text is imported, because parsing rounds 64-bit integers.
       const splitter = new JsonSplitter();

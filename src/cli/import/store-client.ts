@@ -20,8 +20,8 @@ interface StoreResponse {
 export class RequestRejectedError extends CommandError {}
 
 /** Jaeger and Tempo return this gRPC error with status 500, although a retry cannot help. */
-const messageTooLarge = 'larger than max';
-const resumeAdvice = 'Check --from and --from-headers, then run the same command again to resume.';
+const messageTooLargeText = 'larger than max';
+const resumeHint = 'Check --from and --from-headers, then run the same command again to resume.';
 
 export class StoreClient {
   /** The base URL, without credentials. */
@@ -51,7 +51,7 @@ export class StoreClient {
         });
         const { status, headers, redirected } = response;
         const body = Buffer.from(await response.arrayBuffer());
-        if (![429, 500, 502, 503, 504].includes(status) || body.includes(messageTooLarge)) {
+        if (![429, 500, 502, 503, 504].includes(status) || body.includes(messageTooLargeText)) {
           this.#hasResponded = true;
           return { status, headers, body, redirected };
         }
@@ -78,12 +78,12 @@ export class StoreClient {
       const cause = redirected
         ? 'redirected to a web page, so the session has probably expired'
         : 'returned a web page';
-      throw new CommandError(`${this.#describe(path)} ${cause}. ${resumeAdvice}`);
+      throw new CommandError(`${this.#formatUrl(path)} ${cause}. ${resumeHint}`);
     }
     const [detail = ''] = /^[^<>\r\n]{1,200}/.exec(body.toString()) ?? [];
-    const message = `${this.#describe(path)} returned ${status}${detail === '' ? '' : ` (${detail})`}.`;
+    const message = `${this.#formatUrl(path)} returned ${status}${detail === '' ? '' : ` (${detail})`}.`;
     if ([400, 413, 422].includes(status) || status >= 500) throw new RequestRejectedError(message);
-    throw new CommandError(`${message} ${resumeAdvice}`);
+    throw new CommandError(`${message} ${resumeHint}`);
   }
 
   /**
@@ -95,10 +95,10 @@ export class StoreClient {
     const parsed = schema.safeParse(response && tryParseJson(response.body));
     if (response !== null && parsed.success) return { ...response, value: parsed.data };
     const actual = response === null ? '404' : `an unexpected response (${response.body.toString('utf8', 0, 100)})`;
-    throw new CommandError(`${this.#describe(path)} returned ${actual} instead of a list. ${resumeAdvice}`);
+    throw new CommandError(`${this.#formatUrl(path)} returned ${actual} instead of a list. ${resumeHint}`);
   }
 
-  #describe(path: string): string {
+  #formatUrl(path: string): string {
     return this.url + path.replace(/\?.*/, '');
   }
 }

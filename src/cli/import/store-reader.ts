@@ -11,7 +11,7 @@ import { RequestRejectedError, type StoreClient } from './store-client.ts';
 
 /** The result limit of a normal search, and of a search whose period cannot be split further. */
 const [defaultLimit, shortestPeriodLimit] = [100, 10_000];
-/** No store is assumed to truncate results this small. */
+/** Results with at most this many traces are assumed to be complete, because no store has so low a limit. */
 const minTrustedCount = 10;
 const readConcurrency = 8;
 /** The size of each of the two generations of seen IDs. A trace that spans several services is listed once for each. */
@@ -29,8 +29,8 @@ export function getRemainingPeriods(fullPeriod: Period, imported: Period | null)
 
 export class StoreReader {
   readonly #store: StoreAdapter;
-  #seen = new Set<string>();
-  #seenBefore = new Set<string>();
+  #seenIds = new Set<string>();
+  #previousSeenIds = new Set<string>();
   /** The store's result limit, as inferred so far. */
   #maxLimit = Infinity;
   /** Results up to this size were shown to be complete. */
@@ -86,15 +86,18 @@ export class StoreReader {
     }
   }
 
-  /** Yields the traces that were not seen before. Returns the size of the period's own result, and all IDs in it. */
+  /**
+   * Yields the traces that were not seen before. Returns the number of traces that the search of the whole period
+   * listed, and all IDs found, including those from its halves.
+   */
   async *#readPeriod(service: string | null, period: Period): AsyncGenerator<InputRecord, PeriodResult, undefined> {
     const { fromMs, toMs } = period;
-    const { minPeriodMs, hasPages } = this.#store;
+    const { minPeriodMs, isPaginated } = this.#store;
     const isShortest = toMs - fromMs <= minPeriodMs;
     const { traces, limit } = await this.#search(service, period, isShortest);
     const ids = new Set(traces?.map(({ id }) => id));
     const count = traces?.length ?? Infinity;
-    const mayBeTruncated = traces === null || (!hasPages && (count >= limit || count > this.#trustedCount));
+    const mayBeTruncated = traces === null || (!isPaginated && (count >= limit || count > this.#trustedCount));
     if (mayBeTruncated && !isShortest) {
       const middleMs = toMs - Math.max(minPeriodMs, Math.floor((toMs - fromMs) / 2 / minPeriodMs) * minPeriodMs);
       const newer = yield* this.#readPeriod(service, { fromMs: middleMs, toMs });
@@ -124,9 +127,9 @@ export class StoreReader {
       return { traces: await this.#store.search(service, period, limit), limit };
     } catch (error) {
       if (!(error instanceof RequestRejectedError)) throw error;
-      const allowed = Number(/exceeds max limit (\d+)/.exec(error.message)?.[1]);
-      if (allowed > 0 && allowed < limit) {
-        this.#maxLimit = allowed;
+      const allowedLimit = Number(/exceeds max limit (\d+)/.exec(error.message)?.[1]);
+      if (allowedLimit > 0 && allowedLimit < limit) {
+        this.#maxLimit = allowedLimit;
         return this.#search(service, period, isShortest);
       }
       if (isShortest) throw error;
@@ -137,12 +140,12 @@ export class StoreReader {
   }
 
   async *#readUnseen(traces: readonly ListedTrace[]): AsyncGenerator<InputRecord, void, undefined> {
-    const unseen = traces.filter(({ id }) => !this.#seen.has(id) && !this.#seenBefore.has(id));
+    const unseen = traces.filter(({ id }) => !this.#seenIds.has(id) && !this.#previousSeenIds.has(id));
     for (let offset = 0; offset < unseen.length; offset += readConcurrency) {
       const batch = unseen.slice(offset, offset + readConcurrency);
       const records = await Promise.all(batch.map((trace) => this.#read(trace)));
-      if (this.#seen.size >= maxSeenIds) [this.#seenBefore, this.#seen] = [this.#seen, new Set()];
-      for (const { id } of batch) this.#seen.add(id);
+      if (this.#seenIds.size >= maxSeenIds) [this.#previousSeenIds, this.#seenIds] = [this.#seenIds, new Set()];
+      for (const { id } of batch) this.#seenIds.add(id);
       yield* records.filter((record) => record !== null);
     }
   }

@@ -199,19 +199,19 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
     if (timestamp !== undefined && Number(timestamp) < Number(traceStarts.get(traceId) ?? Infinity))
       traceStarts.set(traceId, timestamp);
   // A shared server span may lack a timestamp, so use the start of its trace.
-  const timed = spans.map((span) =>
+  const timestampedSpans = spans.map((span) =>
     span['timestamp'] == null && traceStarts.has(span['traceId']) && !Array.isArray(span['annotations'])
       ? { ...span, timestamp: traceStarts.get(span['traceId']) as JsonValue }
       : span,
   );
   try {
-    const translated = runSync(translateZipkinSpans(Buffer.from(JSON.stringify(timed)), false, 0));
+    const translated = runSync(translateZipkinSpans(Buffer.from(JSON.stringify(timestampedSpans)), false, 0));
     if (translated.rejected.firstMessage !== null)
       incrementCount(rejected, translated.rejected.firstMessage.replace(/^span \d+: /, ''), translated.rejected.count);
     return translated.spanCount === 0 ? [] : [translated.request];
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    if (timed.length > 1) return timed.flatMap((span) => fromZipkin([span], rejected));
+    if (timestampedSpans.length > 1) return timestampedSpans.flatMap((span) => fromZipkin([span], rejected));
     incrementCount(rejected, error.message.replace(/^span \d+: /, ''));
     return [];
   }
@@ -265,9 +265,9 @@ function canonicalize(message: MessageSchema, value: JsonValue | null, collected
     throw new RecordError(`${message.name} must be an object`);
   const object: JsonObject = {};
   for (const [key, inner] of Object.entries(value) as [string, JsonValue | null][]) {
-    const camel = key.replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
+    const camelCaseKey = key.replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
     const mayHaveLegacyNames = message === resourceSpans || message === scopeSpans;
-    const name = (mayHaveLegacyNames ? legacyFieldNames.get(camel) : undefined) ?? camel;
+    const name = (mayHaveLegacyNames ? legacyFieldNames.get(camelCaseKey) : undefined) ?? camelCaseKey;
     const field = message.fields.find((candidate) => candidate.name === name);
     if (field === undefined || inner === null) continue;
     const convert = (item: JsonValue): JsonValue => {
@@ -304,38 +304,38 @@ function toHexId(text: string, digits: number): string {
   ).padStart(digits, '0');
 }
 
-const listAdvice = 'this is a list of traces without their spans: save each trace by its id';
-const frameAdvice =
+const traceListHint = 'this is a list of traces without their spans: save each trace by its id';
+const dataFrameHint =
   'these are Grafana data frames: in Explore, download the trace with Inspector > Data > Download traces';
-const logAdvice =
+const logLineHint =
   'this is a log line: extract the OTLP JSON from it, or write traces with the file exporter of the Collector';
 
-/** The fields that identify a format, and the advice for it. */
-const formats: readonly (readonly [fields: readonly string[], advice: string])[] = [
-  [['rootServiceName'], listAdvice],
-  [['startNs'], listAdvice],
+/** The fields that identify each unsupported format, and the hint to show for it. */
+const unsupportedFormats: readonly (readonly [fields: readonly string[], advice: string])[] = [
+  [['rootServiceName'], traceListHint],
+  [['startNs'], traceListHint],
   [
     ['context', 'start_time'],
     'this is what the console exporter of an SDK prints: send the spans with its OTLP exporter, or by a Collector',
   ],
-  [['schema', 'data'], frameAdvice],
-  [['fields', 'meta'], frameAdvice],
-  [['frames'], frameAdvice],
-  [['results'], frameAdvice],
+  [['schema', 'data'], dataFrameHint],
+  [['fields', 'meta'], dataFrameHint],
+  [['frames'], dataFrameHint],
+  [['results'], dataFrameHint],
   [
     ['hits'],
     'this is an Elasticsearch response: extract its documents with `jq -c ".hits.hits[]"`, or import from Jaeger with --from URL',
   ],
   [['TraceId', 'SpanId'], 'this is a ClickHouse row: import from a Jaeger that reads this table, with --from URL'],
   [['log', 'stream'], 'this is a Docker log: extract the messages with `jq -j .log`'],
-  [['message'], logAdvice],
-  [['msg'], logAdvice],
+  [['message'], logLineHint],
+  [['msg'], logLineHint],
 ];
 
-/** Returns the advice for a known format, or null. */
-const findFormatAdvice = (value: JsonObject): string | null =>
-  formats.find(([fields]) => fields.every((field) => field in value))?.[1] ?? null;
+/** Returns the hint for a recognized unsupported format, or null. */
+const findFormatHint = (value: JsonObject): string | null =>
+  unsupportedFormats.find(([fields]) => fields.every((field) => field in value))?.[1] ?? null;
 
-/** Recognizes JSON that users often mistake for an importable trace, and advises how to get one. */
+/** Recognizes JSON that users often mistake for an importable trace, and explains how to get a real one. */
 const describeUnsupported = (value: JsonObject): string =>
-  findFormatAdvice(value) ?? `this is no trace of a known form: it has ${Object.keys(value).slice(0, 5).join(', ')}`;
+  findFormatHint(value) ?? `this is no trace of a known form: it has ${Object.keys(value).slice(0, 5).join(', ')}`;

@@ -30,7 +30,10 @@ export class AppendedEntries {
     return entry;
   }
 
-  /** Starts a new journal of deletions with these parts, so the new cluster does not depend on entries that it may lack. */
+  /**
+   * Starts a new journal of deletions with these tombstone records, so that the new cluster does not depend on entries
+   * that it may lack.
+   */
   appendDeletions(parts: readonly TombstoneRecord[]): void {
     let previous: EntryRef = emptyLog;
     for (const part of parts) previous = this.append('erase', encodeTombstoneRecord({ ...part, previous }));

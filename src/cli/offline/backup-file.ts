@@ -66,19 +66,21 @@ export async function openBackupFile(file: BackupFile, previous: FileRange | nul
 }
 
 async function* readFileEntries(file: BackupFile, entries: OpenedFile['entries']): OpenedFile['entries'] {
-  let end: Entry | null = null;
+  let lastEntry: Entry | null = null;
   try {
     for await (const entry of entries) {
       yield entry;
-      end = entry;
+      lastEntry = entry;
     }
   } catch (error) {
     throw addFileContext(file, error);
   }
-  if (end?.index !== file.last || end.hash !== file.hash)
+  if (lastEntry?.index !== file.last || lastEntry.hash !== file.hash)
     throw new CorruptionError(
       `entry ${file.last} of ${file.name}`,
-      end !== null && end.index >= file.last ? 'it is not the one in the name of the file' : 'it is missing',
+      lastEntry !== null && lastEntry.index >= file.last
+        ? 'it is not the one in the name of the file'
+        : 'it is missing',
     );
 }
 
@@ -97,11 +99,11 @@ export interface CheckedFile {
 
 /** Reads and verifies a whole file. Throws `CorruptionError`. */
 export async function checkBackupFile(file: BackupFile, previous: FileRange | null): Promise<CheckedFile> {
-  let [entries, bytes, endTimeMs] = [0, 0, 0];
+  let [entryCount, bytes, endTimeMs] = [0, 0, 0];
   for await (const entry of (await openBackupFile(file, previous)).entries) {
-    entries += 1;
+    entryCount += 1;
     bytes += entry.payload.length + entryPrefixBytes;
     endTimeMs = entry.timeMs;
   }
-  return { entries, bytes, endTimeMs };
+  return { entries: entryCount, bytes, endTimeMs };
 }

@@ -1,6 +1,6 @@
 /**
  * Collects the deletions, the legal holds and the archive from a backup. Deletions and holds do not roll back with
- * `--until`, so this also reads the entries after the restored range. It reads those before the range only if the
+ * `--until`, so this also reads the entries after the restored range. Entries before the range are read only if the
  * backup's `archive` and `deletions` files are insufficient, as in a backup by Quorate 0.6.0 or older.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
@@ -16,7 +16,7 @@ import { filterHolds, type InheritedArchive, readInheritedArchive } from './inhe
 
 export interface BackupStateOptions {
   readonly files: readonly BackupFile[];
-  /** The entries after `base` up to `end` are restored. */
+  /** The entries after `base`, up to and including `end`, are restored. */
   readonly base: BaseRecord;
   readonly end: LogIndex;
   /** The entries in the backup's `archive` file. */
@@ -47,19 +47,22 @@ export class BackupState {
 
   /** `losses` describes what cannot be preserved, except for an incomplete list of holds. */
   async finish(): Promise<CarriedState & { readonly losses: readonly string[] }> {
-    const { base, end, deletions: listed } = this.#options;
+    const { base, end, deletions: deletionList } = this.#options;
     await this.#scan(({ last }) => last > end);
     let archive = await this.#readArchive();
     const tombstonedTo = base.facts?.erased?.newest.index ?? 0;
-    const isListed =
-      this.#tombstones.has(tombstonedTo as LogIndex) || (listed?.parts.at(-1)?.index ?? 0) >= tombstonedTo;
-    if (!isListed || (archive !== null && !(archive.hasAllHolds && archive.chain?.isComplete === true))) {
+    const hasTrimmedTombstones =
+      this.#tombstones.has(tombstonedTo as LogIndex) || (deletionList?.parts.at(-1)?.index ?? 0) >= tombstonedTo;
+    if (!hasTrimmedTombstones || (archive !== null && !(archive.hasAllHolds && archive.chain?.isComplete === true))) {
       await this.#scan(({ first }) => first <= base.position.index);
       archive = await this.#readArchive();
     }
     const tombstones = [...this.#tombstones.values()].toSorted((a, b) => a.index - b.index);
-    const { parts } = addMissingDeletions(listed ?? { clusterId: base.clusterId, atMs: 0, parts: [] }, tombstones);
-    const needsNewJournal = (listed?.parts.length ?? 0) > 0 || tombstones.some(({ index }) => index > end);
+    const { parts } = addMissingDeletions(
+      deletionList ?? { clusterId: base.clusterId, atMs: 0, parts: [] },
+      tombstones,
+    );
+    const needsNewJournal = (deletionList?.parts.length ?? 0) > 0 || tombstones.some(({ index }) => index > end);
     if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournalMessage);
     return {
       archive: archive && { ...archive, holds: filterHolds(archive.holds, parts) },
@@ -89,7 +92,7 @@ export class BackupState {
       ...[...this.#archiveEntries.values()].map(toArchiveState),
       ...(stored === undefined ? [] : [stored]),
     ];
-    const find: FindEntry = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
-    return readInheritedArchive(states, { base: base.position.index, end }, find);
+    const findEntry: FindEntry = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
+    return readInheritedArchive(states, { base: base.position.index, end }, findEntry);
   }
 }

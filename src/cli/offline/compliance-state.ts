@@ -17,7 +17,7 @@ import { readStoredEntry, readStoredTombstones } from './stored-deletions.ts';
 export interface ComplianceState {
   /** Null if there never was an archive. */
   readonly archive: InheritedArchive | null;
-  /** The parts of all completed deletions. */
+  /** The tombstone records of all completed deletions. */
   readonly deletions: readonly TombstonePart[];
   readonly hasAllDeletions: boolean;
 }
@@ -35,16 +35,16 @@ export async function readComplianceState(
   base: BaseRecord,
   end: LogIndex,
 ): Promise<ComplianceState> {
-  const find: FindEntry = async ({ index, hash }) => {
+  const findEntry: FindEntry = async ({ index, hash }) => {
     const copy = await readStoredEntry(log, journalKey(index));
     return copy?.hash === hash ? copy : readStoredEntry(log, entryKey(index));
   };
   const states = [await findNewestArchiveState(log, base), base.facts?.archive].filter((state) => state != null);
-  const { parts, missing } = await readStoredTombstones(log, base);
+  const { parts, missing: missingIndex } = await readStoredTombstones(log, base);
   return {
-    archive: await readInheritedArchive(states, { base: base.position.index, end }, find),
+    archive: await readInheritedArchive(states, { base: base.position.index, end }, findEntry),
     deletions: groupCompleteDeletions(parts).flat(),
-    hasAllDeletions: missing === null,
+    hasAllDeletions: missingIndex === null,
   };
 }
 
@@ -76,15 +76,16 @@ export interface CarryOver extends CarriedState {
 export function planCarryOver(sources: readonly Source[], chosen: Source): CarryOver {
   const chosenState = chosen.compliance;
   const others = sources.filter((source) => source !== chosen);
-  const current = [
+  const upToDateStates = [
     chosenState,
     ...others.filter(({ end }) => RaftLog.isUpToDate(end, chosen.end)).map((item) => item.compliance),
   ];
-  // An older log may have released holds or uncommitted deletions, so it only fills gaps.
+  // An older log may contain holds that were later released, or deletions that were never committed. It is therefore
+  // used only if the up-to-date logs are incomplete.
   const selectStates = (isComplete: boolean): readonly ComplianceState[] =>
-    isComplete ? current : [chosenState, ...others.map(({ compliance }) => compliance)];
-  const hasAllDeletions = current.some((state) => state.hasAllDeletions);
-  const hasAllHolds = current.some(({ archive }) => archive?.hasAllHolds ?? true);
+    isComplete ? upToDateStates : [chosenState, ...others.map(({ compliance }) => compliance)];
+  const hasAllDeletions = upToDateStates.some((state) => state.hasAllDeletions);
+  const hasAllHolds = upToDateStates.some(({ archive }) => archive?.hasAllHolds ?? true);
 
   const lists = selectStates(hasAllDeletions).map(({ deletions }) => ({ clusterId: '', atMs: 0, parts: deletions }));
   const deletions = mergeDeletionLists(lists)?.parts ?? [];

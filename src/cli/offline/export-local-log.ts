@@ -1,6 +1,7 @@
 /**
- * Sends the spans that a stopped node acknowledged in AP mode but had not replicated, as OTLP requests (rule H10).
- * Resending is harmless, because identical spans are deduplicated. Opening the log modifies its files, so pass a copy.
+ * Sends the spans that a stopped node acknowledged in AP mode but had not replicated, as OTLP requests (rule H10 in
+ * docs/protocol.md). Resending is harmless, because identical spans are deduplicated. Opening the log modifies its
+ * files, so pass a copy.
  */
 import { localStores, openLocalBlockLog } from '../../replication/ap/local-log.ts';
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
@@ -29,22 +30,22 @@ export interface ExportedLog {
 export async function exportLocalLog({ platform, send, progress }: ExportOptions): Promise<ExportedLog> {
   const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStores.log));
   const corruptBlocks: string[] = [];
-  let [spans, blocks] = [0, 0];
+  let [spanCount, blockCount] = [0, 0];
   try {
     const { last } = log;
     for (let index = (log.base?.position.index ?? 0) + 1; index <= last.index; index += 1) {
       try {
         const reader = new BlockReader((await log.read(asIndex(index))).payload, platform.codec);
         await send(Buffer.concat([...readResourceSpans(reader)]));
-        spans += reader.header.spanCount;
-        blocks += 1;
+        spanCount += reader.header.spanCount;
+        blockCount += 1;
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
         corruptBlocks.push(error.message);
       }
       progress(asIndex(index), last.index);
     }
-    return { spans, blocks, corruptBlocks };
+    return { spans: spanCount, blocks: blockCount, corruptBlocks };
   } finally {
     await log.close();
   }
@@ -53,13 +54,13 @@ export async function exportLocalLog({ platform, send, progress }: ExportOptions
 /** Yields one ResourceSpans for each combination of trace and scope. */
 function* readResourceSpans(block: BlockReader): Generator<Uint8Array, void, void> {
   for (const { raw, start, end, scopes } of block.slices()) {
-    const spans = new Map<number, Uint8Array[]>();
+    const spansByScope = new Map<number, Uint8Array[]>();
     for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
       const span = raw.subarray(cursor.start, cursor.end);
-      const scopeSpans = spans.get(cursor.scope);
-      if (scopeSpans === undefined) spans.set(cursor.scope, [span]);
+      const scopeSpans = spansByScope.get(cursor.scope);
+      if (scopeSpans === undefined) spansByScope.set(cursor.scope, [span]);
       else scopeSpans.push(span);
     }
-    for (const [scope, scopeSpans] of spans) yield encodeResourceSpans(getScope(scopes, scope), scopeSpans);
+    for (const [scope, scopeSpans] of spansByScope) yield encodeResourceSpans(getScope(scopes, scope), scopeSpans);
   }
 }

@@ -1,7 +1,7 @@
 /**
- * The archive and the legal holds that a recovered or restored cluster inherits (rule J8). If the previous journal is complete, the new
- * cluster continues it, so checkpoints and proofs stay valid. Otherwise it starts a new journal with the files that are still known, and a
- * take-over adopts the rest.
+ * The archive and the legal holds that a recovered or restored cluster inherits (rule J8 in docs/protocol.md). If the
+ * previous journal is complete, the new cluster continues it, so checkpoints and proofs stay valid. Otherwise it starts
+ * a new journal with the files that are still known, and a take-over adopts the rest.
  */
 import { listLiveFiles } from '../../archive/live-files.ts';
 import { type ArchiveState, emptyLog, type LogIndex, type EntryRef } from '../../raft/types.ts';
@@ -33,36 +33,36 @@ const defaultSettings: ArchiveSettings = { everyMs: 3_600_000, keep: [] };
 const filesPerEntry = 500;
 
 /**
- * Returns the archive as of the entry `end`, with the holds of both that time and the newest state. `states` may be in
- * any order. Returns null if it is empty.
+ * Returns the archive as of the entry `end`. Its holds are the union of the holds at that entry and the holds in the
+ * newest state. `states` may be in any order. Returns null if `states` is empty.
  */
 export async function readInheritedArchive(
   states: readonly ArchiveState[],
   { base, end }: { readonly base: LogIndex; readonly end: LogIndex },
-  find: FindEntry,
+  findEntry: FindEntry,
 ): Promise<InheritedArchive | null> {
   const sorted = states.toSorted((a, b) => a.newest.index - b.newest.index);
-  const [newest, stateAtEnd] = [sorted.at(-1), sorted.findLast((state) => state.newest.index <= end)];
-  if (newest === undefined) return null;
-  const latest = await readArchiveAt(newest, find);
+  const [newestState, stateAtEnd] = [sorted.at(-1), sorted.findLast((state) => state.newest.index <= end)];
+  if (newestState === undefined) return null;
+  const newestArchive = await readArchiveAt(newestState, findEntry);
   // The archive began later, or its earlier entries are not available.
-  if (stateAtEnd === undefined) return { ...latest, chain: null, to: base };
-  if (stateAtEnd === newest) return latest;
-  const restored = await readArchiveAt(stateAtEnd, find);
-  const holds = [...restored.holds, ...findMissingHolds(restored.holds, latest.holds)];
-  return { ...restored, holds, hasAllHolds: latest.hasAllHolds };
+  if (stateAtEnd === undefined) return { ...newestArchive, chain: null, to: base };
+  if (stateAtEnd === newestState) return newestArchive;
+  const archiveAtEnd = await readArchiveAt(stateAtEnd, findEntry);
+  const holds = [...archiveAtEnd.holds, ...findMissingHolds(archiveAtEnd.holds, newestArchive.holds)];
+  return { ...archiveAtEnd, holds, hasAllHolds: newestArchive.hasAllHolds };
 }
 
-async function readArchiveAt(state: ArchiveState, find: FindEntry): Promise<InheritedArchive> {
-  const newest = await find(state.newest);
-  if (newest?.hash !== state.newest.hash) {
+async function readArchiveAt(state: ArchiveState, findEntry: FindEntry): Promise<InheritedArchive> {
+  const newestEntry = await findEntry(state.newest);
+  if (newestEntry?.hash !== state.newest.hash) {
     const { to, holdsBack } = state;
     return { chain: null, to, holdsBack, settings: defaultSettings, holds: [], hasAllHolds: false };
   }
-  const chain = await readJournalChain(newest, find);
-  const { to, holdsBack } = toArchiveState(newest);
+  const chain = await readJournalChain(newestEntry, findEntry);
+  const { to, holdsBack } = toArchiveState(newestEntry);
   const { holds, hasAllHolds } = chain;
-  return { chain, to, holdsBack, settings: decodeArchiveRecord(newest.payload).settings, holds, hasAllHolds };
+  return { chain, to, holdsBack, settings: decodeArchiveRecord(newestEntry.payload).settings, holds, hasAllHolds };
 }
 
 /**
@@ -83,18 +83,21 @@ export function appendInheritance(
   { previousCluster, cluster, nowMs }: { previousCluster: string; cluster: string; nowMs: number },
 ): void {
   const { chain, to, holdsBack, settings, holds } = archive;
-  const common = { epoch: getClusterEpoch(cluster), to, holdsBack, settings };
+  const commonFields = { epoch: getClusterEpoch(cluster), to, holdsBack, settings };
   const isContinued = chain?.isComplete === true;
   let previous: EntryRef = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
   const { term, index } = appended.end;
   const holdsAsOf = archive.hasAllHolds ? { holdsAsOf: { term, index } } : {};
-  const inherit = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;
-  previous = appended.append('archive', encodeArchiveRecord({ ...common, ...inherit, previous }));
+  const inheritRecord = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;
+  previous = appended.append('archive', encodeArchiveRecord({ ...commonFields, ...inheritRecord, previous }));
   const files = isContinued ? [] : listInheritedFiles(archive);
   for (let offset = 0; offset < files.length; offset += filesPerEntry) {
-    const adopt = { what: 'adopt', names: [], files: files.slice(offset, offset + filesPerEntry) } as const;
-    previous = appended.append('archive', encodeArchiveRecord({ ...common, ...adopt, previous }));
+    const adoptRecord = { what: 'adopt', names: [], files: files.slice(offset, offset + filesPerEntry) } as const;
+    previous = appended.append('archive', encodeArchiveRecord({ ...commonFields, ...adoptRecord, previous }));
   }
   if (holds.length > 0 || (chain?.holdsEntries.length ?? 0) > 0)
-    appended.append('archive', encodeArchiveRecord({ ...common, what: 'holds', added: holds, ended: [], previous }));
+    appended.append(
+      'archive',
+      encodeArchiveRecord({ ...commonFields, what: 'holds', added: holds, ended: [], previous }),
+    );
 }

@@ -37,10 +37,10 @@ export async function isDurableTailReplaced(node: StoredNode): Promise<boolean> 
   const { keyValue, log, state } = node;
   if (state === null || state.promised.index <= state.commit || (await containsEntry(node, state.promised)))
     return false;
-  const { promised, commit } = state;
-  const tail = log.last === log.base.position.index ? log.base.position : await readEntry(keyValue, log.last);
-  if (tail === null) return false;
-  if (tail.term > promised.term) return true;
+  const { promised: durableTail, commit } = state;
+  const logTail = log.last === log.base.position.index ? log.base.position : await readEntry(keyValue, log.last);
+  if (logTail === null) return false;
+  if (logTail.term > durableTail.term) return true;
   // A leader can also replace entries with entries of an older term (figure 8 of the Raft paper). The batch that does
   // so records the replaced range, and ends with an entry or a base. A log that was truncated because of corruption
   // also has such a record, but nothing replaces its entries.
@@ -48,15 +48,15 @@ export async function isDurableTailReplaced(node: StoredNode): Promise<boolean> 
   return replacedRanges.some(
     ({ first, last }) =>
       first > commit &&
-      first <= promised.index &&
-      promised.index <= last &&
+      first <= durableTail.index &&
+      durableTail.index <= last &&
       (first <= log.last || first === log.base.position.index + 1),
   );
 }
 
 /**
- * Whether the index was flushed with entries that had not reached this node's log. A node applies entries as soon as a majority has
- * them, and rebuilds such an index when it starts.
+ * Whether the index was flushed with entries that had not reached this node's log. A node applies entries as soon as a
+ * quorum has them, and rebuilds such an index when it starts.
  */
 export async function isIndexAhead(node: StoredNode, { applied, hash }: FlushRecord): Promise<boolean> {
   const { state } = node;

@@ -75,26 +75,26 @@ export async function recoverDirectory(
     });
     if (source.end.hash !== expected.end.hash || source.clusterId !== expected.clusterId)
       throw new Error(`${expected.directory} has changed in the meantime: run \`quorate recover\` again`);
-    const randomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
+    const generateRandomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
     const oldBase = requireBase(log);
-    const raises = log.opened.formatLevelEntries.map(getRequiredFormatLevel);
-    const level = Math.max(oldBase.formatLevel, hardState.state?.formatLevel ?? 1, ...raises);
+    const requiredLevels = log.opened.formatLevelEntries.map(getRequiredFormatLevel);
+    const formatLevel = Math.max(oldBase.formatLevel, hardState.state?.formatLevel ?? 1, ...requiredLevels);
     if (source.interruptedRecovery === null) {
       const carried = carriedState ?? {
         archive: (await readComplianceState(keyValue, oldBase, log.last.index)).archive,
         deletions: null,
       };
-      const clusterId = deriveRecoveredClusterId(source.clusterId, randomHex().slice(0, 16));
+      const clusterId = deriveRecoveredClusterId(source.clusterId, generateRandomHex().slice(0, 16));
       const nowMs = clock.nowMs();
       // The new entries get a term above every term that this directory has seen.
       const term = asTerm(Math.max(log.last.term, source.state?.term ?? 0, source.state?.promised.term ?? 0) + 1);
       const appended = new AppendedEntries(log.last, { term, timeMs: Math.max(log.lastTimeMs, nowMs) });
-      if (getCarriedFormatLevel(carried) > level)
+      if (getCarriedFormatLevel(carried) > formatLevel)
         appended.append('format-level', encodeFormatLevel(getCarriedFormatLevel(carried)));
       appended.appendDeletions(carried.deletions ?? []);
       if (carried.archive !== null)
         appendInheritance(appended, carried.archive, { previousCluster: source.clusterId, cluster: clusterId, nowMs });
-      const entry = appended.append('configuration', encodeRecovery(source, randomHex()));
+      const entry = appended.append('configuration', encodeRecovery(source, generateRandomHex()));
       const configuration = createVoterConfiguration(readConfiguration(entry).voters);
       const base = { ...oldBase, clusterId, configuration, facts: deriveNewClusterMetadata(oldBase, carried) };
       await keyValue.batch(
@@ -112,12 +112,12 @@ export async function recoverDirectory(
         clusterId,
         entry,
         lastRetained: source.end,
-        level: Math.max(level, getCarriedFormatLevel(carried)),
+        level: Math.max(formatLevel, getCarriedFormatLevel(carried)),
       });
     }
     const entry = await log.read(log.last.index);
     const lastRetained = (await log.positionAt(asIndex(entry.index - 1))) ?? source.end;
-    return await finishRecovery(hardState, { clusterId: source.clusterId, entry, lastRetained, level });
+    return await finishRecovery(hardState, { clusterId: source.clusterId, entry, lastRetained, level: formatLevel });
   } finally {
     await keyValue.close();
     await slots.close();
@@ -176,7 +176,7 @@ async function finishRecovery(
     clusterId,
     entry,
     lastRetained,
-    level,
+    level: formatLevel,
   }: { clusterId: string; entry: Entry; lastRetained: LogPosition; level: number },
 ): Promise<RecoveryResult> {
   const configuration = readConfiguration(entry);
@@ -192,8 +192,8 @@ async function finishRecovery(
     modeEpoch: hardState.state?.modeEpoch ?? 0,
     own: hardState.state?.own ?? null,
     configuration: { index: entry.index, configuration },
-    formatLevel: level,
-    formatLevelWritten: Math.max(level, hardState.state?.formatLevelWritten ?? 1),
+    formatLevel,
+    formatLevelWritten: Math.max(formatLevel, hardState.state?.formatLevelWritten ?? 1),
   });
   return { clusterId, replica, lastRetained };
 }

@@ -1,6 +1,7 @@
 /**
- * Plans a recovery from some directories of a cluster that has lost its quorum: finds the longest log, the possible
- * data loss, and any reason to reject the recovery. It does no I/O, and compares logs by rule A2.
+ * Plans a recovery from the surviving directories of a cluster that has lost its quorum: finds the longest log, the
+ * possible data loss, and any reason to reject the recovery. It does no I/O, and compares logs as an election does
+ * (rule A2 in docs/protocol.md).
  */
 import { listVoters, getVoterSets } from '../../raft/configuration.ts';
 import { RaftLog } from '../../raft/log.ts';
@@ -44,10 +45,10 @@ export function planRecovery<Source extends RecoverySource>(
   const sources = interrupted.length > 0 ? interrupted : allSources;
   const [first] = sources;
   if (first === undefined) throw new Error('no data directory is given: give --data at least one');
-  const foreign = sources.find(({ clusterId }) => clusterId !== first.clusterId);
-  if (foreign !== undefined)
+  const foreignSource = sources.find(({ clusterId }) => clusterId !== first.clusterId);
+  if (foreignSource !== undefined)
     throw new Error(
-      `${foreign.directory} belongs to cluster ${foreign.clusterId}, but ${first.directory} to ${first.clusterId}: give directories of one cluster`,
+      `${foreignSource.directory} belongs to cluster ${foreignSource.clusterId}, but ${first.directory} to ${first.clusterId}: give directories of one cluster`,
     );
   const longest = sources.reduce((best, source) => (RaftLog.isUpToDate(best.end, source.end) ? best : source));
   const chosen =
@@ -70,12 +71,12 @@ function findRejection(
   sources: readonly RecoverySource[],
   { chosen, longest, acceptLoss }: Pick<RecoveryPlan, 'chosen' | 'longest'> & Pick<RecoveryOptions, 'acceptLoss'>,
 ): string | null {
-  const electable = sources.find((candidate) => canWinElection(candidate, sources));
-  if (electable !== undefined) {
-    const { voters } = electable.configuration.configuration;
+  const electableSource = sources.find((candidate) => canWinElection(candidate, sources));
+  if (electableSource !== undefined) {
+    const { voters } = electableSource.configuration.configuration;
     return voters.length === 1
-      ? `${getNodeName(electable)} is the only voter of its cluster and lost nothing: start it, no recovery is needed`
-      : `the given nodes are a majority of the voters, and ${getNodeName(electable)} has every log entry that they confirmed: start them, no recovery is needed`;
+      ? `${getNodeName(electableSource)} is the only voter of its cluster and lost nothing: start it, no recovery is needed`
+      : `the given nodes are a majority of the voters, and ${getNodeName(electableSource)} has every log entry that they confirmed: start them, no recovery is needed`;
   }
   if (chosen.replica === null)
     return (
@@ -144,12 +145,12 @@ function describeLosses(sources: readonly RecoverySource[], chosen: RecoverySour
   const absentQuorums = getVoterSets(configuration.configuration)
     .map((voters) => voters.filter((voter) => !providedReplicas.has(voter)))
     .filter(
-      (absent, setIndex) =>
-        absent.length >= getQuorumSize(getVoterSets(configuration.configuration)[setIndex]?.length ?? 0),
+      (absentVoters, setIndex) =>
+        absentVoters.length >= getQuorumSize(getVoterSets(configuration.configuration)[setIndex]?.length ?? 0),
     );
-  for (const absent of absentQuorums)
+  for (const absentVoters of absentQuorums)
     losses.push(
-      `${absent.map(toNodeId).join(' and ')} could acknowledge spans without the given nodes: ` +
+      `${absentVoters.map(toNodeId).join(' and ')} could acknowledge spans without the given nodes: ` +
         `those after ${formatEntry(end)} are lost, and no given directory shows how many`,
     );
   return losses;

@@ -27,7 +27,7 @@ export interface RecoverySource {
   readonly truncationReason: string | null;
   /** Corrupt entries before `end`. */
   readonly holes: readonly Hole[];
-  /** Whether the log contains the durable tail that the hard state records (rule A2). */
+  /** Whether the log contains the durable tail that the hard state records (rule A2 in docs/protocol.md). */
   readonly hasDurableTail: boolean;
   /** The newest configuration, committed or not. */
   readonly configuration: IndexedConfiguration;
@@ -73,9 +73,9 @@ export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
 
 async function countLocalBlocks(disk: Disk): Promise<number> {
   const log = await openLocalBlockLog(await disk.openKeyValue(localStores.log));
-  const blocks = log.last.index - (log.base?.position.index ?? 0);
+  const blockCount = log.last.index - (log.base?.position.index ?? 0);
   await log.close();
-  return blocks;
+  return blockCount;
 }
 
 export async function buildRecoverySource(
@@ -96,8 +96,9 @@ export async function buildRecoverySource(
   ];
   const [configuration = baseConfiguration] = configurations.toSorted((a, b) => b.index - a.index);
   const newest = decoded.at(-1);
-  const mark = newest?.index === log.last.index ? newest.recovery : null;
-  const interruptedRecovery = mark !== null && mark.clusterId === state?.clusterId ? mark : null;
+  const recoveryMarker = newest?.index === log.last.index ? newest.recovery : null;
+  const interruptedRecovery =
+    recoveryMarker !== null && recoveryMarker.clusterId === state?.clusterId ? recoveryMarker : null;
   return {
     directory,
     replica: interruptedRecovery?.replica ?? (state === null ? null : findReplica(configurations, state.incarnation)),

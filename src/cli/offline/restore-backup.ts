@@ -60,10 +60,10 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   const range = await findRange(options);
   const { base, end } = range;
   const state = new BackupState({ files, base, end: end.index, journal, deletions });
-  const { level, modeEpoch } = await writeLog(options, range, state);
+  const { level: formatLevel, modeEpoch } = await writeLog(options, range, state);
   const carried = await state.finish();
-  const lacksHolds = carried.archive?.hasAllHolds === false;
-  if (lacksHolds && !acceptLoss)
+  const isMissingHolds = carried.archive?.hasAllHolds === false;
+  if (isMissingHolds && !acceptLoss)
     throw new Error(
       `${missingHoldsMessage}: put the backup's file \`archive\` back if it had one, or restore with --accept-loss and place the holds again`,
     );
@@ -82,11 +82,11 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
       index: base.configurationIndex,
       configuration: createVoterConfiguration([toReplicaId(node, incarnation)]),
     },
-    formatLevel: level,
-    formatLevelWritten: level,
+    formatLevel,
+    formatLevelWritten: formatLevel,
   });
   await hardState.close();
-  // This reads the whole log once more.
+  // `recoverDirectory` reads and verifies the whole log once more.
   const expected = {
     directory: 'the restored directory',
     end: getPosition(end),
@@ -94,7 +94,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     localBlocks: 0,
   };
   const recovered = await recoverDirectory(platform, expected, carried);
-  const losses = [...(lacksHolds ? [missingHoldsMessage] : []), ...carried.losses];
+  const losses = [...(isMissingHolds ? [missingHoldsMessage] : []), ...carried.losses];
   return { ...recovered, ...carried, losses, first: (base.position.index + 1) as LogIndex, endTimeMs: end.timeMs };
 }
 
@@ -132,9 +132,9 @@ async function findRange({ files, until }: RestoreOptions): Promise<RestoreRange
     clusterId ??= opened.base.clusterId;
     base = { ...opened.base, clusterId };
     if (trim === null) continue;
-    const trimmed = decodeTrim(trim.payload);
+    const trimmedBase = decodeTrim(trim.payload);
     // This base is usable only if the backup has all entries after it, because older files may have been deleted.
-    if (trimmed.position.index + 1 >= firstIndex) return { base: { ...trimmed, clusterId }, end };
+    if (trimmedBase.position.index + 1 >= firstIndex) return { base: { ...trimmedBase, clusterId }, end };
   }
   if (end === null || base === null)
     throw new Error(
@@ -154,7 +154,7 @@ async function writeLog(
   const keyValue = await disk.openKeyValue('log');
   const metadata = new LogMetadataTracker();
   metadata.merge(base.facts);
-  let level = base.formatLevel;
+  let formatLevel = base.formatLevel;
   let batch: KeyValueOperation[] = [];
   let bytes = 0;
   const flush = async (): Promise<void> => {
@@ -176,7 +176,7 @@ async function writeLog(
         if (entry.index <= base.position.index) continue;
         if (entry.index > end.index) break;
         metadata.apply(entry);
-        level = Math.max(level, getRequiredFormatLevel(entry));
+        formatLevel = Math.max(formatLevel, getRequiredFormatLevel(entry));
         state.add(entry);
         put(entry);
         if (bytes < limits.logBatchBytesMax) continue;
@@ -186,7 +186,7 @@ async function writeLog(
     }
     batch.push({ type: 'put', key: baseKey, value: encodeBaseRecord(base) });
     await flush();
-    return { level, modeEpoch: metadata.current.modeEpoch };
+    return { level: formatLevel, modeEpoch: metadata.current.modeEpoch };
   } finally {
     await keyValue.close();
   }

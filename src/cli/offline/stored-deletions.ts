@@ -11,7 +11,10 @@ import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombs
 import { walkHashChain } from '../../store/log/hash-chain.ts';
 import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
 
-/** Returns the `erase` entries in log order. If `missing` is not null, that entry and all before it are absent. */
+/**
+ * Returns the `erase` entries in log order. If `missing` is not null, it is the index of the newest `erase` entry that
+ * is absent, and no older ones are returned.
+ */
 export async function readStoredTombstones(
   log: KeyValueStore,
   base: BaseRecord,

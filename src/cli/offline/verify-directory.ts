@@ -70,14 +70,14 @@ const hardStateProblemMessages = {
 export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedDirectory> {
   const { codec, onFinding } = options;
   const state = await readStoredHardState(options.disk, (problem) => {
-    const what = hardStateProblemMessages[problem];
-    if (what !== null) onFinding({ part: 'hard state', where: 'its copies', what });
+    const description = hardStateProblemMessages[problem];
+    if (description !== null) onFinding({ part: 'hard state', where: 'its copies', what: description });
   });
   const log = await openStore(options, 'log');
   const index = log === null ? null : await openStore(options, 'index');
   try {
-    const logCheck = log === null ? null : await LogVerifier.open({ keyValue: log, codec, onFinding });
-    if (log === null || logCheck === null) {
+    const logVerifier = log === null ? null : await LogVerifier.open({ keyValue: log, codec, onFinding });
+    if (log === null || logVerifier === null) {
       if (log !== null && state?.clusterId != null)
         onFinding({
           part: 'log',
@@ -94,18 +94,18 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
         ...zeroCounts,
       };
     }
-    const indexCheck =
+    const indexVerifier =
       index === null ? null : await IndexVerifier.open({ keyValue: index, codec: options.codec, onFinding });
-    const ownBlocks = state?.own == null ? 0 : await checkLocalLog(options);
-    const node = { keyValue: log, log: logCheck, state };
-    const { deleted, lacksDeletions } = await checkDeletions(node, onFinding);
+    const localBlockCount = state?.own == null ? 0 : await checkLocalLog(options);
+    const node = { keyValue: log, log: logVerifier, state };
+    const { deleted: tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
     // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
     const comparableIndex =
-      indexCheck !== null && (await isIndexAhead(node, indexCheck.flushRecord)) ? null : indexCheck;
+      indexVerifier !== null && (await isIndexAhead(node, indexVerifier.flushRecord)) ? null : indexVerifier;
     return {
-      ...(await checkEntries(logCheck, comparableIndex, { node, deleted, ...options })),
-      ownBlocks,
-      lacksDeletions,
+      ...(await checkEntries(logVerifier, comparableIndex, { node, deleted: tombstones, ...options })),
+      ownBlocks: localBlockCount,
+      lacksDeletions: isMissingDeletions,
     };
   } finally {
     await log?.close();
@@ -117,12 +117,16 @@ async function checkDeletions(
   node: StoredNode,
   onFinding: VerifyOptions['onFinding'],
 ): Promise<{ readonly deleted: TombstoneTable; readonly lacksDeletions: boolean }> {
-  const { parts, missing } = await readStoredTombstones(node.keyValue, node.log.base);
-  if (missing !== null && !(await isTombstoneUnfetched(node, missing)))
-    onFinding({ part: 'log', where: `erase entry ${missing}`, what: 'it is missing from the list of deleted traces' });
-  const deleted = new TombstoneTable();
-  for (const part of parts) deleted.apply(part);
-  return { deleted, lacksDeletions: missing !== null };
+  const { parts, missing: missingIndex } = await readStoredTombstones(node.keyValue, node.log.base);
+  if (missingIndex !== null && !(await isTombstoneUnfetched(node, missingIndex)))
+    onFinding({
+      part: 'log',
+      where: `erase entry ${missingIndex}`,
+      what: 'it is missing from the list of deleted traces',
+    });
+  const tombstones = new TombstoneTable();
+  for (const part of parts) tombstones.apply(part);
+  return { deleted: tombstones, lacksDeletions: missingIndex !== null };
 }
 
 /** Checks the blocks of the local log, and returns their number. */
@@ -131,9 +135,9 @@ async function checkLocalLog(options: VerifyOptions): Promise<number> {
   try {
     const { codec, onFinding } = options;
     const log = keyValue === null ? null : await LogVerifier.open({ keyValue, codec, onFinding, part: 'own log' });
-    let blocks = 0;
-    for await (const { checked } of log?.entries() ?? []) if (checked !== null) blocks += 1;
-    return blocks;
+    let blockCount = 0;
+    for await (const { checked } of log?.entries() ?? []) if (checked !== null) blockCount += 1;
+    return blockCount;
   } finally {
     await keyValue?.close();
   }
@@ -156,7 +160,7 @@ async function openStore(
   }
 }
 
-/** Returns the store's own message, without the wrapping advice that is meant for a running node. */
+/** Returns the store's own message, without the wrapping hint that is meant for a running node. */
 function getRootCauseMessage(error: Error): string {
   let { message } = error;
   for (let current: unknown = error; current instanceof Error; current = current.cause) ({ message } = current);
@@ -168,7 +172,7 @@ async function checkEntries(
   index: IndexVerifier | null,
   {
     node,
-    deleted,
+    deleted: tombstones,
     codec,
     onFinding,
     progress,
@@ -176,17 +180,18 @@ async function checkEntries(
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
   const { state } = node;
-  const isPurging = await isPurgePending(node, deleted.newest);
+  const isPurging = await isPurgePending(node, tombstones.newest);
   const positions = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
   const neededIndexes = new Set([state?.promised.index, index?.flushRecord.applied]);
-  let [entries, blocks, bytes, uncleanBlocks] = [0, 0, 0, 0];
+  let [entryCount, blockCount, bytes, unpurgedBlockCount] = [0, 0, 0, 0];
   for await (const { index: entryIndex, checked } of log.entries()) {
     const entry = checked?.entry ?? null;
     if (entry !== null) {
-      entries += 1;
-      blocks += entry.kind === 'block' ? 1 : 0;
+      entryCount += 1;
+      blockCount += entry.kind === 'block' ? 1 : 0;
       bytes += entry.payload.length;
-      if (entry.kind === 'block' && withoutTraces(entry.payload, deleted, codec) !== entry.payload) uncleanBlocks += 1;
+      if (entry.kind === 'block' && withoutTraces(entry.payload, tombstones, codec) !== entry.payload)
+        unpurgedBlockCount += 1;
     }
     if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
     const isComparable = !isPurging || entry?.rewritten === undefined;
@@ -202,12 +207,12 @@ async function checkEntries(
   return {
     firstIndex: asIndex(base.position.index + 1),
     lastIndex: log.last,
-    entries,
-    blocks,
+    entries: entryCount,
+    blocks: blockCount,
     bytes,
     indexedTo: index?.flushRecord.applied ?? base.position.index,
-    deletedTraces: deleted.size,
-    uncleanBlocks,
+    deletedTraces: tombstones.size,
+    uncleanBlocks: unpurgedBlockCount,
   };
 }
 
@@ -218,24 +223,25 @@ function checkDurableTail(
   onFinding: VerifyOptions['onFinding'],
   isReplaced: boolean,
 ): void {
-  const report = (where: string, what: string): void => onFinding({ part: 'hard state', where, what });
-  const { promised, clusterId, commit } = state;
+  const report = (location: string, description: string): void =>
+    onFinding({ part: 'hard state', where: location, what: description });
+  const { promised: durableTail, clusterId, commit } = state;
   if (clusterId !== log.base.clusterId)
     report('its cluster', `it names cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
   if (isReplaced) return;
-  const isBelowBase = promised.index < log.base.position.index;
-  const stored = positions.get(promised.index);
-  if (promised.index > log.last)
+  const isBelowBase = durableTail.index < log.base.position.index;
+  const stored = positions.get(durableTail.index);
+  if (durableTail.index > log.last)
     report(
       'the end of the log',
-      `this node confirmed entries up to ${promised.index}, but the log ends at entry ${log.last}`,
+      `this node confirmed entries up to ${durableTail.index}, but the log ends at entry ${log.last}`,
     );
   else if (!isBelowBase && stored === null)
-    report('the end of the log', `entry ${promised.index}, the last one that this node confirmed, is damaged`);
-  else if (!isBelowBase && (stored?.hash !== promised.hash || stored.term !== promised.term))
-    report('the end of the log', `entry ${promised.index} of the log is not the one that this node confirmed`);
-  if (commit > Math.max(promised.index, log.base.position.index))
-    report('its commit index', `${commit} is above ${promised.index}, the last entry that this node confirmed`);
+    report('the end of the log', `entry ${durableTail.index}, the last one that this node confirmed, is damaged`);
+  else if (!isBelowBase && (stored?.hash !== durableTail.hash || stored.term !== durableTail.term))
+    report('the end of the log', `entry ${durableTail.index} of the log is not the one that this node confirmed`);
+  if (commit > Math.max(durableTail.index, log.base.position.index))
+    report('its commit index', `${commit} is above ${durableTail.index}, the last entry that this node confirmed`);
 }
 
 function checkFlush(
@@ -245,7 +251,8 @@ function checkFlush(
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   onFinding: VerifyOptions['onFinding'],
 ): void {
-  const report = (what: string): void => onFinding({ part: 'index', where: 'the flush record', what });
+  const report = (description: string): void =>
+    onFinding({ part: 'index', where: 'the flush record', what: description });
   if (flushRecord.clusterId !== log.base.clusterId)
     report(`the index belongs to cluster ${flushRecord.clusterId}, but the log to ${log.base.clusterId}`);
   else if (state !== null && flushRecord.incarnation !== state.incarnation)

@@ -22,17 +22,17 @@ export function renderSparkline(counts: readonly number[]): string {
 export const sparklineTitle = 'CALLS OVER TIME';
 
 /**
- * Returns the width available for names on this terminal, and whether a sparkline fits after the `figureColumns` of
+ * Returns the width available for names on this terminal, and whether a sparkline fits after the `statisticsWidth` of
  * numbers.
  */
 export function computeColumnLayout({
   minNameColumns,
-  figureColumns,
-}: Readonly<Record<'minNameColumns' | 'figureColumns', number>>): {
+  statisticsWidth,
+}: Readonly<Record<'minNameColumns' | 'statisticsWidth', number>>): {
   readonly nameColumns: number;
   readonly hasSparkline: boolean;
 } {
-  const columns = (process.stdout.columns ?? Number.POSITIVE_INFINITY) - figureColumns;
+  const columns = (process.stdout.columns ?? Number.POSITIVE_INFINITY) - statisticsWidth;
   const columnsBesideSparkline = columns - sparklineTitle.length - 2;
   const hasSparkline = columnsBesideSparkline >= minNameColumns;
   return { nameColumns: Math.max(minNameColumns, hasSparkline ? columnsBesideSparkline : columns), hasSparkline };

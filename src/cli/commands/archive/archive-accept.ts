@@ -18,10 +18,11 @@ export const archiveAccept = defineCommand({
   args: { file: 'The name that `quorate verify --url` or an error reports' },
   settings: archiveAcceptSettings,
   run: async ({ url, ticket, lost, yes }, argv) => {
-    const leader = await findLeader(url);
+    const leaderUrl = await findLeaderUrl(url);
     const file = String(argv['file']);
-    const notFound = `The archive has no file ${file}. \`quorate verify --url\` lists the files that fail verification.`;
-    const send = (body: object): Promise<unknown> => fetchJson(leader, path, { body, notFound, idleTimeoutMs });
+    const notFoundMessage = `The archive has no file ${file}. \`quorate verify --url\` lists the files that fail verification.`;
+    const send = (body: object): Promise<unknown> =>
+      fetchJson(leaderUrl, path, { body, notFound: notFoundMessage, idleTimeoutMs });
     const inspection = (await send({ file, ticket })) as FileInspection;
     if (inspection.faults.length === 0) {
       process.stdout.write(`${spansKey(inspection.file.name)} matches the log, so there is nothing to accept.\n`);
@@ -44,7 +45,7 @@ export const archiveAccept = defineCommand({
 });
 
 /** Falls back to `url`, which may be a gateway, if the leader cannot be reached directly. */
-async function findLeader(url: string): Promise<string> {
+async function findLeaderUrl(url: string): Promise<string> {
   const status = await requestCluster(url);
   const { id, http } = status.members.find((member) => member.id === status.leader) ?? {};
   if (id === undefined || id === status.id || http == null) return url;
@@ -79,11 +80,12 @@ function describeEffect({ file, faults, stored }: FileInspection): string {
   if (stored === null)
     return `This gives up the file's ${file.spans} spans, and deletes any old versions of it from the bucket.`;
   const mayLoseProofs = file.tree !== undefined && faults.some(({ name }) => name === filterKey(file.name));
-  const proofs = mayLoseProofs ? ' If the hash tree in the filter is damaged, they can no longer be proven.' : '';
-  if (stored.sha256 === file.sha256) return `The spans are intact. This rewrites them with a new filter.${proofs}`;
+  const proofWarning = mayLoseProofs ? ' If the hash tree in the filter is damaged, they can no longer be proven.' : '';
+  if (stored.sha256 === file.sha256)
+    return `The spans are intact. This rewrites them with a new filter.${proofWarning}`;
   const warning =
     stored.bytes === file.bytes
       ? 'The size is unchanged, which suggests corruption rather than a deliberate rewrite. '
       : '';
-  return `${warning}This serves the stored spans from now on, whatever was changed in them, and deletes the old file with all its versions.${proofs}`;
+  return `${warning}This serves the stored spans from now on, whatever was changed in them, and deletes the old file with all its versions.${proofWarning}`;
 }

@@ -21,8 +21,8 @@ const maxLogBytesPerFile = 128 * MiB;
 const formatCount = (number: number, noun: string): string =>
   `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;
 
-export async function addNewSpans(url: string, to: string): Promise<void> {
-  const store = openObjectStore(to);
+export async function addNewSpans(url: string, location: string): Promise<void> {
+  const store = openObjectStore(location);
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.on(signal, () => {
       store.removeTempFilesSync();
@@ -31,24 +31,24 @@ export async function addNewSpans(url: string, to: string): Promise<void> {
     });
   const bar = new ProgressBar();
   const files: ArchivedFile[] = [];
-  const sum = (field: 'spans' | 'bytes'): number => files.reduce((total, file) => total + file[field], 0);
-  let after = await findResumeIndex(url, store);
+  const sumField = (field: 'spans' | 'bytes'): number => files.reduce((total, file) => total + file[field], 0);
+  let afterIndex = await findResumeIndex(url, store);
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
-    bar.showStatus(`${formatCount(sum('spans'), 'span')} written`);
-    const added = await addArchiveFile(url, store, after);
+    bar.showStatus(`${formatCount(sumField('spans'), 'span')} written`);
+    const added = await addArchiveFile(url, store, afterIndex);
     if (added.file !== null) files.push(added.file);
     // Entries that are committed during this run are left for the next one.
     targetIndex = Math.min(targetIndex, added.commit);
     ({ mode } = added);
     if (added.last >= targetIndex) break;
-    after = added.last;
+    afterIndex = added.last;
   }
   bar.clear();
   process.stdout.write(
     files.length === 0
-      ? `${url} has no new spans for ${to}.\n`
-      : `${formatCount(sum('spans'), 'span')} ${sum('spans') === 1 ? 'was' : 'were'} added to ${to}: ${formatCount(files.length, 'file')}, ${(sum('bytes') / 1e6).toFixed(1)} MB.\n`,
+      ? `${url} has no new spans for ${location}.\n`
+      : `${formatCount(sumField('spans'), 'span')} ${sumField('spans') === 1 ? 'was' : 'were'} added to ${location}: ${formatCount(files.length, 'file')}, ${(sumField('bytes') / 1e6).toFixed(1)} MB.\n`,
   );
   if (mode === 'ap')
     process.stdout.write(
@@ -64,11 +64,11 @@ async function findResumeIndex(url: string, store: ObjectStore): Promise<LogInde
   const { base, entries } = await fetchLog(url, null);
   // Start the iterator and stop it, or the request would stay open.
   for await (const _ of entries) break;
-  const end = await findLastArchivedIndex(store);
-  await claimStore(store, { cluster: base.clusterId, writer: 'command', isNew: end === null });
-  if (end === null || end >= base.position.index) return end;
+  const lastArchivedIndex = await findLastArchivedIndex(store);
+  await claimStore(store, { cluster: base.clusterId, writer: 'command', isNew: lastArchivedIndex === null });
+  if (lastArchivedIndex === null || lastArchivedIndex >= base.position.index) return lastArchivedIndex;
   process.stderr.write(
-    `Warning: ${store.name} lacks the spans of the entries ${end + 1} to ${base.position.index}, stored until ${new Date(base.timeMs).toISOString()}. They expired before this run. Run this command more often than --retention.\n`,
+    `Warning: ${store.name} lacks the spans of the entries ${lastArchivedIndex + 1} to ${base.position.index}, stored until ${new Date(base.timeMs).toISOString()}. They expired before this run. Run this command more often than --retention.\n`,
   );
   process.exitCode = 1;
   return null;
@@ -79,12 +79,12 @@ async function findLastArchivedIndex(store: ObjectStore): Promise<LogIndex | nul
   const marker = await readMarker(store);
   if (marker === null) return null;
   const epoch = getClusterEpoch(marker.cluster);
-  let end: LogIndex | null = null;
+  let lastArchivedIndex: LogIndex | null = null;
   for await (const { key } of store.list('spans/')) {
     const range = parseFileRange(key.replace(/\.parquet$/, ''));
-    if (range?.epoch === epoch && range.last > (end ?? 0)) end = range.last;
+    if (range?.epoch === epoch && range.last > (lastArchivedIndex ?? 0)) lastArchivedIndex = range.last;
   }
-  return end;
+  return lastArchivedIndex;
 }
 
 interface AddedFile {
@@ -96,10 +96,10 @@ interface AddedFile {
   readonly mode: string;
 }
 
-/** Writes one file with the entries that follow `after`. */
-async function addArchiveFile(url: string, store: ObjectStore, after: LogIndex | null): Promise<AddedFile> {
-  const { headers, base, entries } = await fetchLog(url, after);
-  let last = base.position.index;
+/** Writes one file with the entries that follow `afterIndex`. */
+async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIndex | null): Promise<AddedFile> {
+  const { headers, base, entries } = await fetchLog(url, afterIndex);
+  let lastIndex = base.position.index;
   async function* readFileEntries(): AsyncGenerator<Entry, void, undefined> {
     let [hour, bytes] = [0, 0];
     for await (const entry of entries) {
@@ -107,7 +107,7 @@ async function addArchiveFile(url: string, store: ObjectStore, after: LogIndex |
       if (bytes > 0 && (entryHour !== hour || bytes >= maxLogBytesPerFile)) return;
       hour = entryHour;
       bytes += entry.payload.length;
-      last = entry.index;
+      lastIndex = entry.index;
       yield entry;
     }
   }
@@ -115,15 +115,15 @@ async function addArchiveFile(url: string, store: ObjectStore, after: LogIndex |
   const [file = null] = await writeRangeFiles(store, realCodec, { ...range, entries: readFileEntries });
   return {
     file,
-    last,
+    last: lastIndex,
     commit: Number(headers.get('quorate-commit-index')),
     mode: headers.get('quorate-mode') ?? '',
   };
 }
 
-async function fetchLog(url: string, after: LogIndex | null): Promise<LogSegment & { readonly headers: Headers }> {
+async function fetchLog(url: string, afterIndex: LogIndex | null): Promise<LogSegment & { readonly headers: Headers }> {
   let headers = new Headers();
-  const path = `/api/v1/log${after === null ? '' : `?after=${after}`}`;
+  const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
   const segment = await readSegment(
     fetchChunks(url, path, 'application/octet-stream', (received) => (headers = received)),
   );

@@ -1,9 +1,9 @@
 /** Fetches and formats the status of the archive. */
 import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
-import { formatAge } from '../../../config/flag-values.ts';
+import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { requestCluster, requestMemberStatus, type ClusterStatus } from '../../client/cluster-api.ts';
-import { repairAdvice } from '../../client/fetch-json.ts';
+import { archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 
 interface MemberReport {
@@ -13,17 +13,17 @@ interface MemberReport {
 
 /** Returns the report of the node at `url`, followed by those of the other members that respond. */
 export async function fetchMemberReports(url: string, status: ClusterStatus): Promise<readonly MemberReport[]> {
-  const others = status.members.map(async ({ id, http }): Promise<MemberReport[]> => {
+  const otherReports = status.members.map(async ({ id, http }): Promise<MemberReport[]> => {
     if (http === null || id === status.id) return [];
     return requestMemberStatus({ id, http }, status.clusterId).then(
       (memberStatus) => [{ url: http, status: memberStatus }],
       () => [],
     );
   });
-  return [{ url, status }, ...(await Promise.all(others)).flat()];
+  return [{ url, status }, ...(await Promise.all(otherReports)).flat()];
 }
 
-/** Merges the reports of all members (`mergeArchiveStatus`). Returns null if there is no archive. */
+/** Returns the archive status, merged from the reports of all members, or null if there is no archive. */
 export async function fetchArchiveStatus(url: string): Promise<ArchiveStatus | null> {
   const status = await requestCluster(url);
   const reports = await fetchMemberReports(url, status);
@@ -34,9 +34,9 @@ export async function fetchArchiveStatus(url: string): Promise<ArchiveStatus | n
 }
 
 /**
- * Returns the leader's view of the archive, because only the leader tracks which files are due, or that of `queried` if
- * the leader did not report. Each node lists only the faulty files that it has encountered, so those lists are
- * combined.
+ * Returns the leader's view of the archive, because only the leader tracks which files are due. Falls back to the view
+ * of the `queried` node if the leader did not respond. Each node lists only the faulty files that it has encountered,
+ * so the lists of all nodes are combined.
  */
 export function mergeArchiveStatus(queried: ClusterStatus, reports: readonly ClusterStatus[]): ArchiveStatus | null {
   const { archive = null } = reports.find(({ id }) => id === queried.leader) ?? queried;
@@ -64,14 +64,14 @@ function formatArchiveSettings(archive: ArchiveStatus | null): string {
   if (archive?.place == null || archive.settings === null) return 'has none';
   const { everyMs, keep } = archive.settings;
   const rules = keep.map(({ service, days }) => `${service}=${days}d`).join(',');
-  return `${archive.place} every ${formatAge(everyMs)}${rules === '' ? '' : ` keeps ${rules}`}`;
+  return `${archive.place} every ${formatDurationFlag(everyMs)}${rules === '' ? '' : ` keeps ${rules}`}`;
 }
 
 export function formatArchiveStatus(archive: ArchiveStatus): string {
   const { place, files, bytes, spans, sinceMs, holdsBack, alarm, failure } = archive;
-  const since = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
+  const sinceSuffix = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
   const lines = [
-    `${place ?? 'archive'}: ${formatCount(files, 'file')}, ${formatSize(bytes)}, ${formatCount(spans, 'span')}${since}`,
+    `${place ?? 'archive'}: ${formatCount(files, 'file')}, ${formatSize(bytes)}, ${formatCount(spans, 'span')}${sinceSuffix}`,
     holdsBack ? formatProgress(archive) : 'Nothing more is archived, and spans expire as if there were no archive.',
   ];
   if (archive.spansPerHour !== null)
@@ -85,23 +85,25 @@ export function formatArchiveStatus(archive: ArchiveStatus): string {
 
 function describeFaultyFiles({ faults = [], faultyFiles = 0 }: ArchiveStatus): readonly string[] {
   if (faultyFiles === 0) return [];
-  const more = faultyFiles - faults.length;
+  const unlistedFileCount = faultyFiles - faults.length;
   return [
     ...faults.map((fault) => `ALARM: ${describeFault(fault)}.`),
-    ...(more > 0
-      ? [`ALARM: ${formatCount(more, 'more file')} failed verification. \`quorate verify --url\` lists all.`]
+    ...(unlistedFileCount > 0
+      ? [
+          `ALARM: ${formatCount(unlistedFileCount, 'more file')} failed verification. \`quorate verify --url\` lists all.`,
+        ]
       : []),
-    repairAdvice,
+    archiveRepairHint,
   ];
 }
 
 function formatProgress({ archivedToMs, nextMs, lagMs }: ArchiveStatus): string {
-  const upTo =
+  const archivedNote =
     archivedToMs === null
       ? 'Nothing is archived yet.'
       : `Archived are spans stored up to ${formatShortTime(archivedToMs)}.`;
-  const next = nextMs === null ? '' : ` The next file is due at ${formatShortTime(nextMs)}.`;
-  return `${upTo}${lagMs > 0 ? ' A file is due now.' : next} Nothing expires before it is archived.`;
+  const nextFileNote = nextMs === null ? '' : ` The next file is due at ${formatShortTime(nextMs)}.`;
+  return `${archivedNote}${lagMs > 0 ? ' A file is due now.' : nextFileNote} Nothing expires before it is archived.`;
 }
 
 const formatCount = (count: number, noun: string): string =>

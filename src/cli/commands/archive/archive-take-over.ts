@@ -38,11 +38,11 @@ export const archiveTakeOver = defineCommand({
       return;
     }
     await fetchJson(url, path, { body: { acceptLoss, inPlace } });
-    const { files } = await waitUntilOwned(url);
-    const { last } = await fetchPreview();
-    const problems = formatProblems(last?.skippedFiles ?? [], last?.warnings ?? []);
+    const { files: fileCount } = await waitUntilOwned(url);
+    const { last: lastTakeOver } = await fetchPreview();
+    const problems = formatProblems(lastTakeOver?.skippedFiles ?? [], lastTakeOver?.warnings ?? []);
     process.stdout.write(
-      `${[`This cluster now owns the archive, which has ${formatCount(files, 'file')}.`, ...problems].join('\n')}\n`,
+      `${[`This cluster now owns the archive, which has ${formatCount(fileCount, 'file')}.`, ...problems].join('\n')}\n`,
     );
     if (problems.length > 0)
       throw new CommandError('The take-over is incomplete. Resolve the problems above, and run this command again.');
@@ -52,12 +52,12 @@ export const archiveTakeOver = defineCommand({
 async function waitUntilOwned(url: string): Promise<ArchiveStatus> {
   const bar = new ProgressBar();
   try {
-    for (let healthyAtMs = performance.now(); ; await sleep(pollIntervalMs)) {
+    for (let lastHealthyMs = performance.now(); ; await sleep(pollIntervalMs)) {
       const status = (await fetchArchiveStatus(url)) as (ArchiveStatus & OwnershipStatus) | null;
       if (status?.ownership === 'owned') return status;
       bar.showStatus(`taking over: ${formatCount(status?.files ?? 0, 'file')}`);
-      if (status?.failure == null) healthyAtMs = performance.now();
-      else if (performance.now() - healthyAtMs > failureTimeoutMs)
+      if (status?.failure == null) lastHealthyMs = performance.now();
+      else if (performance.now() - lastHealthyMs > failureTimeoutMs)
         throw new CommandError(
           `The take-over is failing. The leader keeps retrying, and \`quorate archive\` shows its progress. The last error: ${status.failure}`,
         );

@@ -10,7 +10,7 @@ import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
-const write = defineCommand({
+const archiveWrite = defineCommand({
   command: 'write',
   describe: 'Add the new spans of a running cluster to an archive',
   settings: archiveWriteSettings,
@@ -21,24 +21,24 @@ const write = defineCommand({
   },
 });
 
-const skip = defineCommand({
+const archiveSkip = defineCommand({
   command: 'skip',
   describe: 'Give up the next file, if it cannot be written: its spans expire without being archived',
   settings: archiveChangeSettings,
-  run: ({ url, yes }) =>
-    applyArchiveChange(url, yes, 'skip', {
+  run: ({ url, yes: isConfirmed }) =>
+    applyArchiveChange(url, isConfirmed, 'skip', {
       previewMessage:
         'This gives up the oldest file that is due: its spans will expire, and will not be in the archive.',
       successMessage: 'The file was given up. The archive goes on after it.',
     }),
 });
 
-const stop = defineCommand({
+const archiveStop = defineCommand({
   command: 'stop',
   describe: 'End the archive: spans expire again without being archived. Its files stay',
   settings: archiveChangeSettings,
-  run: ({ url, yes }) =>
-    applyArchiveChange(url, yes, 'stop', {
+  run: ({ url, yes: isConfirmed }) =>
+    applyArchiveChange(url, isConfirmed, 'stop', {
       previewMessage: 'This ends the archive: spans that are not in it yet will expire. The files in it stay.',
       successMessage: 'The archive has ended. A node that is started with --archive begins it again.',
     }),
@@ -49,7 +49,7 @@ export const archive = defineCommand({
   describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
   settings: connectionSettings,
   epilogue: `${manualPage('archive')} explains the archive.`,
-  subcommands: [write, archiveAccept, skip, stop, archiveTakeOver],
+  subcommands: [archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await fetchArchiveStatus(url);
     process.stdout.write(
@@ -62,13 +62,13 @@ export const archive = defineCommand({
 
 async function applyArchiveChange(
   url: string,
-  yes: boolean,
+  isConfirmed: boolean,
   action: 'skip' | 'stop',
   { previewMessage, successMessage }: { readonly previewMessage: string; readonly successMessage: string },
 ): Promise<void> {
   const status = await fetchArchiveStatus(url);
   if (status === null) throw new CommandError('There is no archive.');
-  if (!yes) {
+  if (!isConfirmed) {
     process.stdout.write(
       `${formatArchiveStatus(status)}\n\n${previewMessage} Nothing was changed: add --yes to do it.\n`,
     );

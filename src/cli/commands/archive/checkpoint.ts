@@ -1,13 +1,13 @@
 /**
- * `quorate checkpoint`: prints a line that commits to the current contents of the archive. An auditor keeps it to
- * verify proofs later.
+ * `quorate checkpoint`: prints a cryptographic commitment to the current contents of the archive, as one line. An
+ * auditor keeps the line to verify proofs later.
  */
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { sanitize } from '../../output/terminal-text.ts';
 
-const notFound =
+const notFoundMessage =
   'No file of the archive has proofs yet. Start all nodes with --archive and --archive-proofs, and wait for the next file.';
 
 interface CheckpointResponse {
@@ -22,11 +22,13 @@ export const checkpoint = defineCommand({
   settings: connectionSettings,
   examples: { '$0 checkpoint >> auditor.txt': '' },
   run: async ({ url }) => {
-    const response = await fetchJson(url, '/api/v1/cluster/checkpoint', { notFound }).catch((error: unknown) => {
-      const partial = getPartialResult<CheckpointResponse>(error).checkpoint ?? '';
-      if (partial !== '') printLines(partial);
-      throw error;
-    });
+    const response = await fetchJson(url, '/api/v1/cluster/checkpoint', { notFound: notFoundMessage }).catch(
+      (error: unknown) => {
+        const partialCheckpoint = getPartialResult<CheckpointResponse>(error).checkpoint ?? '';
+        if (partialCheckpoint !== '') printLines(partialCheckpoint);
+        throw error;
+      },
+    );
     const { checkpoint: lines, cellsWithoutProofs = [] } = response as CheckpointResponse;
     printLines(lines);
     for (const cell of cellsWithoutProofs)

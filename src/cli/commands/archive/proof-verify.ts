@@ -31,27 +31,29 @@ export const proofVerify = defineCommand({
   args: { proof: 'The file that `quorate trace prove` has printed' },
   settings: proofSettings,
   examples: { '$0 proof verify trace.proof --checkpoint auditor.txt': '' },
-  run: async ({ checkpoint: path }, argv) => {
+  run: async ({ checkpoint: checkpointPath }, argv) => {
     const file = String(argv['proof']);
     const proofs = await readAndDecode(file, decodeProofs);
-    const checkpoints = await readAndDecode(path, parseCheckpoints);
+    const checkpoints = await readAndDecode(checkpointPath, parseCheckpoints);
     let parts: readonly ProvenPart[];
     try {
       parts = verifyProofs(proofs, checkpoints);
     } catch (error) {
       throw new CommandError(`${file} proves nothing: ${toError(error).message}.`);
     }
-    const proven = parts.flatMap(({ checkpoint, ...part }) => (checkpoint === null ? [] : [{ ...part, checkpoint }]));
-    if (proven.length === 0)
+    const provenParts = parts.flatMap(({ checkpoint, ...part }) =>
+      checkpoint === null ? [] : [{ ...part, checkpoint }],
+    );
+    if (provenParts.length === 0)
       throw new CommandError(
-        `No checkpoint in ${path} names this trace. It must be of the same cluster, from after the trace was archived and before the proof was made. For a newer checkpoint, run \`quorate trace prove\` again.`,
+        `No checkpoint in ${checkpointPath} names this trace. It must be of the same cluster, from after the trace was archived and before the proof was made. For a newer checkpoint, run \`quorate trace prove\` again.`,
       );
     const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
-    const lines = proven.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
+    const lines = provenParts.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
       const spans = scopes.reduce((sum, { spans: scopeSpans }) => sum + scopeSpans.length, 0);
       return `${pluralize(spans, 'span')}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
     });
-    const trace = proven.flatMap(({ scopes }) =>
+    const trace = provenParts.flatMap(({ scopes }) =>
       scopes.map(({ resource, scope, spans }) =>
         encodeResourceSpans({ resourceBytes: resource, scopeBytes: scope }, spans),
       ),
@@ -61,36 +63,38 @@ export const proofVerify = defineCommand({
       width,
       color: shouldUseColor(process.stdout),
     });
-    await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(proven, checkpoints)}\n`]);
-    if (proven.length === parts.length) return;
-    process.stderr.write(`The proof has more spans of this trace, which no checkpoint in ${path} names.\n`);
+    await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(provenParts, checkpoints)}\n`]);
+    if (provenParts.length === parts.length) return;
+    process.stderr.write(`The proof has more spans of this trace, which no checkpoint in ${checkpointPath} names.\n`);
     process.exitCode = 1;
   },
 });
 
-function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly NumberedCheckpoint[]): string {
-  const distinct = countDistinctSpans(proven);
-  const listed = proven.flatMap(({ scopes }) => scopes.flatMap(({ spans }) => spans)).length;
-  const absent = new Set(checkpoints.map(({ epoch }) => epoch)).difference(
-    new Set(proven.flatMap(({ epoch, checkpointEpochs }) => [epoch, ...checkpointEpochs])),
+function describeGuarantee(provenParts: readonly ProvenPart[], checkpoints: readonly NumberedCheckpoint[]): string {
+  const distinctSpanCount = countDistinctSpans(provenParts);
+  const listedSpanCount = provenParts.flatMap(({ scopes }) => scopes.flatMap(({ spans }) => spans)).length;
+  const unprovenClusters = new Set(checkpoints.map(({ epoch }) => epoch)).difference(
+    new Set(provenParts.flatMap(({ epoch, checkpointEpochs }) => [epoch, ...checkpointEpochs])),
   );
   return [
-    `This proves that the archive held exactly these bytes for ${pluralize(distinct, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
-    ...(listed > distinct ? ['A span that was stored in several files is counted and shown once.'] : []),
+    `This proves that the archive held exactly these bytes for ${pluralize(distinctSpanCount, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
+    ...(listedSpanCount > distinctSpanCount
+      ? ['A span that was stored in several files is counted and shown once.']
+      : []),
     ...proofCaveats,
-    ...(absent.size > 0
-      ? [`Nothing is proven about these clusters, which also have checkpoints: ${[...absent].join(', ')}.`]
+    ...(unprovenClusters.size > 0
+      ? [`Nothing is proven about these clusters, which also have checkpoints: ${[...unprovenClusters].join(', ')}.`]
       : []),
   ].join('\n');
 }
 
-async function readAndDecode<Value>(path: string, decode: (text: string) => Value): Promise<Value> {
-  const text = await readFile(path).then(decodeTextFile, (error: unknown) => {
-    throw new CommandError(`${path} cannot be read: ${toError(error).message}.`);
+async function readAndDecode<Value>(checkpointPath: string, decode: (text: string) => Value): Promise<Value> {
+  const text = await readFile(checkpointPath).then(decodeTextFile, (error: unknown) => {
+    throw new CommandError(`${checkpointPath} cannot be read: ${toError(error).message}.`);
   });
   try {
     return decode(text);
   } catch (error) {
-    throw new CommandError(`${path} cannot be trusted: ${toError(error).message}.`);
+    throw new CommandError(`${checkpointPath} cannot be trusted: ${toError(error).message}.`);
   }
 }

@@ -15,8 +15,8 @@ import { defineCommand, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
 import { manualPage } from '../../../common/program-files.ts';
 
-const authorityDays = 3_650;
-const certificateDays = 365;
+const authorityValidityDays = 3_650;
+const certificateValidityDays = 365;
 /** Added to every node certificate, so that local clients can connect. */
 const loopbackNames = ['localhost', '127.0.0.1', '::1'];
 
@@ -74,7 +74,7 @@ export async function createCertificates({
   // Loaded on demand, because the library is large and no other command needs it.
   const { createAuthority, issueCertificate } = await import('./certificate-authority.ts');
   const existing = await readAuthority(directory);
-  const authority = existing ?? (await createAuthority(createValidity(authorityDays)));
+  const authority = existing ?? (await createAuthority(createValidity(authorityValidityDays)));
   await mkdir(directory, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
     throw toDiskError(error, directory, '--ca');
   });
@@ -87,7 +87,7 @@ export async function createCertificates({
     })),
     ...clients.map((id) => ({ id, names: [id], purposes: ['client'] as const })),
   ];
-  const validity = createValidity(certificateDays);
+  const validity = createValidity(certificateValidityDays);
   for (const { id, names, purposes } of requests) {
     const subdirectory = join(directory, id);
     await mkdir(subdirectory, { recursive: true, mode: 0o700 });
@@ -102,14 +102,15 @@ export async function createCertificates({
 
 /** Returns the CA that an earlier run created, or null if there is none. */
 async function readAuthority(directory: string): Promise<KeyPair | null> {
-  const [certificate, key] = ['ca.crt', 'ca.key'].map((name) => join(directory, name));
-  if (certificate === undefined || key === undefined || (!existsSync(certificate) && !existsSync(key))) return null;
+  const [certificatePath, keyPath] = ['ca.crt', 'ca.key'].map((name) => join(directory, name));
+  if (certificatePath === undefined || keyPath === undefined || (!existsSync(certificatePath) && !existsSync(keyPath)))
+    return null;
   // This may be the directory of a node. A new CA created there would not be trusted by anything.
-  if (!existsSync(certificate) || !existsSync(key))
+  if (!existsSync(certificatePath) || !existsSync(keyPath))
     throw new CommandError(
       `${directory} does not hold both ca.crt and ca.key. Give --ca the directory where the authority was made, or a new one.`,
     );
-  return { certificate: decodeTextFile(await readFile(certificate)), key: decodeTextFile(await readFile(key)) };
+  return { certificate: decodeTextFile(await readFile(certificatePath)), key: decodeTextFile(await readFile(keyPath)) };
 }
 
 /** Starts an hour in the past, to allow for clock skew. */

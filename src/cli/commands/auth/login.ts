@@ -11,8 +11,10 @@ import { saveSession, type Session, findSession } from '../../client/sessions.ts
 import { sanitize } from '../../output/terminal-text.ts';
 
 interface DeviceAuthorization {
+  /** The opaque code with which the command polls for the session. */
   readonly device: string;
   readonly userCode: string;
+  /** The URL at which the user enters `userCode`. */
   readonly address: string;
   readonly addressWithCode: string | null;
 }

@@ -1,6 +1,6 @@
 /** `quorate token create`: generates a token and its entry for the `--auth` file. The token itself is never stored. */
 import { createHash, randomBytes } from 'node:crypto';
-import { clientNameRule, isClientName } from '../../../config/auth-file.ts';
+import { invalidClientNameMessage, isClientName } from '../../../config/auth-file.ts';
 import { tokenSettings } from '../../../config/command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 
@@ -19,7 +19,7 @@ export const tokenCreate = defineCommand({
   run: ({ roles }, argv) => {
     const name = String(argv['name']);
     if (!isClientName(name))
-      throw new CommandError(`${JSON.stringify(name)} is no name for a client: it ${clientNameRule}.`);
+      throw new CommandError(`${JSON.stringify(name)} is no name for a client: it ${invalidClientNameMessage}.`);
     const token = tokenPrefix + randomBytes(tokenBytes).toString('base64url');
     const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), roles };
     process.stderr.write(`Add this to "tokens" in the file of --auth:\n${JSON.stringify(entry)}\n`);

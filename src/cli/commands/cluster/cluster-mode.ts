@@ -38,7 +38,7 @@ export const clusterMode = defineCommand({
   },
 });
 
-/** Removed nodes may still be connected, but never apply the switch. */
+/** Returns only the voters, because removed nodes may still be connected but never apply the switch. */
 const listVoterStatuses = ({ members }: ClusterStatus): ClusterStatus['members'] =>
   members.filter(({ voter }) => voter);
 
@@ -51,11 +51,13 @@ async function waitForModeSwitch(url: string, epoch: number): Promise<ClusterSta
   let lastLine = '';
   for (;;) {
     const status = await requestCluster(url);
-    const pending = listVoterStatuses(status).filter(
+    const pendingVoters = listVoterStatuses(status).filter(
       ({ id, connected, modeEpoch }) => connected && ((modeEpoch ?? 0) < epoch || status.unsettled?.includes(id)),
     );
-    if (pending.length === 0 || status.modeEpoch > epoch) return status;
-    const line = pending.map(({ id, uncopied }) => formatUnreplicated(id, uncopied) ?? `${id} follows`).join('; ');
+    if (pendingVoters.length === 0 || status.modeEpoch > epoch) return status;
+    const line = pendingVoters
+      .map(({ id, uncopied }) => formatUnreplicated(id, uncopied) ?? `${id} follows`)
+      .join('; ');
     if (performance.now() - startMs > progressDelayMs && line !== lastLine)
       process.stdout.write(`${(lastLine = line)}\n`);
     await new Promise((resolve) => {
@@ -68,15 +70,15 @@ async function waitForModeSwitch(url: string, epoch: number): Promise<ClusterSta
 function formatSwitchOutcome(status: ClusterStatus, mode: Mode): string {
   const { unsettled = [] } = status;
   const members = listVoterStatuses(status);
-  const disconnected = members.filter(({ connected }) => !connected).map(({ id }) => id);
-  const behind = disconnected.filter((id) => mode === 'ap' || unsettled.includes(id));
-  const outdated = members.filter(({ askedMode }) => askedMode !== null && askedMode !== mode).map(({ id }) => id);
+  const disconnectedIds = members.filter(({ connected }) => !connected).map(({ id }) => id);
+  const laggingIds = disconnectedIds.filter((id) => mode === 'ap' || unsettled.includes(id));
+  const outdatedIds = members.filter(({ askedMode }) => askedMode !== null && askedMode !== mode).map(({ id }) => id);
   return [
-    behind.length === 0
+    laggingIds.length === 0
       ? 'Every node has followed.'
-      : `${behind.join(' and ')} cannot be reached, and will follow once connected again.`,
-    ...(outdated.length === 0
+      : `${laggingIds.join(' and ')} cannot be reached, and will follow once connected again.`,
+    ...(outdatedIds.length === 0
       ? []
-      : [`--mode of ${outdated.join(' and ')} names the other mode. It has no effect any more: correct it there.`]),
+      : [`--mode of ${outdatedIds.join(' and ')} names the other mode. It has no effect any more: correct it there.`]),
   ].join('\n');
 }

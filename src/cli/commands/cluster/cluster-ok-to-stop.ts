@@ -45,6 +45,7 @@ interface OkToStopResponse {
   readonly id: string;
   readonly okToStop: boolean;
   readonly reason: string;
+  /** How long the permission to stop remains valid. */
   readonly forMs: number;
 }
 

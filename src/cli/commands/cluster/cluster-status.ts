@@ -1,6 +1,6 @@
 /** `quorate cluster status`: shows the nodes, the leader, and each node's replication progress and health. */
 import { connectionSettings } from '../../../config/command-flags.ts';
-import { formatAge, formatBytes } from '../../../config/flag-values.ts';
+import { formatDurationFlag, formatBytes } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
@@ -85,11 +85,13 @@ function formatState({ connected, ready, recovering }: MemberStatus): string {
   return ready === true ? 'ready' : 'not ready';
 }
 
-function formatVoterRole({ voter, learner, replaces, matchIndex }: MemberStatus, commit: number): string {
+function formatVoterRole({ voter, learner, replaces, matchIndex }: MemberStatus, commitIndex: number): string {
   if (voter) return 'yes';
   if (!learner) return 'no';
   const progress =
-    matchIndex === null || commit === 0 ? '' : `, ${Math.min(100, Math.floor((100 * matchIndex) / commit))} %`;
+    matchIndex === null || commitIndex === 0
+      ? ''
+      : `, ${Math.min(100, Math.floor((100 * matchIndex) / commitIndex))} %`;
   return `${replaces === null ? 'learner' : `learner for ${replaces}`}${progress}`;
 }
 
@@ -114,7 +116,7 @@ function renderUnreplicated({ mode, members, unsettled = [] }: ClusterStatus): s
 function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, ClusterStatus>): string {
   const leader = status.leader === null ? 'no leader' : `leader ${status.leader}`;
   const level = status.formatLevel === null ? '' : `, format level ${status.formatLevel}`;
-  const head = `mode ${status.mode}, ${leader}, term ${status.term}, commit ${status.commitIndex}${level}`;
+  const headline = `mode ${status.mode}, ${leader}, term ${status.term}, commit ${status.commitIndex}${level}`;
   const perspective = `as ${status.id} sees it${status.waiting === null ? '' : `; ${status.id} is not ready: ${status.waiting}`}`;
   const rows = status.members.map((member) => [
     member.id,
@@ -126,7 +128,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
     member.matchIndex === null ? '-' : String(member.matchIndex),
     member.lagMs === null ? '-' : `${member.lagMs} ms`,
   ]);
-  const joint = status.joint ? '; the members are being changed' : '';
+  const jointSuffix = status.joint ? '; the members are being changed' : '';
   const applicants = status.applicants.map(
     ({ id, peer }) => `\n${id} at ${peer} waits to be added: quorate cluster add ${id}`,
   );
@@ -140,10 +142,10 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const unreplicated = renderUnreplicated(status);
   const retention = renderRetention(status.id, reports);
   const archive = mergeArchiveStatus(status, [...reports.values()]);
-  const archived =
+  const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
-  const details = `${unreplicated}${formatVersions(status.members)}${retention}${archived}${transfer}${applicants.join('')}`;
-  return `${head}, ${perspective}${joint}\n\n${table}\n\n${health}${details}`;
+  const details = `${unreplicated}${formatVersions(status.members)}${retention}${archiveSection}${transfer}${applicants.join('')}`;
+  return `${headline}, ${perspective}${jointSuffix}\n\n${table}\n\n${health}${details}`;
 }
 
 const healthHeader = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];
@@ -177,8 +179,8 @@ function formatFreeSpace({ freeBytes, totalBytes, level }: Required<ClusterStatu
   if (totalBytes === 0) return '-';
   const freeGiB = freeBytes / 2 ** 30;
   const size = freeGiB < 1 ? `${(1_024 * freeGiB).toFixed(0)} MiB` : `${freeGiB.toFixed(freeGiB < 100 ? 1 : 0)} GiB`;
-  const mark = { ample: '', low: ' low', reserve: ' full' }[level] ?? '';
-  return `${size} ${Math.floor((100 * freeBytes) / totalBytes)} %${mark}`;
+  const levelSuffix = { ample: '', low: ' low', reserve: ' full' }[level] ?? '';
+  return `${size} ${Math.floor((100 * freeBytes) / totalBytes)} %${levelSuffix}`;
 }
 
 /**
@@ -193,13 +195,16 @@ function renderRetention(queriedId: string, reports: ReadonlyMap<string, Cluster
   const descriptions = settings.map((setting) => ({ id: setting.id, text: formatRetention(setting) }));
   const [first] = descriptions;
   const areEqual = descriptions.every(({ text }) => text === first?.text);
-  const trimmed = reports.get(queriedId)?.retention;
+  const queriedRetention = reports.get(queriedId)?.retention;
   const lines: string[] = [];
-  if (first !== undefined && (!areEqual || first.text !== unlimitedRetention || (trimmed?.trimmedTo ?? 0) > 0)) {
+  if (
+    first !== undefined &&
+    (!areEqual || first.text !== unlimitedRetention || (queriedRetention?.trimmedTo ?? 0) > 0)
+  ) {
     const description = areEqual
       ? first.text
       : `${descriptions.map(({ id, text }) => `${id} ${text}`).join('; ')} (give all nodes the same value: the value of the leader counts)`;
-    lines.push(`retention: ${description}${trimmed === undefined ? '' : formatExpiry(trimmed)}`);
+    lines.push(`retention: ${description}${queriedRetention === undefined ? '' : formatExpiry(queriedRetention)}`);
   }
   for (const [id, { clockAlarm }] of reports) if (clockAlarm != null) lines.push(`clock alarm on ${id}: ${clockAlarm}`);
   return lines.map((line) => `\n\n${line}`).join('');
@@ -208,7 +213,10 @@ function renderRetention(queriedId: string, reports: ReadonlyMap<string, Cluster
 const unlimitedRetention = 'for ever';
 
 function formatRetention({ ageMs, bytes }: RetentionStatus): string {
-  const parts = [...(ageMs === null ? [] : [formatAge(ageMs)]), ...(bytes === null ? [] : [formatBytes(bytes)])];
+  const parts = [
+    ...(ageMs === null ? [] : [formatDurationFlag(ageMs)]),
+    ...(bytes === null ? [] : [formatBytes(bytes)]),
+  ];
   return parts.length === 0 ? unlimitedRetention : parts.join(', ');
 }
 

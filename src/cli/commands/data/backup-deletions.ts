@@ -82,8 +82,8 @@ export async function exportDeletions(url: string, path: string): Promise<void> 
   await writeFileAtomically(path, encodeDeletions(list)).catch((error: unknown) => {
     throw new CommandError(`${path} cannot be written (${toError(error).message}). Give another file to --export.`);
   });
-  const traces = list.parts.reduce((sum, { traceIds }) => sum + traceIds.length / traceIdBytes, 0);
-  process.stdout.write(`${path} has the ids of ${traces.toLocaleString('en-GB')} deleted traces.\n`);
+  const traceCount = list.parts.reduce((sum, { traceIds }) => sum + traceIds.length / traceIdBytes, 0);
+  process.stdout.write(`${path} has the ids of ${traceCount.toLocaleString('en-GB')} deleted traces.\n`);
 }
 
 /**
@@ -91,9 +91,9 @@ export async function exportDeletions(url: string, path: string): Promise<void> 
  * unknown.
  */
 export async function markBackupDirty(directory: string): Promise<LogIndex | null> {
-  const existing = await readBackupDeletions(directory);
-  if (existing?.isClean !== true) return null;
-  await writeDeletions(join(directory, fileName), existing, false);
+  const existingList = await readBackupDeletions(directory);
+  if (existingList?.isClean !== true) return null;
+  await writeDeletions(join(directory, fileName), existingList, false);
   return (await listBackupFiles(directory)).at(-1)?.last ?? null;
 }
 
@@ -116,34 +116,34 @@ export const purgeBackup = async (directory: string, options: PurgeOptions): Pro
  * to this cluster, so the cluster ID in its last file must match.
  */
 export async function purgeDiscontinuedBackup(directory: string, options: PurgeOptions): Promise<number> {
-  const [fetched, last] = [await fetchDeletions(options.url), (await listBackupFiles(directory)).at(-1)];
-  if (fetched === null || fetched.parts.length === 0 || last === undefined) return 0;
-  const { base } = await openBackupFile(last, null);
+  const [fetchedList, lastFile] = [await fetchDeletions(options.url), (await listBackupFiles(directory)).at(-1)];
+  if (fetchedList === null || fetchedList.parts.length === 0 || lastFile === undefined) return 0;
+  const { base } = await openBackupFile(lastFile, null);
   // After `recover` or `restore`, the cluster has a new ID, but its deletions still apply to the backups of its predecessors.
-  return isSameLineage(base.clusterId ?? '', fetched.clusterId) ? purgeFiles(directory, fetched, options) : 0;
+  return isSameLineage(base.clusterId ?? '', fetchedList.clusterId) ? purgeFiles(directory, fetchedList, options) : 0;
 }
 
 async function purgeFiles(
   directory: string,
-  fetched: DeletionList | null,
+  fetchedList: DeletionList | null,
   { purgedTo, progress }: PurgeOptions,
 ): Promise<number> {
-  const existing = await readBackupDeletions(directory);
+  const existingList = await readBackupDeletions(directory);
   // The node may lack a deletion that the backup has, for example after a restore.
-  const list = mergeDeletionLists([existing, fetched].filter((candidate) => candidate !== null));
+  const list = mergeDeletionLists([existingList, fetchedList].filter((candidate) => candidate !== null));
   if (list === null || list.parts.length === 0) return 0;
   const path = join(directory, fileName);
   await writeDeletions(path, list, false);
-  const hasNewDeletions = list.parts.length !== (existing?.parts.length ?? 0);
+  const hasNewDeletions = list.parts.length !== (existingList?.parts.length ?? 0);
   const purger = new BackupPurger(list, realCodec);
   const files = await listBackupFiles(directory);
-  let rewritten = 0;
+  let rewrittenFileCount = 0;
   let corruption: CorruptionError | null = null;
   for (const [index, file] of files.entries()) {
     progress(index, files.length);
     if (!hasNewDeletions && purgedTo !== null && file.last <= purgedTo) continue;
     try {
-      if (await purgeFile(directory, purger, file, files[index - 1] ?? null)) rewritten += 1;
+      if (await purgeFile(directory, purger, file, files[index - 1] ?? null)) rewrittenFileCount += 1;
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       corruption ??= error;
@@ -151,7 +151,7 @@ async function purgeFiles(
   }
   if (corruption === null) await writeDeletions(path, list, true);
   await syncDirectory(directory);
-  if (corruption === null) return rewritten;
+  if (corruption === null) return rewrittenFileCount;
   throw new CommandError(
     `${corruption.message}. Damaged files may still have deleted traces; the others have none. Begin another backup with --to EMPTY, then delete ${directory}.`,
   );

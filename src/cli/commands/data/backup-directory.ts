@@ -64,10 +64,10 @@ export async function addBackupFile(
     readonly check: (read: BackupFile['read']) => Promise<FileRange | null>;
   },
 ): Promise<void> {
-  const partial = join(directory, 'partial');
-  const file = await createPartialFile(directory, partial);
+  const partialPath = join(directory, 'partial');
+  const file = await createPartialFile(directory, partialPath);
   const onSignal = (): never => {
-    rmSync(partial, { force: true });
+    rmSync(partialPath, { force: true });
     process.exit(130);
   };
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, onSignal);
@@ -78,28 +78,28 @@ export async function addBackupFile(
     } finally {
       await file.close();
     }
-    const range = await check(() => createReadStream(partial, { highWaterMark: readChunkBytes }));
+    const range = await check(() => createReadStream(partialPath, { highWaterMark: readChunkBytes }));
     if (range === null) return;
-    await rename(partial, join(directory, formatBackupFileName(range)));
+    await rename(partialPath, join(directory, formatBackupFileName(range)));
     await syncDirectory(directory);
   } catch (error) {
     throw error instanceof Error && 'syscall' in error ? toDiskError(error, directory, '--to') : error;
   } finally {
     for (const signal of ['SIGINT', 'SIGTERM']) process.off(signal, onSignal);
-    await rm(partial, { force: true });
+    await rm(partialPath, { force: true });
   }
 }
 
-async function createPartialFile(directory: string, partial: string): Promise<FileHandle> {
+async function createPartialFile(directory: string, partialPath: string): Promise<FileHandle> {
   try {
     await mkdir(directory, { recursive: true });
-    const existing = await stat(partial).catch(() => null);
-    if (existing !== null && Date.now() - existing.mtimeMs > abandonedAfterMs) await rm(partial, { force: true });
+    const existing = await stat(partialPath).catch(() => null);
+    if (existing !== null && Date.now() - existing.mtimeMs > abandonedAfterMs) await rm(partialPath, { force: true });
   } catch (error) {
     throw toDiskError(error, directory, '--to');
   }
   try {
-    return await open(partial, 'wx');
+    return await open(partialPath, 'wx');
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST'))
       throw toDiskError(error, directory, '--to');

@@ -25,10 +25,10 @@ const formatTime = (ms: number): string => new Date(ms).toISOString();
 /** The cluster's log does not continue the backup: the next entries have expired, or the log has diverged. */
 class GapError extends CommandError {}
 
-function reportPurgedFiles(files: number): void {
-  if (files === 0) return;
+function reportPurgedFiles(fileCount: number): void {
+  if (fileCount === 0) return;
   process.stdout.write(
-    `Deleted traces were taken out of ${files === 1 ? 'a file' : `${files} files`}. Copies of this backup still have them.\n`,
+    `Deleted traces were taken out of ${fileCount === 1 ? 'a file' : `${fileCount} files`}. Copies of this backup still have them.\n`,
   );
 }
 
@@ -41,23 +41,23 @@ const backupVerify = defineCommand({
     const directory = resolve(String(argv['dir']));
     const files = await requireBackupFiles(directory);
     const bar = new ProgressBar();
-    let [entries, bytes, endTimeMs, corruptFiles] = [0, 0, 0, 0];
+    let [entryCount, bytes, endTimeMs, corruptFileCount] = [0, 0, 0, 0];
     for (const [index, file] of files.entries()) {
       bar.show('files', index, files.length);
       try {
         const checked = await checkBackupFile(file, files[index - 1] ?? null);
-        entries += checked.entries;
+        entryCount += checked.entries;
         bytes += checked.bytes;
         ({ endTimeMs } = checked);
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
-        corruptFiles += 1;
+        corruptFileCount += 1;
         bar.clear();
         process.stdout.write(`${error.message}\n`);
       }
     }
     bar.clear();
-    const isListIntact = await Promise.all([readBackupDeletions(directory), readBackupJournal(directory)]).then(
+    const isMetadataIntact = await Promise.all([readBackupDeletions(directory), readBackupJournal(directory)]).then(
       () => true,
       (error: unknown) => {
         if (!(error instanceof CommandError)) throw error;
@@ -65,13 +65,13 @@ const backupVerify = defineCommand({
         return false;
       },
     );
-    if (corruptFiles > 0 || !isListIntact) process.exitCode = 1;
+    if (corruptFileCount > 0 || !isMetadataIntact) process.exitCode = 1;
     const [first, last] = [files[0]?.first, files.at(-1)?.last];
-    if (corruptFiles > 0)
+    if (corruptFileCount > 0)
       process.stdout.write(
-        `${corruptFiles} of ${files.length} files are damaged. While the cluster runs, begin another backup in an empty directory.\n`,
+        `${corruptFileCount} of ${files.length} files are damaged. While the cluster runs, begin another backup in an empty directory.\n`,
       );
-    else if (isListIntact)
+    else if (isMetadataIntact)
       process.stdout.write(
         `The backup is intact: entries ${first} to ${last}, written until ${formatTime(endTimeMs)}, ${files.length} files, ${formatMegabytes(bytes)}.\n`,
       );
@@ -85,7 +85,7 @@ export const backup = defineCommand({
   settings: backupSettings,
   run: async ({ url, to }) => {
     const bar = new ProgressBar();
-    let [files, bytes, endTimeMs, mode] = [0, 0, 0, ''];
+    let [addedFileCount, bytes, endTimeMs, mode] = [0, 0, 0, ''];
     const progress = (done: number, total: number): void => bar.show('files', done, total);
     const purgeOptions = { url, purgedTo: await markBackupDirty(to), progress };
     // Operators keep a discontinued backup, so deleted traces must be purged from it, too.
@@ -102,23 +102,23 @@ export const backup = defineCommand({
       targetIndex = Math.min(targetIndex, added.commit);
       ({ mode } = added);
       if (added.range === null) break;
-      files += 1;
+      addedFileCount += 1;
       bytes += added.bytes;
       ({ endTimeMs } = added);
       if (added.range.last >= targetIndex) break;
     }
-    const purgedFiles = await purgeBackup(to, purgeOptions).finally(() => bar.clear());
+    const purgedFileCount = await purgeBackup(to, purgeOptions).finally(() => bar.clear());
     await backUpJournal(url, to);
     const allFiles = await listBackupFiles(to);
     const range = `entries ${allFiles[0]?.first} to ${allFiles.at(-1)?.last}`;
     process.stdout.write(
       allFiles.length === 0
         ? `${url} has nothing to back up yet.\n`
-        : files === 0
+        : addedFileCount === 0
           ? `${url} has nothing new. ${to} has ${range}.\n`
           : `${formatMegabytes(bytes)} were added to ${to} and read back. It has ${range}, written until ${formatTime(endTimeMs)}.\n`,
     );
-    reportPurgedFiles(purgedFiles);
+    reportPurgedFiles(purgedFileCount);
     if (mode === 'ap')
       process.stdout.write(
         'In mode ap, spans that only one node had until now are not in this backup. The next one has them.\n',
@@ -137,13 +137,13 @@ interface AddedFile {
 }
 
 /** Adds a file with the entries that follow the end of the backup. */
-async function downloadNextFile(url: string, to: string, progress: (bytes: number) => void): Promise<AddedFile> {
+async function downloadNextFile(url: string, directory: string, progress: (bytes: number) => void): Promise<AddedFile> {
   let added: AddedFile = { range: null, bytes: 0, endTimeMs: 0, commit: 0, mode: '' };
   let previous: FileRange | null = null;
-  await addBackupFile(to, {
+  await addBackupFile(directory, {
     write: async (file) => {
-      previous = (await listBackupFiles(to)).at(-1) ?? null;
-      const { headers, bytes } = await download(url, { after: previous?.last ?? null, file, progress, to });
+      previous = (await listBackupFiles(directory)).at(-1) ?? null;
+      const { headers, bytes } = await download(url, { after: previous?.last ?? null, file, progress, to: directory });
       added = {
         ...added,
         bytes,
@@ -155,7 +155,7 @@ async function downloadNextFile(url: string, to: string, progress: (bytes: numbe
       const { base, entries } = await readSegment(read());
       if (previous !== null && base.position.hash !== previous.hash)
         throw new GapError(
-          `The node at ${url} has another entry ${previous.last} than the backup in ${to}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
+          `The node at ${url} has another entry ${previous.last} than the backup in ${directory}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
         );
       let end = base.position;
       for await (const entry of entries) {
@@ -178,7 +178,7 @@ interface DownloadOptions {
   readonly to: string;
 }
 
-/** Streams the log entries that follow `after` into `file`. */
+/** Streams the log entries that follow `afterIndex` into `file`. */
 async function download(
   url: string,
   { after, file, progress, to }: DownloadOptions,

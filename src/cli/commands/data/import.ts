@@ -29,16 +29,17 @@ export const importTraces = defineCommand({
       throw new CommandError('Traces come either from files or from --from URL. Run the command once for each.');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(fromHeaders);
-    const run = new ImportRun(url, await fetchClusterId(url));
-    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => run.stop());
+    const importRun = new ImportRun(url, await fetchClusterId(url));
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => importRun.stop());
     try {
-      if (from === null) await run.importFiles(files);
-      else await run.importStore(await StoreReader.open(new StoreClient(from, headers, maxOutageMs)), from, lastMs);
+      if (from === null) await importRun.importFiles(files);
+      else
+        await importRun.importStore(await StoreReader.open(new StoreClient(from, headers, maxOutageMs)), from, lastMs);
     } catch (error) {
-      run.saveCheckpoints();
+      importRun.saveCheckpoints();
       throw error;
     }
-    run.finish();
+    importRun.finish();
   },
 });
 

@@ -5,9 +5,9 @@ export const formatCount = (count: number, noun: string): string =>
   `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
 
 /** Returns no lines if there are neither deletions nor an archive. */
-export function describePreservedState(archive: InheritedArchive | null, deletions: number): readonly string[] {
+export function describePreservedState(archive: InheritedArchive | null, deletionCount: number): readonly string[] {
   const preserved = [
-    ...(deletions === 0 ? [] : [formatCount(deletions, 'deletion')]),
+    ...(deletionCount === 0 ? [] : [formatCount(deletionCount, 'deletion')]),
     ...(archive === null
       ? []
       : [
@@ -18,7 +18,7 @@ export function describePreservedState(archive: InheritedArchive | null, deletio
   return preserved.length === 0 ? [] : [`preserved: ${preserved.join(', ')}`];
 }
 
-export const takeOverSteps = `
+export const takeOverInstructions = `
 Start all nodes with the same --archive as before. The new cluster reads the archive, but does not write to it, and keeps all unarchived spans, until you take it over:
 
   quorate archive take-over

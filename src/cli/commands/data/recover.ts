@@ -15,7 +15,7 @@ import { recoverDirectory } from '../../offline/recover-directory.ts';
 import { planRecovery, type RecoveryPlan } from '../../offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../offline/recovery-source.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { describePreservedState, takeOverSteps } from './inherited-state.ts';
+import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
 import { formatTable } from '../../output/table.ts';
 import { manualPage } from '../../../common/program-files.ts';
 
@@ -34,7 +34,7 @@ export const recover = defineCommand({
   settings: recoverSettings,
   epilogue: `This command can lose acknowledged spans. Read ${manualPage('recover')} first: it says when to use it, step by step.`,
   run: async (settings) => {
-    // yargs would take the last --data only, and silently ignore the others.
+    // yargs would use only the last `--data`, and silently ignore the others.
     if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)
       throw new CommandError('--data is given more than once. Give it once, with commas between the directories.');
     const { keep, 'accept-loss': acceptLoss } = settings;
@@ -43,11 +43,11 @@ export const recover = defineCommand({
     const sources: Source[] = [];
     for (const directory of settings.data) sources.push(await readCopy(directory));
     const plan = planRecovery(sources, { keep: keep === null ? null : asNodeId(keep), acceptLoss });
-    const carried = planCarryOver(sources, plan.chosen);
-    process.stdout.write(`${formatReport(sources, plan, carried)}\n\n`);
+    const carryOver = planCarryOver(sources, plan.chosen);
+    process.stdout.write(`${formatReport(sources, plan, carryOver)}\n\n`);
     if (plan.rejection !== null) throw new CommandError(`Nothing was changed: ${plan.rejection}.`);
     if (plan.chosen.interruptedRecovery === null) await assertVotersStopped(plan, settings);
-    if (settings.yes) await executeRecovery(plan.chosen, carried);
+    if (settings.yes) await executeRecovery(plan.chosen, carryOver);
     else
       process.stdout.write(
         `Nothing was changed yet. To recover the cluster with the data of ${getNodeName(plan.chosen)}, run:\n\n  ${formatCommandLine(settings)} --yes\n`,
@@ -69,7 +69,7 @@ const getNodeName = ({ replica }: RecoverySource): string => (replica === null ?
 function formatReport(
   sources: readonly RecoverySource[],
   { chosen, longest, voters, losses }: RecoveryPlan,
-  carried: CarryOver,
+  carryOver: CarryOver,
 ): string {
   const rows = sources.map((source) => {
     const { state, end, endTimeMs, hasDurableTail, directory } = source;
@@ -97,8 +97,8 @@ function formatReport(
     '',
     `voters: ${members.join(', ')}`,
     `longest log: ${getNodeName(longest)}, ${formatPosition(longest.end)}${chosen === longest ? '' : `; kept: ${getNodeName(chosen)}`}`,
-    ...describePreservedState(carried.archive, carried.deletionCount),
-    ...[...losses, ...(losses.length === 0 ? [] : [describeLaterChanges(carried)]), ...carried.losses].map(
+    ...describePreservedState(carryOver.archive, carryOver.deletionCount),
+    ...[...losses, ...(losses.length === 0 ? [] : [describeLaterChanges(carryOver)]), ...carryOver.losses].map(
       (loss) => `may be lost: ${loss}`,
     ),
     ...(chosen.interruptedRecovery === null
@@ -141,21 +141,21 @@ async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSetti
   );
 }
 
-async function executeRecovery(chosen: RecoverySource, carried: CarryOver): Promise<void> {
+async function executeRecovery(chosen: RecoverySource, carryOver: CarryOver): Promise<void> {
   const platform = await openRealPlatform({ dataDir: chosen.directory });
-  const { clusterId, replica, lastRetained } = await recoverDirectory(platform, chosen, carried);
+  const { clusterId, replica, lastRetained } = await recoverDirectory(platform, chosen, carryOver);
   const node = toNodeId(replica);
   process.stdout.write(
     `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${lastRetained.index}. ${formatNextSteps(node, chosen.directory)}`,
   );
-  if (carried.archive !== null) process.stdout.write(takeOverSteps);
+  if (carryOver.archive !== null) process.stdout.write(takeOverInstructions);
 }
 
 /** Instructions for starting and growing a new single-node cluster. */
-export const formatNextSteps = (node: string, data: string): string =>
+export const formatNextSteps = (node: string, dataDir: string): string =>
   `Start it, then add other nodes with empty data directories:
 
-  quorate start --id ${node} --data ${data} --cluster ${node}=HOST:PORT ...
+  quorate start --id ${node} --data ${dataDir} --cluster ${node}=HOST:PORT ...
   quorate start --id ID --data EMPTY --join HOST:PORT --peer ...
   quorate cluster add ID
 `;

@@ -10,7 +10,7 @@ import { readBackupJournal } from './backup-archive.ts';
 import { requireBackupFiles } from './backup-directory.ts';
 import { readBackupDeletions, readDeletions } from './backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { describePreservedState, takeOverSteps } from './inherited-state.ts';
+import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatNextSteps } from './recover.ts';
 
@@ -50,7 +50,7 @@ export const restore = defineCommand({
     );
     if (archive !== null)
       process.stdout.write(
-        `${takeOverSteps}\nHolds and deletions made after the last backup are not in force until then. The take-over adds those that the previous cluster recorded in the archive.\n`,
+        `${takeOverInstructions}\nHolds and deletions made after the last backup are not in force until then. The take-over adds those that the previous cluster recorded in the archive.\n`,
       );
     if (providedDeletions === null)
       process.stdout.write(

@@ -5,13 +5,13 @@ import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
 import { fetchMemberReports } from '../archive/archive-status.ts';
 import { requestCluster } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
-import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
+import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatNonzeroCount } from '../trace/trace-tree.ts';
 
 export interface ArchiveVerdict {
-  /** The files that were checked, and their size including filters. */
+  /** The number of files that were checked, and their total size including filters. */
   readonly files: number;
   readonly bytes: number;
   readonly faults: readonly FileFault[];
@@ -29,10 +29,10 @@ export async function verifyArchive(url: string): Promise<ArchiveVerdict | null>
   const { archive = null } = status;
   if (archive === null || (archive.files === 0 && archive.archivedTo === 0)) return null;
   const reports = await fetchMemberReports(url, status);
-  const readers = reports.filter((report) => report.status.archive?.place != null);
-  const reader = readers.find((report) => report.status.archive?.faults !== undefined);
-  if (reader !== undefined) return verifyOnNode(reader.url, archive.bytes);
-  if (readers.length > 0)
+  const reportsWithArchive = reports.filter((report) => report.status.archive?.place != null);
+  const capableReport = reportsWithArchive.find((report) => report.status.archive?.faults !== undefined);
+  if (capableReport !== undefined) return verifyOnNode(capableReport.url, archive.bytes);
+  if (reportsWithArchive.length > 0)
     return { ...emptyTotals, incomplete: 'this needs a node with version 0.7.0 or newer', sound: false };
   if (archive.holdsBack) return { ...emptyTotals, incomplete: 'no reachable node runs with --archive', sound: false };
   return { ...emptyTotals, incomplete: 'it was stopped, and no reachable node runs with --archive', sound: true };
@@ -42,16 +42,16 @@ async function verifyOnNode(url: string, totalBytes: number): Promise<ArchiveVer
   const bar = new ProgressBar();
   const totals = { files: 0, bytes: 0, faults: [] as FileFault[] };
   try {
-    let after: string | null = null;
+    let cursor: string | null = null;
     do {
-      const path = `/api/v1/cluster/archive/verification${after === null ? '' : `?after=${after}`}`;
+      const path = `/api/v1/cluster/archive/verification${cursor === null ? '' : `?after=${cursor}`}`;
       const page = (await fetchJson(url, path, { idleTimeoutMs: acceptTimeoutMs })) as VerificationPage;
       totals.files += page.files;
       totals.bytes += page.bytes;
       totals.faults.push(...page.faults);
       bar.show('archive', Math.min(totals.bytes, totalBytes), totalBytes);
-      after = page.next;
-    } while (after !== null);
+      cursor = page.next;
+    } while (cursor !== null);
     return { ...totals, incomplete: null, sound: totals.faults.length === 0 };
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
@@ -64,13 +64,13 @@ async function verifyOnNode(url: string, totalBytes: number): Promise<ArchiveVer
 export function renderArchiveVerdict({ files, bytes, faults, incomplete }: ArchiveVerdict): string {
   const extent = `${formatNonzeroCount(files, 'file')}, ${bytes} bytes`;
   const result = faults.length === 0 ? 'sound' : formatNonzeroCount(faults.length, 'finding');
-  const head =
+  const headline =
     incomplete === null
       ? `Archive: ${extent}: ${result}.`
       : `The archive was ${files === 0 ? 'not verified' : `verified only in part (${extent})`}: ${incomplete}.`;
-  if (faults.length === 0) return head;
+  if (faults.length === 0) return headline;
   const rows = faults
     .toSorted((a, b) => a.name.localeCompare(b.name))
     .map(({ name, problem, reason }) => [name, problem, reason]);
-  return `${head}\n\n${formatTable(['FILE', 'PROBLEM', 'DETAIL'], rows)}\n\n${repairAdvice}`;
+  return `${headline}\n\n${formatTable(['FILE', 'PROBLEM', 'DETAIL'], rows)}\n\n${archiveRepairHint}`;
 }

@@ -15,6 +15,7 @@ interface Digest {
    * The version of the rollup format, a dash, and the digest of the rollups. Null or absent if there is no such digest.
    */
   readonly rowsDigest?: string | null;
+  /** The number of references from traces to blocks in the index. */
   readonly references: number;
 }
 interface NodeComparison {
@@ -27,6 +28,7 @@ type MemberDigest = MemberStatus & { readonly digest: Digest | null; readonly fa
 export interface ClusterVerdict {
   readonly index: number;
   readonly nodes: readonly NodeComparison[];
+  /** Whether all nodes were compared and are equal. */
   readonly sound: boolean;
 }
 
@@ -53,11 +55,11 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   }
   responses = dropIncomparableRollups(responses);
   // The most common digest is the reference. A tie goes to the first one.
-  const votes = Map.groupBy(
+  const responsesByDigest = Map.groupBy(
     responses.filter(({ digest }) => digest !== null),
     ({ digest }) => JSON.stringify(digest),
   );
-  const [plurality = []] = [...votes.values()].sort((a, b) => b.length - a.length);
+  const [plurality = []] = [...responsesByDigest.values()].sort((a, b) => b.length - a.length);
   const reference = plurality[0];
   const nodes = responses.map(({ id, digest, fault }) => ({
     id,
@@ -135,9 +137,9 @@ export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
     digest === null ? '-' : String(digest.references),
     fault ?? 'equal',
   ]);
-  const unreachable = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
+  const unreachableIds = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
   const isDifferent = nodes.some(({ digest, fault }) => digest !== null && fault !== null);
-  const result = sound ? 'equal' : isDifferent ? 'not equal' : `${unreachable.join(' and ')} could not be compared`;
-  const head = `${nodes.length} nodes at entry ${index}: ${result}.`;
-  return `${head}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
+  const result = sound ? 'equal' : isDifferent ? 'not equal' : `${unreachableIds.join(' and ')} could not be compared`;
+  const headline = `${nodes.length} nodes at entry ${index}: ${result}.`;
+  return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
 }

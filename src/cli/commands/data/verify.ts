@@ -27,14 +27,14 @@ export const verify = defineCommand({
     '$0 verify --data ./data/n1': 'the files of a stopped node',
     '$0 verify --url http://10.0.0.1:4318': 'the nodes and the archive of a running cluster',
   },
-  run: async ({ data, url, json, 'skip-archive': skipsArchive }, argv) => {
+  run: async ({ data, url, json, 'skip-archive': shouldSkipArchive }, argv) => {
     if (argv['data'] !== undefined && argv['url'] !== undefined)
       throw new ConfigError(
         '--data and --url are both given. Give --data alone to check a directory, or --url alone to compare the nodes of a cluster.',
       );
     // A flag overrides the environment, even when one sets `--data` and the other `--url`.
     if (url !== null && argv['data'] === undefined && (data === null || argv['url'] !== undefined))
-      await verifyCluster(url, { json, skipsArchive });
+      await verifyCluster(url, { json, skipsArchive: shouldSkipArchive });
     else if (data !== null) await verifyData(data, json);
     else
       throw new ConfigError(
@@ -45,38 +45,39 @@ export const verify = defineCommand({
 
 async function verifyCluster(
   url: string,
-  { json, skipsArchive }: { readonly json: boolean; readonly skipsArchive: boolean },
+  { json, skipsArchive: shouldSkipArchive }: { readonly json: boolean; readonly skipsArchive: boolean },
 ): Promise<void> {
   const verdict = await compareCluster(url);
   // Print this now, because verifying the archive can take hours.
   if (!json) process.stdout.write(`${renderVerdict(verdict)}\n`);
-  const archive = skipsArchive ? null : await verifyArchive(url);
-  const sound = verdict.sound && archive?.sound !== false;
-  if (json) process.stdout.write(`${JSON.stringify({ ...verdict, sound, ...(archive && { archive }) })}\n`);
+  const archive = shouldSkipArchive ? null : await verifyArchive(url);
+  const isSound = verdict.sound && archive?.sound !== false;
+  if (json) process.stdout.write(`${JSON.stringify({ ...verdict, sound: isSound, ...(archive && { archive }) })}\n`);
   else if (archive !== null) process.stdout.write(`\n${renderArchiveVerdict(archive)}\n`);
-  if (!sound) process.exitCode = 1;
+  if (!isSound) process.exitCode = 1;
 }
 
-async function verifyData(data: string, json: boolean): Promise<void> {
+async function verifyData(dataDir: string, json: boolean): Promise<void> {
   const bar = new ProgressBar();
-  const { findings, verified } = await withDirectoryCopy(data, async (path) => {
+  const { findings, verified: summary } = await withDirectoryCopy(dataDir, async (path) => {
     const fileFindings = await checkFiles(path, bar);
     const contents = await checkContents(path, bar);
     const contentFindings = contents.findings.map(({ what, ...rest }) => ({
       ...rest,
-      what: what.replaceAll(path, data),
+      what: what.replaceAll(path, dataDir),
     }));
     return { findings: [...fileFindings, ...contentFindings], verified: contents.verified };
   })
     .catch((error: unknown) => {
       if (!(error instanceof DiskError) || error.code !== 'locked') throw error;
       throw new CommandError(
-        `A node runs on ${data}. To compare the running nodes, use \`quorate verify --url http://HOST:4318\`. To check the files of this one, stop it first.`,
+        `A node runs on ${dataDir}. To compare the running nodes, use \`quorate verify --url http://HOST:4318\`. To check the files of this one, stop it first.`,
       );
     })
     .finally(() => bar.clear());
-  if (json) process.stdout.write(`${JSON.stringify({ sound: findings.length === 0, data, ...verified, findings })}\n`);
-  else process.stdout.write(`${formatReport(data, findings, verified)}\n`);
+  if (json)
+    process.stdout.write(`${JSON.stringify({ sound: findings.length === 0, data: dataDir, ...summary, findings })}\n`);
+  else process.stdout.write(`${formatReport(dataDir, findings, summary)}\n`);
   if (findings.length > 0) process.exitCode = 1;
 }
 
@@ -84,10 +85,10 @@ async function verifyData(data: string, json: boolean): Promise<void> {
 async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
   for (const store of ['log', 'index', localStores.log]) {
-    const total = await measureLevelStore(`${path}/${store}`);
-    let done = 0;
-    const read = (bytes: number): void => bar.show(`files of the ${store}`, (done += bytes), total);
-    const faults = await checkLevelFiles(`${path}/${store}`, { read });
+    const totalBytes = await measureLevelStore(`${path}/${store}`);
+    let checkedBytes = 0;
+    const onRead = (bytes: number): void => bar.show(`files of the ${store}`, (checkedBytes += bytes), totalBytes);
+    const faults = await checkLevelFiles(`${path}/${store}`, { read: onRead });
     findings.push(...faults.map(({ file, what }): Finding => ({ part: 'files', where: `${store}/${file}`, what })));
   }
   return findings;
@@ -99,7 +100,7 @@ async function checkContents(
   bar: ProgressBar,
 ): Promise<{ findings: Finding[]; verified: VerifiedDirectory | null }> {
   const findings: Finding[] = [];
-  let verified: VerifiedDirectory | null = null;
+  let summary: VerifiedDirectory | null = null;
   let failure: string | null = null;
   const child = fork(verifyWorker, [path], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -110,18 +111,18 @@ async function checkContents(
     if (message.kind === 'finding') findings.push(message.finding);
     else if (message.kind === 'progress') bar.show('entries', message.index, message.last);
     else if (message.kind === 'failed') failure = message.error;
-    else ({ verified } = message);
+    else ({ verified: summary } = message);
   });
   const exitStatus = await new Promise<string>((resolve) => {
     child.once('close', (code, signal) => resolve(signal ?? `exit code ${code}`));
   });
   if (failure !== null) throw new Error(failure);
-  if (verified === null) {
+  if (summary === null) {
     const assertion = /Assertion.*failed/.exec(stderr)?.[0] ?? stderr.trim().split('\n').at(-1) ?? '';
-    const what = `reading it crashes LevelDB (${exitStatus}: ${assertion}), so the data after it was not checked`;
-    findings.push({ part: 'files', where: 'a damaged table', what });
+    const description = `reading it crashes LevelDB (${exitStatus}: ${assertion}), so the data after it was not checked`;
+    findings.push({ part: 'files', where: 'a damaged table', what: description });
   }
-  return { findings, verified };
+  return { findings, verified: summary };
 }
 
 function formatDeletionStatus({ deletedTraces, uncleanBlocks, lacksDeletions }: VerifiedDirectory): string {
@@ -134,25 +135,25 @@ function formatDeletionStatus({ deletedTraces, uncleanBlocks, lacksDeletions }: 
     : `\n${uncleanBlocks} blocks still have spans of the ${traces}. The node removes them when it runs.`;
 }
 
-const repairAdvice =
+const repairHint =
   'Start this node while the other nodes run: it repairs damage with their help, or says what else to do. Nothing was changed.';
 
-function formatReport(data: string, findings: readonly Finding[], verified: VerifiedDirectory | null): string {
+function formatReport(dataDir: string, findings: readonly Finding[], summary: VerifiedDirectory | null): string {
   const extent =
-    verified === null
-      ? `${data}: checked in part`
-      : verified.entries === 0
-        ? `${data}: no entries`
-        : `${data}: entries ${verified.firstIndex} to ${verified.lastIndex}, ${verified.blocks} blocks, ` +
-          `${verified.bytes} bytes; index up to ${verified.indexedTo}`;
-  const localBlocks = verified?.ownBlocks ?? 0;
-  const unreplicated =
-    localBlocks === 0
+    summary === null
+      ? `${dataDir}: checked in part`
+      : summary.entries === 0
+        ? `${dataDir}: no entries`
+        : `${dataDir}: entries ${summary.firstIndex} to ${summary.lastIndex}, ${summary.blocks} blocks, ` +
+          `${summary.bytes} bytes; index up to ${summary.indexedTo}`;
+  const localBlockCount = summary?.ownBlocks ?? 0;
+  const unreplicatedNote =
+    localBlockCount === 0
       ? ''
-      : `\n${localBlocks} blocks of spans may be on this disk alone. The node copies them when it runs.`;
-  const deleted = verified === null ? '' : formatDeletionStatus(verified);
-  if (findings.length === 0) return `${extent}: sound.${unreplicated}${deleted}`;
+      : `\n${localBlockCount} blocks of spans may be on this disk alone. The node copies them when it runs.`;
+  const deletionNote = summary === null ? '' : formatDeletionStatus(summary);
+  if (findings.length === 0) return `${extent}: sound.${unreplicatedNote}${deletionNote}`;
   const rows = findings.map(({ part, where, what }) => [part, where, what]);
   const count = `${findings.length} ${findings.length === 1 ? 'finding' : 'findings'}`;
-  return `${extent}: ${count}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${repairAdvice}`;
+  return `${extent}: ${count}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${repairHint}`;
 }

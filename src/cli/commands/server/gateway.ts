@@ -31,15 +31,15 @@ export const gateway: CommandModule = {
     // Loaded on demand, so that invalid settings are reported without delay.
     const { createLogger } = await import('../../log.ts');
     const log = createLogger({ id: 'gateway', level: config.logLevel });
-    let running: RunningGateway | null = null;
+    let runningGateway: RunningGateway | null = null;
     const hasReloadableFiles = config.auth !== null || config.cells !== null || config.tls !== null;
     const stopSignal = waitForStopSignal(
       'this gateway',
       log,
-      hasReloadableFiles ? () => void running?.reloadFiles() : null,
+      hasReloadableFiles ? () => void runningGateway?.reloadFiles() : null,
     );
     const { startGateway } = await import('../../../gateway.ts');
-    running = await startGateway(config, log);
-    await stopAndExit('this gateway', { running, signal: await stopSignal, log });
+    runningGateway = await startGateway(config, log);
+    await stopAndExit('this gateway', { running: runningGateway, signal: await stopSignal, log });
   },
 };

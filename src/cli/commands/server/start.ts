@@ -26,7 +26,8 @@ export const start: CommandModule = {
         'Run the example on three machines, with --id n1, n2 and n3. `cluster/bootstrap` starts three nodes on this machine.',
       ),
   handler: async (argv) => {
-    // This must be set before anything uses the thread pool, so before src/node.ts is loaded (rule F4).
+    // This must be set before anything uses the thread pool, and therefore before src/node.ts is loaded (rule F4 in
+    // docs/protocol.md).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
     enableAdaptiveHeapTuning();
     const { config, warnings } = readNodeConfig({
@@ -46,22 +47,22 @@ export const start: CommandModule = {
       );
       process.exit(1);
     });
-    let running: RunningNode | null = null;
+    let runningNode: RunningNode | null = null;
     const hasReloadableFiles = [config.auth, config.audit, config.tls, config.peerTls].some((files) => files !== null);
     const stopSignal = waitForStopSignal(
       'this node',
       log,
-      hasReloadableFiles ? () => void running?.reloadFiles() : null,
+      hasReloadableFiles ? () => void runningNode?.reloadFiles() : null,
     );
-    const stopping = new AbortController();
-    void stopSignal.then(() => stopping.abort());
+    const stopController = new AbortController();
+    void stopSignal.then(() => stopController.abort());
     const { startNode } = await import('../../../node.ts');
-    const node = await startNode(config, log, stopping.signal).catch((error: unknown) => {
-      if (error !== stopping.signal.reason) throw error;
+    const node = await startNode(config, log, stopController.signal).catch((error: unknown) => {
+      if (error !== stopController.signal.reason) throw error;
       log.info('this node was told to stop before it had started, and has stopped');
       process.exit(0);
     });
-    running = node;
+    runningNode = node;
     void stopSignal.then((signal) => stopAndExit('this node', { running: node, signal, log }));
     void node.failed.then((error) => {
       log.fatal(error, 'this node stopped, because it could not go on safely: its error says why, and what to do');

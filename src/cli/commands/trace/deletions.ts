@@ -16,8 +16,8 @@ export const pluralize = (number: number, noun: string): string =>
   `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;
 
 /** Returns a phrase such as `312 traces with 4,870 spans`. */
-export const formatTraceCount = (traces: number, spans: number | null = null): string =>
-  `${pluralize(traces, 'trace')}${spans === null ? '' : ` with ${pluralize(spans, 'span')}`}`;
+export const formatTraceCount = (traceCount: number, spanCount: number | null = null): string =>
+  `${pluralize(traceCount, 'trace')}${spanCount === null ? '' : ` with ${pluralize(spanCount, 'span')}`}`;
 
 export const deletions = defineCommand({
   command: 'deletions [number]',
@@ -35,8 +35,8 @@ export const deletions = defineCommand({
         `${JSON.stringify(number)} is not the number of a deletion. \`quorate deletions\` lists them.`,
       );
     const path = `/api/v1/deletions${number === null ? '' : `/${number}`}`;
-    const notFound = `There is no deletion ${number}. \`quorate deletions\` lists them.`;
-    const response = (await fetchJson(url, path, { notFound })) as
+    const notFoundMessage = `There is no deletion ${number}. \`quorate deletions\` lists them.`;
+    const response = (await fetchJson(url, path, { notFound: notFoundMessage })) as
       | Deletion
       | { readonly deletions: readonly Deletion[] };
     const text = 'deletions' in response ? formatDeletionList(response.deletions) : formatDeletion(response);
@@ -83,6 +83,10 @@ function formatDeletion(deletion: Deletion): string {
   ].join('\n');
 }
 
+/**
+ * Keyed by the purge state in the API response: `clean` is purged, `cleaning` is in progress, and `away` is
+ * unreachable.
+ */
 const stateFormatters = {
   clean: (since: string) => `clean${since}`,
   cleaning: () => 'still being cleaned',
@@ -99,9 +103,9 @@ function groupByPurgeState(nodes: readonly NodePurgeStatus[]): [names: string, t
   return [...idsByText].map(([text, ids]) => [ids.join(', '), text]);
 }
 
-function formatArchivePurge({ files, left, sinceMs, failure }: ArchivePurgeStatus): string {
+function formatArchivePurge({ files, left: remainingFileCount, sinceMs, failure }: ArchivePurgeStatus): string {
   const failureNote = failure === null ? '' : `. The last try failed, and is repeated: ${sanitize(failure)}`;
-  if (left > 0) return `${pluralize(left, 'file')} still to be written again${failureNote}`;
+  if (remainingFileCount > 0) return `${pluralize(remainingFileCount, 'file')} still to be written again${failureNote}`;
   return sinceMs === null
     ? `still being cleaned${failureNote}`
     : `${files === 0 ? '' : `${pluralize(files, 'file')}, `}clean since ${formatShortTime(sinceMs)}`;

@@ -38,9 +38,12 @@ export class SearchTable {
   constructor(options: SearchTableOptions) {
     this.#options = options;
     this.#paint = createPainter(options.color);
-    const available = options.width - getDisplayWidth(this.#padCells('', '', '', '', '', '').join('  ')) - 2;
-    this.#rootWidth = available < minDetailColumns ? Math.max(minRootColumns, available) : Math.floor(available * 0.6);
-    this.#servicesWidth = Math.max(0, available - this.#rootWidth - 2);
+    const availableColumns = options.width - getDisplayWidth(this.#padCells('', '', '', '', '', '').join('  ')) - 2;
+    this.#rootWidth =
+      availableColumns < minDetailColumns
+        ? Math.max(minRootColumns, availableColumns)
+        : Math.floor(availableColumns * 0.6);
+    this.#servicesWidth = Math.max(0, availableColumns - this.#rootWidth - 2);
   }
 
   renderHeader(): string {
@@ -49,13 +52,13 @@ export class SearchTable {
     return this.#paint('dim', cells.join('  '));
   }
 
-  renderRow(number: number, trace: TraceOverview): string {
+  renderRow(rowNumber: number, trace: TraceOverview): string {
     const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
     const startMs = Number(BigInt(startNs) / nsPerMs);
     const time = formatLocalTime(startMs);
     const { isCompact } = this.#options;
     const cells = this.#padCells(
-      String(number),
+      String(rowNumber),
       isCompact ? time.slice(11) : time,
       isCompact ? abbreviateTraceId(traceId) : traceId,
       formatDuration(BigInt(durationNs)),
@@ -108,7 +111,7 @@ export interface Histogram {
   readonly stepMs: number;
   readonly counts: readonly number[];
   readonly errors: readonly number[];
-  /** Spans that started before this time, in nanoseconds, were not counted. Null if all were. */
+  /** Spans that started before this time, in nanoseconds, were not counted. Null if the whole range was counted. */
   readonly searchedTo: string | null;
 }
 
@@ -118,21 +121,24 @@ const maxHistogramColumns = 60;
 export function renderHistogram(histogram: Histogram, { width, color }: SearchTableOptions): string | null {
   const { stepMs, searchedTo } = histogram;
   const searchedToMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / nsPerMs);
-  const first = Math.max(0, Math.floor((searchedToMs - histogram.fromMs) / stepMs));
-  const counts = histogram.counts.slice(first);
+  const firstStep = Math.max(0, Math.floor((searchedToMs - histogram.fromMs) / stepMs));
+  const counts = histogram.counts.slice(firstStep);
   const total = sumNumbers(counts);
   if (total === 0) return null;
-  const errors = histogram.errors.slice(first);
-  const fromMs = histogram.fromMs + first * stepMs;
-  const [from, to] = [formatShortTime(fromMs), formatShortTime(fromMs + counts.length * stepMs)];
+  const errors = histogram.errors.slice(firstStep);
+  const fromMs = histogram.fromMs + firstStep * stepMs;
+  const [fromLabel, toLabel] = [formatShortTime(fromMs), formatShortTime(fromMs + counts.length * stepMs)];
   const summary = [formatNonzeroCount(total, 'span'), formatNonzeroCount(sumNumbers(errors), 'error')]
     .filter((part) => part !== '')
     .join(', ');
-  const columns = Math.max(8, Math.min(maxHistogramColumns, width - from.length - to.length - summary.length - 4));
-  const failed = downsample(errors, columns);
+  const columns = Math.max(
+    8,
+    Math.min(maxHistogramColumns, width - fromLabel.length - toLabel.length - summary.length - 4),
+  );
+  const errorsPerColumn = downsample(errors, columns);
   const paint = createPainter(color);
   const bars = [...renderSparkline(downsample(counts, columns))].map((bar, index) =>
-    (failed[index] ?? 0) > 0 ? paint('red', bar) : bar,
+    (errorsPerColumn[index] ?? 0) > 0 ? paint('red', bar) : bar,
   );
-  return `${from} ${bars.join('')} ${to}  ${summary}`;
+  return `${fromLabel} ${bars.join('')} ${toLabel}  ${summary}`;
 }

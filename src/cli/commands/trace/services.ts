@@ -1,6 +1,6 @@
 /** `quorate services`: shows the rate, errors and duration (RED metrics) of each service or operation. */
 import { servicesSettings } from '../../../config/command-flags.ts';
-import { formatAge } from '../../../config/flag-values.ts';
+import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import {
   type DurationHistogram,
@@ -31,8 +31,9 @@ interface CallRates {
   readonly series: readonly Series[];
   /** Set if there are more names than the node tracks. */
   readonly more?: true;
-  /** Nodes older than 0.4.0 omit this field and the next. */
+  /** How accurate the counts are. Nodes older than 0.4.0 omit this field and the next. */
   readonly counted?: CountAccuracy;
+  /** Spans that started before this time, in Unix milliseconds, are not counted yet. */
   readonly summarisedFrom?: number | null;
 }
 interface Series {
@@ -52,7 +53,7 @@ interface Series {
 }
 
 /** The width of a row, excluding the name and the sparkline. */
-const figureColumns = 48;
+const statisticsWidth = 48;
 const minNameColumns = 15;
 
 export const services = defineCommand({
@@ -82,7 +83,7 @@ export const services = defineCommand({
       await printAll([formatJsonLine(output)]);
     } else if (rows.length === 0) {
       const subject = name === null ? 'No service' : `No operation of ${sanitize(name)}`;
-      const period = `in the last ${formatAge(lastMs)}`;
+      const period = `in the last ${formatDurationFlag(lastMs)}`;
       await printAll([
         more === true
           ? `The node did not count the calls of each name ${period}, because their names were very long, or too many. \`quorate trace search\` finds them.\n`
@@ -134,7 +135,7 @@ function summarizeSeries({ name, kind, calls, errors, durations, fineDurations }
 }
 
 function renderRows(rows: readonly Summary[], title: string): string {
-  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, figureColumns });
+  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, statisticsWidth });
   const names = rows.map(({ name }) => name);
   /** Appends the span kind if an operation has several kinds. */
   const formatName = ({ name, kind }: Summary): string => {
@@ -143,8 +144,8 @@ function renderRows(rows: readonly Summary[], title: string): string {
   };
   return formatTable(
     [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(hasSparkline ? [sparklineTitle] : [])],
-    rows.map(({ calls, errors, callsPerSecond, p50Ns, p95Ns, p99Ns, overTime }, row) => [
-      truncateToWidth(formatName(rows[row] as Summary), nameColumns),
+    rows.map(({ calls, errors, callsPerSecond, p50Ns, p95Ns, p99Ns, overTime }, rowIndex) => [
+      truncateToWidth(formatName(rows[rowIndex] as Summary), nameColumns),
       formatRate(callsPerSecond),
       formatErrorRate(errors, calls),
       ...[p50Ns, p95Ns, p99Ns].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),

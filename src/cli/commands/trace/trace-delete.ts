@@ -53,9 +53,9 @@ export const traceDelete = defineCommand({
       );
     const { url, ticket } = settings;
     // Only a server older than 0.7.0 responds with 404.
-    const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
-    const result = (await fetchJson(url, path, { body, notFound, idleTimeoutMs })) as DeletionResult;
+    const result = (await fetchJson(url, path, { body, notFound: notFoundMessage, idleTimeoutMs })) as DeletionResult;
     // Without an archive, the tombstone of an older server covers the whole cluster as well.
     const { complete, gaps } = summarizeGaps(result.archive === null ? (result.gaps ?? []) : readGaps(result));
     if (result.spans > 0) printResult(result, complete);
@@ -86,7 +86,10 @@ async function deleteWhere(where: string, settings: DeleteSettings): Promise<voi
   }
   process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(preview)}\n`);
   printGaps(searchGaps);
-  if (isEmpty || (confirm === null && !(await isConfirmed(traces === 0 ? (unfinished?.confirm ?? 0) : traces)))) {
+  if (
+    isEmpty ||
+    (confirm === null && !(await promptForConfirmation(traces === 0 ? (unfinished?.confirm ?? 0) : traces)))
+  ) {
     requireComplete(searchGaps);
     return;
   }
@@ -99,12 +102,12 @@ async function deleteWhere(where: string, settings: DeleteSettings): Promise<voi
   requireComplete(gaps);
 }
 
-async function isConfirmed(traces: number): Promise<boolean> {
+async function promptForConfirmation(traceCount: number): Promise<boolean> {
   if (!process.stdin.isTTY || !process.stdout.isTTY) {
-    process.stdout.write(`Nothing was deleted. Add --confirm ${traces} to delete them.\n`);
+    process.stdout.write(`Nothing was deleted. Add --confirm ${traceCount} to delete them.\n`);
     return false;
   }
-  if ((await promptUser(`Type ${traces} to go on: `)) === String(traces)) return true;
+  if ((await promptUser(`Type ${traceCount} to go on: `)) === String(traceCount)) return true;
   process.stdout.write('Nothing was deleted.\n');
   return false;
 }
@@ -115,23 +118,23 @@ async function findMatches(
   { url, from, to }: DeleteSettings,
   traceIds: TraceIdList,
 ): Promise<DeletionPreview> {
-  const progress = new ProgressBar();
+  const bar = new ProgressBar();
   const body = { where, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
   try {
     for await (const line of fetchLines(url, `${path}/found`, { body, idleTimeoutMs })) {
-      const part = line as DeletionPreviewChunk | DeletionPreview;
-      if (!('traceIds' in part)) return part;
-      traceIds.add(part.traceIds);
+      const chunk = line as DeletionPreviewChunk | DeletionPreview;
+      if (!('traceIds' in chunk)) return chunk;
+      traceIds.add(chunk.traceIds);
       if (traceIds.size > limits.deletionTracesMax)
         throw new CommandError(
           `More than ${limits.deletionTracesMax} traces match. Delete them in several parts, by --from and --to.`,
         );
       const searchedRange =
-        part.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(part.searchedTo) / 1e6)}`;
-      progress.showStatus(`${formatTraceCount(traceIds.size)}${searchedRange}`);
+        chunk.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(chunk.searchedTo) / 1e6)}`;
+      bar.showStatus(`${formatTraceCount(traceIds.size)}${searchedRange}`);
     }
   } finally {
-    progress.clear();
+    bar.clear();
   }
   throw createTruncatedResponseError(url);
 }
@@ -164,9 +167,9 @@ function printResult({ deletion, cell, traces, spans }: DeletionResult, isComple
   const pronoun = traces === 1 ? 'it' : 'them';
   const unreadableNote = isComplete ? ` Nobody can read ${pronoun} any more.` : '';
   // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
-  const status = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}`;
+  const statusCommand = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}`;
   process.stdout.write(
-    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted.${unreadableNote} \`${status}\` says which disks still have ${pronoun}.\n`,
+    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted.${unreadableNote} \`${statusCommand}\` says which disks still have ${pronoun}.\n`,
   );
 }
 

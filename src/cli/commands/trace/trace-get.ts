@@ -11,7 +11,7 @@ import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/keywords.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
+import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitize, shouldUseColor } from '../../output/terminal-text.ts';
@@ -57,7 +57,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   });
   const message =
     skippedFiles.length > 0
-      ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${repairAdvice}`
+      ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
       : missing && incompleteMessages[missing];
   if (missing === 'archive') process.exitCode = 1;
   if (format === 'json') {
@@ -83,25 +83,25 @@ async function compareWithBaseline(url: string, trace: Uint8Array, consistency: 
   if (root === null) return null;
   const { name, kind, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = root;
   const service = root.resource.serviceName;
-  const operation = {
+  const operationFilter = {
     kind: 'and',
     of: [
       { kind: 'service', test: { kind: 'equals', text: service } },
       { kind: 'operation', test: { kind: 'equals', text: name } },
     ],
   } as const;
-  const q = formatQuery({ traces: { kind: 'some', spans: operation }, lastMs: null });
+  const q = formatQuery({ traces: { kind: 'some', spans: operationFilter }, lastMs: null });
   const path = `/api/v1/usual${formatQueryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
   try {
     const response = await fetchJson(url, path, { signal: AbortSignal.timeout(baselineTimeoutMs) });
     const { operations } = response as { readonly operations: readonly OperationBaseline[] };
     const baseline = operations.find((candidate) => candidate.kind === spanKinds[kind] && candidate.to === '');
     if (baseline === undefined || baseline.calls < minBaselineCalls) return null;
-    const slower = formatPercentileRank(
+    const percentileRank = formatPercentileRank(
       countShorterThan(baseline.fineDurations, Number(endNs - startNs)),
       baseline.calls,
     );
-    return `${sanitize(`${service} ${name}`)} was ${slower}.`;
+    return `${sanitize(`${service} ${name}`)} was ${percentileRank}.`;
   } catch {
     // Nodes older than 0.4.0 lack this route.
     return null;

@@ -14,63 +14,67 @@ import { formatNonzeroCount } from './trace-tree.ts';
 
 /** The maximum number of groups that a node returns. */
 const maxGroups = 1_000;
-const defaultGroups = 100;
+const defaultGroupLimit = 100;
 /** The width of a row, excluding the value and the sparkline. */
-const figureColumns = 53;
+const statisticsWidth = 53;
 const minNameColumns = 10;
 
 /** Appended when the node has not yet counted the whole time range. */
 export const incompleteCountsHint = ' Older spans are not counted yet: try a shorter time.';
 
 /** Returns a percentage such as `1.0 %`. A nonzero rate is never rounded to zero. */
-export function formatErrorRate(failed: number, total: number): string {
-  const percent = (100 * failed) / total;
-  return failed === 0 ? '-' : percent < 0.1 ? '<0.1 %' : `${percent.toFixed(1)} %`;
+export function formatErrorRate(errorCount: number, total: number): string {
+  const percent = (100 * errorCount) / total;
+  return errorCount === 0 ? '-' : percent < 0.1 ? '<0.1 %' : `${percent.toFixed(1)} %`;
 }
 
 type GroupSettings = Pick<ResolvedSettings<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
 
-export async function showGroups(by: string, parameters: SearchParameters, settings: GroupSettings): Promise<void> {
+export async function showGroups(
+  groupKey: string,
+  parameters: SearchParameters,
+  settings: GroupSettings,
+): Promise<void> {
   const { url, sort, json, limit } = settings;
-  const requestedLimit = String(Math.min(maxGroups, Math.max(defaultGroups, limit)));
-  const path = `/api/v1/groups${formatQueryString({ ...parameters, by, limit: requestedLimit })}`;
+  const requestedLimit = String(Math.min(maxGroups, Math.max(defaultGroupLimit, limit)));
+  const path = `/api/v1/groups${formatQueryString({ ...parameters, by: groupKey, limit: requestedLimit })}`;
   const response = (await fetchJson(url, path)) as GroupsResponse;
-  const { groups, others, without } = response;
-  const shown = groups.toSorted(groupOrders[sort]).slice(0, limit);
+  const { groups, others: overflowGroup, without: unsetGroup } = response;
+  const shownGroups = groups.toSorted(groupOrders[sort]).slice(0, limit);
   if (json) {
-    const rest = [
-      { group: 'others', counted: others },
-      { group: 'without', counted: without },
+    const extraGroups = [
+      { group: 'others', counted: overflowGroup },
+      { group: 'without', counted: unsetGroup },
     ].flatMap(({ group, counted }) => (counted === null ? [] : [{ group, value: null, ...counted }]));
     await printAll(
-      [...shown.map((valueGroup) => ({ group: 'value', ...valueGroup })), ...rest]
+      [...shownGroups.map((valueGroup) => ({ group: 'value', ...valueGroup })), ...extraGroups]
         .map(summarizeGroup)
         .map(formatJsonLine),
     );
     return;
   }
   const rows = [
-    ...shown.map((group) => formatRow(sanitize(group.value) || '(empty)', group)),
-    ...(others === null ? [] : [formatRow('(others)', others)]),
-    ...(without === null ? [] : [formatRow('(not set)', without)]),
+    ...shownGroups.map((group) => formatRow(sanitize(group.value) || '(empty)', group)),
+    ...(overflowGroup === null ? [] : [formatRow('(others)', overflowGroup)]),
+    ...(unsetGroup === null ? [] : [formatRow('(not set)', unsetGroup)]),
   ];
   const fromMs = Math.max(response.fromMs, response.summarisedFrom ?? 0);
-  const time = `since ${formatShortTime(fromMs)}`;
+  const sinceText = `since ${formatShortTime(fromMs)}`;
   if (rows.length === 0) {
-    await printAll([`No span matches ${time}. Try a longer time, for example last:1d.\n`]);
+    await printAll([`No span matches ${sinceText}. Try a longer time, for example last:1d.\n`]);
     return;
   }
   const header = [
-    sanitize(by).toUpperCase(),
+    sanitize(groupKey).toUpperCase(),
     'CALLS',
     'ERRORS',
     'P50',
     'P95',
     'LONGEST',
-    ...(computeColumnLayout({ minNameColumns, figureColumns }).hasSparkline ? [sparklineTitle] : []),
+    ...(computeColumnLayout({ minNameColumns, statisticsWidth }).hasSparkline ? [sparklineTitle] : []),
   ];
   await printAll([
-    `${formatTable(header, rows)}\n\n${describeCoverage(response, shown.length)} ${time}.${fromMs > response.fromMs ? incompleteCountsHint : ''}\n`,
+    `${formatTable(header, rows)}\n\n${describeCoverage(response, shownGroups.length)} ${sinceText}.${fromMs > response.fromMs ? incompleteCountsHint : ''}\n`,
   ]);
 }
 
@@ -81,21 +85,21 @@ function summarizeGroup(group: GroupStatistics): object {
 
 function formatRow(title: string, group: GroupStatistics): string[] {
   const { calls, longestNs, p50Ns, p95Ns } = group;
-  const [total, failed] = [sumCalls(group), sumErrors(group)];
-  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, figureColumns });
+  const [total, errorCount] = [sumCalls(group), sumErrors(group)];
+  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, statisticsWidth });
   return [
     truncateToWidth(title, nameColumns),
     String(total),
-    formatErrorRate(failed, total),
+    formatErrorRate(errorCount, total),
     ...[p50Ns, p95Ns, longestNs].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
     ...(hasSparkline ? [renderSparkline(downsample(calls, sparklineTitle.length))] : []),
   ];
 }
 
 /** Returns a phrase such as `20 of 34 values, estimated from 12 % of the spans,`. */
-function describeCoverage({ groups, counted, more }: GroupsResponse, shown: number): string {
+function describeCoverage({ groups, counted, more }: GroupsResponse, shownCount: number): string {
   if (groups.length === 0) return 'No matching span has this key';
-  const values = `${shown === groups.length ? '' : `${shown} of `}${formatNonzeroCount(groups.length, 'value')}`;
+  const values = `${shownCount === groups.length ? '' : `${shownCount} of `}${formatNonzeroCount(groups.length, 'value')}`;
   const accuracy = formatCountAccuracy(counted);
   return `${values}${more === true ? ', some with more spans than were counted,' : ''}${accuracy === '' ? '' : `, ${accuracy},`}`;
 }

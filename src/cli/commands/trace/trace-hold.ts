@@ -24,8 +24,8 @@ export const traceHold = defineCommand({
   settings: holdSettings,
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
-    const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
-    const holds = await requestHolds(url, path, { body: { traceId, ticket }, notFound });
+    const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    const holds = await requestHolds(url, path, { body: { traceId, ticket }, notFound: notFoundMessage });
     process.stdout.write(`Trace ${traceId} is held for ${formatTickets(holds)}.\n`);
   },
 });

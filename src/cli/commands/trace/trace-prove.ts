@@ -4,13 +4,14 @@ import { connectionSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { pluralize } from './deletions.ts';
-import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
+import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitize } from '../../output/terminal-text.ts';
 
 interface ProofResponse {
   readonly proof: string | null;
+  /** The number of spans of the trace that the proof does not cover. */
   readonly unproven: number;
   readonly provableFromMs: number | null;
   /** Archive files that could not be read, and may contain more spans. */
@@ -29,11 +30,14 @@ export const traceProve = defineCommand({
     const argument = String(argv['trace-id']);
     const traceId = extractTraceId(argument);
     if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}.`);
-    const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
-    const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, { notFound })) as ProofResponse;
+    const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, {
+      notFound: notFoundMessage,
+    })) as ProofResponse;
     const { proof, unproven, provableFromMs, skippedFiles = [], cells = [] } = response;
-    const pending = cells.filter((cellResult) => cellResult.unproven > 0).map(({ cell }) => sanitize(cell));
-    const location = pending.length === 0 ? '' : ` in ${pending.length === 1 ? 'cell' : 'cells'} ${pending.join(', ')}`;
+    const pendingCells = cells.filter((cellResult) => cellResult.unproven > 0).map(({ cell }) => sanitize(cell));
+    const location =
+      pendingCells.length === 0 ? '' : ` in ${pendingCells.length === 1 ? 'cell' : 'cells'} ${pendingCells.join(', ')}`;
     const reason =
       provableFromMs === null
         ? 'cannot be proven: that needs nodes with --archive and --archive-proofs when spans are stored.'
@@ -41,7 +45,7 @@ export const traceProve = defineCommand({
     if (proof !== null) await printAll([proof]);
     if (skippedFiles.length > 0)
       throw new CommandError(
-        `Spans of this trace may be missing from the proof: ${sanitize(describeFaults(skippedFiles))}. ${repairAdvice}`,
+        `Spans of this trace may be missing from the proof: ${sanitize(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
       );
     if (proof === null) throw new CommandError(`Trace ${traceId} ${reason}`);
     if (unproven > 0) process.stderr.write(`${pluralize(unproven, 'more span')} of this trace${location} ${reason}\n`);

@@ -5,7 +5,7 @@ import { type ResolvedSettings, searchSettings } from '../../../config/command-f
 import { ConfigError } from '../../../config/settings.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
-import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
+import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -20,7 +20,12 @@ import {
 import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
 import { showGroups } from './trace-groups.ts';
 import { showTrace } from './trace-get.ts';
-import { fetchArchiveExtent, formatQueryString, type SearchParameters, TracePages } from '../../client/trace-pages.ts';
+import {
+  fetchArchiveScanEstimate,
+  formatQueryString,
+  type SearchParameters,
+  TracePages,
+} from '../../client/trace-pages.ts';
 import { formatNonzeroCount } from './trace-tree.ts';
 
 /** How long the first row waits for the histogram, which is printed above it. */
@@ -57,23 +62,23 @@ export const traceSearch = defineCommand({
     if (settings.sort !== 'calls')
       throw new ConfigError('--sort orders the rows of --by. Add --by KEY, for example --by service.');
     if (archive)
-      await printArchiveExtent(settings.url, { q: query, from, to }).catch((error: unknown) =>
+      await printArchiveScanEstimate(settings.url, { q: query, from, to }).catch((error: unknown) =>
         reportQueryError(query, error),
       );
     const pages = new TracePages(settings.url, parameters);
-    const progress = new ProgressBar();
+    const bar = new ProgressBar();
     process.once('SIGINT', () => {
-      progress.clear();
+      bar.clear();
       process.kill(process.pid, 'SIGINT');
     });
     try {
-      await (settings.json ? printJson(pages, settings, progress) : browse(pages, { settings, parameters, progress }));
+      await (settings.json ? printJson(pages, settings, bar) : browse(pages, { settings, parameters, progress: bar }));
     } catch (error) {
-      progress.clear();
+      bar.clear();
       reportQueryError(query, error);
     }
     if (pages.skippedFiles.length > 0)
-      throw new CommandError(`The result is incomplete: ${describeFaults(pages.skippedFiles)}. ${repairAdvice}`);
+      throw new CommandError(`The result is incomplete: ${describeFaults(pages.skippedFiles)}. ${archiveRepairHint}`);
   },
 });
 
@@ -83,33 +88,31 @@ const formatSize = (bytes: number): string =>
   bytes < 1e9 ? `${Math.ceil(bytes / 1e6)} MB` : `${(bytes / 1e9).toFixed(1)} GB`;
 
 /** Reports how much will be read, so that the user can still cancel. */
-async function printArchiveExtent(url: string, parameters: SearchParameters): Promise<void> {
-  const { hasArchive, files, bytes } = await fetchArchiveExtent(url, parameters);
+async function printArchiveScanEstimate(url: string, parameters: SearchParameters): Promise<void> {
+  const { hasArchive, files: fileCount, bytes } = await fetchArchiveScanEstimate(url, parameters);
   if (!hasArchive) throw new CommandError('This cluster has no archive. Search without --archive.');
   const extent =
-    files === 0 ? 'no file to read' : `${formatNonzeroCount(files, 'file')}, at most ${formatSize(bytes)} to read`;
+    fileCount === 0
+      ? 'no file to read'
+      : `${formatNonzeroCount(fileCount, 'file')}, at most ${formatSize(bytes)} to read`;
   process.stderr.write(`The archive has ${extent}.\n`);
 }
 
 /** Yields the next traces, and shows a status line on stderr while the search continues without results. */
-async function* fetchWithProgress(
-  pages: TracePages,
-  limit: number,
-  progress: ProgressBar,
-): AsyncGenerator<TraceOverview> {
+async function* fetchWithProgress(pages: TracePages, limit: number, bar: ProgressBar): AsyncGenerator<TraceOverview> {
   const onContinue = (): void => {
-    if (pages.searchedToMs !== null) progress.showStatus(`searched back to ${formatShortTime(pages.searchedToMs)}`);
+    if (pages.searchedToMs !== null) bar.showStatus(`searched back to ${formatShortTime(pages.searchedToMs)}`);
   };
   for await (const trace of pages.fetchNext(limit, onContinue)) {
-    progress.clear();
+    bar.clear();
     yield trace;
   }
-  progress.clear();
+  bar.clear();
 }
 
-async function printJson(pages: TracePages, { limit }: SearchSettings, progress: ProgressBar): Promise<void> {
+async function printJson(pages: TracePages, { limit }: SearchSettings, bar: ProgressBar): Promise<void> {
   const generateLines = async function* (): AsyncGenerator<string> {
-    for await (const trace of fetchWithProgress(pages, limit, progress)) yield formatJsonLine(trace);
+    for await (const trace of fetchWithProgress(pages, limit, bar)) yield formatJsonLine(trace);
   };
   // Written to stderr, because programs parse stdout.
   if (
@@ -126,7 +129,7 @@ interface BrowseOptions {
 }
 
 /** Prints a page. On a terminal, then prompts for a trace to open or for the next page, until the user quits. */
-async function browse(pages: TracePages, { settings, parameters, progress }: BrowseOptions): Promise<void> {
+async function browse(pages: TracePages, { settings, parameters, progress: bar }: BrowseOptions): Promise<void> {
   const { url, limit, consistency } = settings;
   const width = process.stdout.columns ?? defaultTableWidth;
   const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
@@ -140,7 +143,7 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
 
   const renderPage = async function* (): AsyncGenerator<string> {
     let isFirst = true;
-    for await (const trace of fetchWithProgress(pages, limit, progress)) {
+    for await (const trace of fetchWithProgress(pages, limit, bar)) {
       if (isFirst) {
         const timer = setTimeout(() => controller.abort(), histogramTimeoutMs);
         const line = traces.length === 0 ? await histogram : null;
@@ -164,9 +167,9 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
     const input = await promptUser(
       pages.hasMore ? 'Number: open the trace. Enter: more traces. q: end. ' : 'Number: open the trace. Enter: end. ',
     );
-    const wantsMore = input === '' || input === 'm';
-    if (input === null || input === 'q' || (wantsMore && !pages.hasMore)) return;
-    if (wantsMore) {
+    const isNextPageRequested = input === '' || input === 'm';
+    if (input === null || input === 'q' || (isNextPageRequested && !pages.hasMore)) return;
+    if (isNextPageRequested) {
       await printAll(renderPage());
       continue;
     }
@@ -202,10 +205,10 @@ const olderTracesMessages = {
 const moreHint = ' To go on, use --all or a higher --limit.';
 
 function describeEmptyResult({ q, from, to }: SearchParameters): string {
-  const range = from === null && to === null ? '' : ', or a longer time';
+  const rangeHint = from === null && to === null ? '' : ', or a longer time';
   return q === ''
-    ? `No trace was found. Try ${range === '' ? '`quorate cluster status`, to see if the cluster works' : 'a longer time'}.`
-    : `No trace matches. Try fewer words${range}; \`quorate services\` lists the names of all services.`;
+    ? `No trace was found. Try ${rangeHint === '' ? '`quorate cluster status`, to see if the cluster works' : 'a longer time'}.`
+    : `No trace matches. Try fewer words${rangeHint}; \`quorate services\` lists the names of all services.`;
 }
 
 /** Returns the rendered histogram, or null if the request fails or is too slow. The table does not depend on it. */

@@ -25,7 +25,17 @@ const maxIndentDepth = 24;
 
 type TreeSpan = Readonly<ReturnType<typeof toTreeSpan>>;
 
-function toTreeSpan({ resource, traceId, spanId, parentSpanId, name, status, events, links, ...times }: DecodedSpan) {
+function toTreeSpan({
+  resource,
+  traceId,
+  spanId,
+  parentSpanId,
+  name,
+  status,
+  events,
+  links,
+  ...otherFields
+}: DecodedSpan) {
   const isError = status.code === statusCode.error;
   const exception = events.find((event) => event.name === 'exception');
   const message = status.message || getStringAttribute(exception?.attributes ?? [], 'exception.message');
@@ -36,8 +46,8 @@ function toTreeSpan({ resource, traceId, spanId, parentSpanId, name, status, eve
     // Some SDKs set the parent ID of a root span to all zeros, or to its own ID.
     parentSpanId: /^0*$/.test(parentSpanId) || parentSpanId === spanId ? '' : parentSpanId,
     name,
-    startNs: times.startTimeUnixNano,
-    endNs: times.endTimeUnixNano,
+    startNs: otherFields.startTimeUnixNano,
+    endNs: otherFields.endTimeUnixNano,
     isError,
     errorMessage: isError ? (message ?? '') : '',
     events: events.length,
@@ -74,25 +84,26 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
     const text = truncateToWidth(label, labelColumns);
     const nameOffset = branch.length + sanitize(span.service).length;
     const name = text.slice(nameOffset);
-    const painted =
+    const coloredLabel =
       paint('dim', text.slice(0, branch.length)) +
       paint(hue, text.slice(branch.length, nameOffset)) +
       (span.isError ? paint('red', name) : name);
     const pad = ' '.repeat(Math.max(0, labelColumns - getDisplayWidth(text)));
-    const line = `${painted}${pad}  ${(span.endNs === 0n ? 'open' : formatDuration(span.endNs - span.startNs)).padStart(durationColumns)}`;
+    const line = `${coloredLabel}${pad}  ${(span.endNs === 0n ? 'open' : formatDuration(span.endNs - span.startNs)).padStart(durationColumns)}`;
     const { offset, bar } = layOutBar(span, startNs, endNs, Math.max(1, barColumns));
-    const drawn = barColumns < minBarColumns ? '' : `  ${' '.repeat(offset)}${paint(span.isError ? 'red' : hue, bar)}`;
-    if (!span.isError) return [line + drawn];
+    const renderedBar =
+      barColumns < minBarColumns ? '' : `  ${' '.repeat(offset)}${paint(span.isError ? 'red' : hue, bar)}`;
+    if (!span.isError) return [line + renderedBar];
     return [
-      line + drawn,
+      line + renderedBar,
       paint('red', truncateToWidth(`${continuation}✗ ${sanitize(span.errorMessage) || 'error'}`, width)),
     ];
   });
-  const errors = spans.filter(({ isError }) => isError).length;
+  const errorCount = spans.filter(({ isError }) => isError).length;
   const summary = [
     formatNonzeroCount(spans.length, 'span'),
     formatNonzeroCount(services.length, 'service'),
-    formatNonzeroCount(errors, 'error'),
+    formatNonzeroCount(errorCount, 'error'),
   ]
     .filter((part) => part !== '')
     .concat(formatDuration(endNs - startNs), `from ${formatTime(startNs)}`);
@@ -126,21 +137,21 @@ function* layOutTree(spans: readonly TreeSpan[]): Generator<TreeRow> {
   const trunks = [''];
   for (const { span, depth, isLast, hasChildren } of walkTree(spans, ({ startNs }) => startNs)) {
     const trunk = trunks[depth] as string;
-    const inner = depth === 0 || depth > maxIndentDepth ? trunk : trunk + (isLast ? '   ' : '│  ');
-    trunks[depth + 1] = inner;
+    const childTrunk = depth === 0 || depth > maxIndentDepth ? trunk : trunk + (isLast ? '   ' : '│  ');
+    trunks[depth + 1] = childTrunk;
     yield {
       span,
       branch: depth === 0 ? '' : trunk + (isLast ? '└─ ' : '├─ '),
-      continuation: inner + (hasChildren ? '│  ' : ''),
+      continuation: childTrunk + (hasChildren ? '│  ' : ''),
     };
   }
 }
 
 /** Positions a span on the timeline, in columns. The bar is always at least one character long. */
 function layOutBar(span: TreeSpan, startNs: bigint, endNs: bigint, columns: number): { offset: number; bar: string } {
-  const total = Math.max(1, Number(endNs - startNs));
-  const offset = Math.min(columns - 1, Math.floor((Number(span.startNs - startNs) / total) * columns));
-  const length = Math.round((Math.max(0, Number(span.endNs - span.startNs)) / total) * columns);
+  const totalNs = Math.max(1, Number(endNs - startNs));
+  const offset = Math.min(columns - 1, Math.floor((Number(span.startNs - startNs) / totalNs) * columns));
+  const length = Math.round((Math.max(0, Number(span.endNs - span.startNs)) / totalNs) * columns);
   return { offset, bar: length === 0 ? '▏' : '█'.repeat(Math.min(length, columns - offset)) };
 }
 
