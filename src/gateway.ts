@@ -4,10 +4,10 @@ import { openAuth } from './api/auth/auth-files.ts';
 import { ClientWarnings } from './api/http/client-warnings.ts';
 import { deletionRoutes } from './api/deletion/deletion-routes.ts';
 import { JsonCodec } from './api/json/json-codec.ts';
-import { Meters } from './api/metrics/meters.ts';
+import { ServerMetrics } from './api/metrics/server-metrics.ts';
 import { WatchedFile } from './api/watched-file.ts';
 import { createGrpcServer } from './api/otlp/grpc-server.ts';
-import { Intake } from './api/otlp/intake.ts';
+import { IngestPipeline } from './api/otlp/ingest-pipeline.ts';
 import { createHttpServer } from './api/server.ts';
 import type { ServerOptions } from './api/api-options.ts';
 import { createServerOptions, bindServers } from './api/startup/servers.ts';
@@ -52,12 +52,12 @@ export interface RunningGateway {
 /** Rejects with a message for the operator. */
 export async function startGateway(config: GatewayConfig, logger: Logger): Promise<RunningGateway> {
   const { access, limits } = config;
-  const meters = new Meters();
+  const metrics = new ServerMetrics();
   const warnings = new ClientWarnings({ clock, logger });
-  const auth = await openAuth(config, { clock, logger, meters, warnings });
+  const auth = await openAuth(config, { clock, logger, metrics, warnings });
   const { tls, files } = await openCertificates(
     { id: 'gateway', tls: config.tls, peerTls: null },
-    { clock, logger, meters },
+    { clock, logger, metrics },
   );
   const watchedFiles: Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[] = [...files, ...auth.files];
   const executor = openRealExecutor();
@@ -70,7 +70,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   });
   if (config.cells !== null) {
     const load = (text: string): void => cells.reconfigure(parseCellsFile(text));
-    watchedFiles.push(await WatchedFile.open(config.cells, { clock, logger, meters, flag: 'cells', load }));
+    watchedFiles.push(await WatchedFile.open(config.cells, { clock, logger, metrics, flag: 'cells', load }));
   }
   const token = auth.authorizer === null ? null : access.token;
   const store = new ExportSender({
@@ -81,7 +81,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       ? {}
       : {
           resendDetector: new ResendDetector(clock),
-          router: new TraceRouter({ clock, executor, meters, limits, cells }),
+          router: new TraceRouter({ clock, executor, metrics, limits, cells }),
         }),
   });
   const readDeps = createFederationOptions({
@@ -92,14 +92,14 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     lookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new AuditLog({ clock, logger });
-  const intake = new Intake({ store, json, limits, meters, warnings });
+  const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, warnings });
   const common = createServerOptions(config, {
     audit,
     auth,
     clock,
-    intake,
+    ingestPipeline,
     logger,
-    meters,
+    metrics,
     random,
     selfTraces: null,
     tls,
@@ -119,7 +119,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       ...readDeps,
       json,
       logger,
-      meters,
+      metrics,
       getCredentials: ({ principal }) => getUpstreamCredentials(principal, token),
     };
     if (hasMultipleCells) {

@@ -97,7 +97,7 @@ async function startOnPlatform(
   { config, logger, signal }: { config: NodeConfig; logger: Logger; signal: AbortSignal | undefined },
 ): Promise<RunningNode> {
   const resources = await openApiResources(config, platform.clock, logger);
-  const { meters, peerTls, tls, warnings, watchedFiles } = resources;
+  const { metrics, peerTls, tls, warnings, watchedFiles } = resources;
   const self = asNodeId(config.id);
   const transport = new TcpTransport({
     self,
@@ -117,7 +117,7 @@ async function startOnPlatform(
     const status = openedStore?.cluster.replicaStatus;
     return status?.role === 'leader' ? status.term : null;
   };
-  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, meters, getLeaderTerm })] : [];
+  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, metrics, getLeaderTerm })] : [];
   const store = await TraceStore.open({
     consumers,
     platform,

@@ -5,7 +5,7 @@
  */
 import { rmSync } from 'node:fs';
 import { openAuth } from '../../src/api/auth/auth-files.ts';
-import { Meters } from '../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../src/api/metrics/server-metrics.ts';
 import { silentLogger as logger } from '../../src/common/logger.ts';
 import { realClock as clock } from '../../src/platform/real/clock.ts';
 import { IdentityProvider } from '../../test/support/identity-provider.ts';
@@ -29,7 +29,7 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
   const provider = await IdentityProvider.start();
   const files = writeOidcFiles(provider.url, provider.url);
   const warnings = { warn: () => undefined };
-  const { authorizer } = await openAuth(files, { clock, logger, meters: new Meters(), warnings });
+  const { authorizer } = await openAuth(files, { clock, logger, metrics: new ServerMetrics(), warnings });
   if (authorizer === null) throw new Error('there is no door');
   const createRequest = (token: string) => {
     const authorization = `Bearer ${token}`;

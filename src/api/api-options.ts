@@ -11,10 +11,10 @@ import type { AuditLog } from './auth/audit.ts';
 import type { ClientWarnings } from './http/client-warnings.ts';
 import type { Authorizer } from './auth/authorizer.ts';
 import type { ClientTls } from './http/tls.ts';
-import type { Intake } from './otlp/intake.ts';
+import type { IngestPipeline } from './otlp/ingest-pipeline.ts';
 import type { JsonCodec } from './json/json-codec.ts';
 import type { EventLoopMonitor } from './metrics/loop-delay.ts';
-import type { Meters } from './metrics/meters.ts';
+import type { ServerMetrics } from './metrics/server-metrics.ts';
 import type { PriceList } from './prices/prices.ts';
 import type { SelfTraces } from './self-traces/self-traces.ts';
 import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
@@ -25,8 +25,8 @@ export interface ServerOptions {
   readonly audit: AuditLog;
   /** Null if clients connect without TLS. */
   readonly tls: ClientTls | null;
-  readonly intake: Intake;
-  readonly meters: Meters;
+  readonly ingestPipeline: IngestPipeline;
+  readonly metrics: ServerMetrics;
   /** Null if self-tracing is disabled. */
   readonly selfTraces: SelfTraces | null;
   readonly limits: ClientLimits;

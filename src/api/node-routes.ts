@@ -5,7 +5,7 @@ import { clusterRoutes } from './admin/cluster-routes.ts';
 import { healthRoutes } from './admin/health-routes.ts';
 import { holdRoutes } from './admin/hold-routes.ts';
 import { proofRoutes } from './admin/proof-routes.ts';
-import { backupRoutes } from './admin/log-route.ts';
+import { backupRoutes } from './admin/backup-routes.ts';
 import { EventLoopMonitor } from './metrics/loop-delay.ts';
 import { metricsRoutes } from './metrics/metrics-routes.ts';
 import type { ApiOptions, QueryDeps, StatusOptions } from './api-options.ts';
@@ -66,7 +66,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
 /** Registers the routes that only read traces. A gateway also serves these across several cells. */
 export async function registerReadRoutes(
   server: FastifyInstance,
-  options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'meters' | 'prices'> & QueryDeps,
+  options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'metrics' | 'prices'> & QueryDeps,
 ): Promise<void> {
   checkQueryParameters(server);
   const readers = new SpanReaderFactory(options);

@@ -40,7 +40,7 @@ export async function createHttpServer(
   options: ServerOptions,
   registerRoutes: (server: FastifyInstance) => Promise<void>,
 ): Promise<HttpServer> {
-  const { audit, authorizer, limits, logger, meters, selfTraces } = options;
+  const { audit, authorizer, limits, logger, metrics, selfTraces } = options;
   /** Path prefixes by local port. */
   const prefixes = new Map<number | undefined, string>();
   const tracker = new ConnectionTracker(options);
@@ -90,7 +90,7 @@ export async function createHttpServer(
     protocol: 'http',
     maxPerSource: limits.connectionsPerSourceMax,
     maxTotal: options.maxConnections,
-    meters,
+    metrics,
   });
   server.setErrorHandler((error, { is404, headers }, reply) =>
     is404 && hasExportContentType(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
@@ -129,7 +129,7 @@ export async function createHttpServer(
   server.addHook('onRequest', ({ span }, _reply, done) => runInSpan(span, done));
   server.addHook('preValidation', ({ span }, _reply, done) => runInSpan(span, done));
   server.addHook('onResponse', async ({ method, routeOptions }, { elapsedTime, statusCode }) =>
-    meters.recordHttpRequest(elapsedTime, { method, route: routeOptions.url ?? '', status: statusCode }),
+    metrics.recordHttpRequest(elapsedTime, { method, route: routeOptions.url ?? '', status: statusCode }),
   );
   await server.register(otlpHttpRoutes, options);
   await registerRoutes(server);
@@ -165,7 +165,7 @@ function handleClientError(
     return;
   }
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') {
-    options.meters.countRejection({ limit: 'requestTimeoutMs' });
+    options.metrics.countRejection({ limit: 'requestTimeoutMs' });
     // Exporters retry after a 503, but drop their spans after a 408.
     sendRawResponse(socket, options.isExport ? 503 : 408, 'the request did not arrive in time: send it again');
   } else if (error.code === 'HPE_HEADER_OVERFLOW') {

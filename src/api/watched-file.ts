@@ -7,14 +7,14 @@ import { describeFileError, createInvalidFileError } from '../config/settings.ts
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 import { decodeTextFile } from '../platform/text-file.ts';
-import type { Meters } from './metrics/meters.ts';
+import type { ServerMetrics } from './metrics/server-metrics.ts';
 
 const pollIntervalMs = 1_000;
 
 export interface WatchedFileOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly meters: Pick<Meters, 'gauge'>;
+  readonly metrics: Pick<ServerMetrics, 'registerGauge'>;
   /** The flag that names the file, such as `auth`. */
   readonly flag: string;
   /**
@@ -37,12 +37,12 @@ export class WatchedFile {
   #cancelTimer: () => void = () => undefined;
 
   private constructor(path: string, content: string, options: WatchedFileOptions) {
-    const { flag, meters, load } = options;
+    const { flag, metrics, load } = options;
     this.#path = path;
     this.#content = content;
     this.#options = options;
     load(content);
-    meters.gauge(
+    metrics.registerGauge(
       `quorate_${flag.replaceAll('-', '_')}_file_refused`,
       `1 while the file of --${flag} is wrong or cannot be read. The one before then stays in force; the log says what is wrong.`,
       () => (this.#lastError === '' ? 0 : 1),

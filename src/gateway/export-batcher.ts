@@ -10,7 +10,7 @@
  * client. If a member does not accept a batch in full, for example because its limits are lower, each export is resent
  * separately and gets its own response. Reads deduplicate any spans that this stores twice.
  */
-import type { Acknowledgement } from '../api/otlp/intake.ts';
+import type { Acknowledgement } from '../api/otlp/ingest-pipeline.ts';
 import { errorCodes, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { walkExportSync } from '../otlp/walk.ts';

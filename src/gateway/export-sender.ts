@@ -3,7 +3,7 @@
  * decompressed and converted, so members always receive plain protobuf, the format that is cheapest for them.
  */
 import { buffer } from 'node:stream/consumers';
-import type { Acknowledgement, ExportingClient } from '../api/otlp/intake.ts';
+import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';

@@ -25,7 +25,7 @@ export async function localRoutes(
   await server.register(openApiRoute, options);
 }
 
-function registerCellMetrics(cells: Cells, { meters }: Pick<ServerOptions, 'meters'>): void {
+function registerCellMetrics(cells: Cells, { metrics }: Pick<ServerOptions, 'metrics'>): void {
   /** A member that has left the cluster keeps its last value. */
   const collectByMember = (read: (member: Cell['members'][number]) => number) => {
     const last: Record<string, number> = {};
@@ -34,19 +34,19 @@ function registerCellMetrics(cells: Cells, { meters }: Pick<ServerOptions, 'mete
       return last;
     };
   };
-  meters.gauges(
+  metrics.registerLabeledGauge(
     'member',
     'quorate_gateway_member_answers',
     '1 while the member answers this gateway, 0 while requests go only to the others.',
     collectByMember(({ isDown }) => (isDown ? 0 : 1)),
   );
-  meters.gauges(
+  metrics.registerLabeledGauge(
     'member',
     'quorate_gateway_requests_in_flight',
     'Requests that this gateway has sent to the member, and whose answer has not ended.',
     collectByMember(({ inFlight }) => inFlight),
   );
-  meters.counter(
+  metrics.registerCounter(
     'quorate_gateway_second_tries_total',
     'Requests that this gateway sent to a second member, because the first one failed.',
     () => cells.all.reduce((sum, cell) => sum + cell.retryCount, 0),

@@ -7,7 +7,7 @@ import type { Duplex, Readable } from 'node:stream';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest, type RouteOptions } from 'fastify';
 import type { ServerOptions, StatusOptions } from '../api/api-options.ts';
 import { isUpgrade, proxyWebSocket } from '../api/http/web-sockets.ts';
-import { Meters } from '../api/metrics/meters.ts';
+import { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import { registerDataRoutes } from '../api/node-routes.ts';
 import type { Cell, CellRequest } from './cell.ts';
 import type { MemberResponse } from './member.ts';
@@ -100,7 +100,7 @@ async function listNodeRoutes(options: ServerOptions): Promise<readonly RouteOpt
   const collector = Fastify();
   collector.addHook('onRoute', (route) => void routes.push(route));
   // The cast is safe: only the handlers need what a gateway lacks, such as a store, and they are never called.
-  await registerDataRoutes(collector, { ...options, meters: new Meters() } as StatusOptions);
+  await registerDataRoutes(collector, { ...options, metrics: new ServerMetrics() } as StatusOptions);
   await collector.close();
   return routes.filter(({ method }) => method !== 'HEAD');
 }

@@ -54,9 +54,13 @@ export class SignalProxy {
     server.setErrorHandler((error, { raw }, reply) => {
       // Leave other errors to the parent error handler.
       if (!(error instanceof QuorateError)) throw error;
-      const { http, status, headers } = toExportRejection(error);
+      const { httpStatus, status, headers } = toExportRejection(error);
       const encoding = detectEncoding(raw.headers['content-type']);
-      return reply.code(http).headers(headers).type(getContentType(encoding)).send(encodeRpcStatus(encoding, status));
+      return reply
+        .code(httpStatus)
+        .headers(headers)
+        .type(getContentType(encoding))
+        .send(encodeRpcStatus(encoding, status));
     });
     for (const signal of this.#urls.keys())
       server.post(`/v1/${signal}`, { config: { role: 'write' } }, async ({ raw }, reply) => {

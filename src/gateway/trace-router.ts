@@ -5,8 +5,8 @@
  * Availability comes first: if the owner of a trace is down, full or slow, its spans fail over to the next cell in the trace's rendezvous
  * order, and are counted. An export is acknowledged only after all its parts are.
  */
-import type { Acknowledgement } from '../api/otlp/intake.ts';
-import type { Meters } from '../api/metrics/meters.ts';
+import type { Acknowledgement } from '../api/otlp/ingest-pipeline.ts';
+import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import { errorCodes, QuorateError } from '../common/errors.ts';
 import { type ClientLimits, limits } from '../common/limits.ts';
 import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
@@ -28,7 +28,7 @@ export type SendPart = (part: Uint8Array, cell: RoutedCell, isFailover: boolean)
 export interface TraceRouterOptions {
   readonly clock: Clock;
   readonly executor: Pick<Executor, 'run'>;
-  readonly meters: Pick<Meters, 'counters' | 'gauge' | 'countSpans'>;
+  readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter' | 'registerGauge' | 'countSpans'>;
   readonly limits: Pick<ClientLimits, 'spansPerRequestMax'>;
   readonly cells: { readonly writable: readonly RoutedCell[] };
 }
@@ -51,18 +51,18 @@ export class TraceRouter {
   readonly #failoverSpans = new Map<string, number>();
 
   constructor(options: TraceRouterOptions) {
-    const { cells, meters } = options;
+    const { cells, metrics } = options;
     this.#options = options;
     // Nodes enforce their own limits. These two only bound the memory used for parsing, and no node accepts larger
     // spans.
     const { spansPerRequestMax } = options.limits;
     this.#spanLimits = { ...noSpanLimits, spanBytesMax: limits.spanBytesMax, spansPerRequestMax };
-    meters.gauge(
+    metrics.registerGauge(
       'quorate_gateway_trace_routing',
       '1 while this gateway routes spans by trace ID, because a cell has per-service --archive-keep rules or has not reported its rules yet.',
       () => Number(this.isRequired),
     );
-    meters.counters(
+    metrics.registerLabeledCounter(
       'cell',
       'quorate_gateway_failover_spans_total',
       'Spans that belong in this cell by trace ID, but were sent to another one because it was down, full or slow.',
@@ -94,7 +94,7 @@ export class TraceRouter {
     );
     const { count, firstMessage, countsByReason } = walked.rejected;
     if (firstMessage === null) return stored;
-    this.#options.meters.countSpans(0, countsByReason);
+    this.#options.metrics.countSpans(0, countsByReason);
     return { ...stored, rejectedSpans: stored.rejectedSpans + count, message: firstMessage };
   }
 

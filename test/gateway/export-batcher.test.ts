@@ -1,7 +1,7 @@
 /** Tests how a gateway batches small exports: how long they wait, and which response each client receives. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, test } from 'vitest';
-import type { Acknowledgement } from '../../src/api/otlp/intake.ts';
+import type { Acknowledgement } from '../../src/api/otlp/ingest-pipeline.ts';
 import { type ErrorCode, QuorateError } from '../../src/common/errors.ts';
 import { ExportBatcher } from '../../src/gateway/export-batcher.ts';
 import { limits } from '../../src/common/limits.ts';

@@ -1,8 +1,8 @@
 /** Tests how a gateway splits exports by trace ID, and how it fails over when a cell fails. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { Meters } from '../../src/api/metrics/meters.ts';
-import type { Acknowledgement } from '../../src/api/otlp/intake.ts';
+import { ServerMetrics } from '../../src/api/metrics/server-metrics.ts';
+import type { Acknowledgement } from '../../src/api/otlp/ingest-pipeline.ts';
 import { QuorateError } from '../../src/common/errors.ts';
 import { createCellSelector, type WeightedCell } from '../../src/gateway/rendezvous-hash.ts';
 import { TraceRouter } from '../../src/gateway/trace-router.ts';
@@ -50,7 +50,7 @@ function listSpans(request: Uint8Array): { trace: number; bytes: string }[] {
 }
 
 function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledgement>>> = {}, down = '') {
-  const [clock, meters] = [new ManualClock(), new Meters()];
+  const [clock, metrics] = [new ManualClock(), new ServerMetrics()];
   const writable = ['a', 'b', 'c'].map((name) => ({
     name,
     weight: 1,
@@ -60,7 +60,7 @@ function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledge
   }));
   const router = new TraceRouter({
     clock,
-    meters,
+    metrics,
     limits,
     cells: { writable },
     executor: { run: async (job) => runSync(job) },
@@ -83,7 +83,7 @@ function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledge
           .join(''),
       ),
     countFailovers: async (): Promise<number> =>
-      Number(/failover_spans_total\{cell="b"\} (\d+)/.exec(await meters.registry.metrics())?.[1]),
+      Number(/failover_spans_total\{cell="b"\} (\d+)/.exec(await metrics.registry.metrics())?.[1]),
   };
 }
 

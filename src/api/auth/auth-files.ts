@@ -1,13 +1,13 @@
 /** Builds the authorizer from the `--auth` and `--oidc` files, and keeps it up to date as they change. */
 import { parseAuthFile } from '../../config/auth-file.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
-import type { Meters } from '../metrics/meters.ts';
+import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import type { SignInPlugin } from './sign-in/sign-in-plugin.ts';
 import type { UserResolver } from './users.ts';
 import { FileAuthorizer, type FileAuthorizerOptions } from './file-authorizer.ts';
 
 export interface AuthOptions extends FileAuthorizerOptions, Pick<WatchedFileOptions, 'logger'> {
-  readonly meters: Pick<Meters, 'counters' | 'gauge'>;
+  readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter' | 'registerGauge'>;
 }
 
 /** The paths of the files. Each is null if its flag is not set. */

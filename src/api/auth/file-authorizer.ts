@@ -8,7 +8,7 @@ import type { AuthFile, Identity } from '../../config/auth-file.ts';
 import type { GrantedRole } from '../../config/client-roles.ts';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Meters } from '../metrics/meters.ts';
+import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import { TokenBucket } from './token-bucket.ts';
 import { getVerifiedNames } from './client-certificate.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
@@ -19,7 +19,7 @@ import { UserCache } from './user-cache.ts';
 export interface FileAuthorizerOptions {
   readonly clock: Clock;
   readonly warnings: Pick<ClientWarnings, 'warn'>;
-  readonly meters: Pick<Meters, 'counters'>;
+  readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter'>;
   /** Null if no identity provider is configured. */
   readonly userResolver?: UserResolver | null;
 }
@@ -64,13 +64,13 @@ export class FileAuthorizer implements Authorizer {
     this.#userCache = userResolver === null ? null : new UserCache(userResolver, clock);
     this.#userCache?.load(file.userRules);
     this.#clients = buildClientTable(file, options.clock);
-    options.meters.counters(
+    options.metrics.registerLabeledCounter(
       'name',
       'quorate_client_received_bytes_total',
       'Bytes of export requests after decompression, by the name of the client in the file of --auth.',
       () => this.#collectQuotaMetric(({ sentBytes }) => sentBytes),
     );
-    options.meters.counters(
+    options.metrics.registerLabeledCounter(
       'name',
       'quorate_client_limited_total',
       'Export requests refused because the client has sent more than its bytesPerSecond, by its name.',
@@ -87,7 +87,7 @@ export class FileAuthorizer implements Authorizer {
 
   /** Evaluates the permissions of a user who is signing in. */
   evaluateAccess(user: User): AccessDecision {
-    const rules = this.#userCache?.entries ?? [];
+    const rules = this.#userCache?.rules ?? [];
     const roles = [...computePermissions(user, rules).roles];
     return {
       sessionUser: trimUserForSession(user, rules),

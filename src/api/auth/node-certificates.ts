@@ -3,7 +3,7 @@
  * (`--peer-tls`).
  */
 import type { ClientTls } from '../http/tls.ts';
-import type { Meters } from '../metrics/meters.ts';
+import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -13,7 +13,7 @@ import { PeerTls } from '../../platform/real/peer-tls.ts';
 interface CertificateOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly meters: Pick<Meters, 'counters' | 'gauges'>;
+  readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter' | 'registerLabeledGauge'>;
 }
 
 interface NodeCertificates {
@@ -41,13 +41,13 @@ export async function openCertificates(
   );
   const createCollectorByUse = (read: (files: CertificateFiles) => number) => () =>
     Object.fromEntries(certificates.map(({ use, files }) => [use, read(files)]));
-  options.meters.gauges(
+  options.metrics.registerLabeledGauge(
     'use',
     'quorate_tls_certificate_not_after_timestamp_seconds',
     'Unix time, in seconds, at which the certificate of this node expires, by its use: clients or peers.',
     createCollectorByUse(({ expiresMs }) => expiresMs / 1_000),
   );
-  options.meters.counters(
+  options.metrics.registerLabeledCounter(
     'use',
     'quorate_tls_reload_failures_total',
     'How many times new certificate files were wrong, so that the old ones stayed in force. The log says what is wrong.',

@@ -29,7 +29,7 @@ export class UserCache {
   readonly #resolver: UserResolver;
   readonly #clock: Clock;
   /** The `people` list of the `--auth` file. */
-  entries: readonly UserRule[] = [];
+  rules: readonly UserRule[] = [];
   /** Keyed by the full Authorization header, or by the session cookie. */
   readonly #byCredential = new Map<string, CacheEntry>();
   /**
@@ -45,7 +45,7 @@ export class UserCache {
 
   /** Applies a new version of the `people` list. */
   load(rules: readonly UserRule[]): void {
-    this.entries = rules;
+    this.rules = rules;
     this.clear();
   }
 
@@ -64,7 +64,7 @@ export class UserCache {
    * token.
    */
   resolve(token: string, credential: string): Promise<AuthenticatedUser> | null {
-    const rules = this.entries;
+    const rules = this.rules;
     return (
       this.#resolver.resolveUser(token)?.then((user) => {
         const permissions = computePermissions(user, rules);
@@ -74,7 +74,7 @@ export class UserCache {
         const authenticated = { identity: { name, ...permissions }, principal, denialReason };
         if (this.#byCredential.size >= maxEntries) this.#byCredential.clear();
         // Do not cache the result if the `--auth` file was reloaded in the meantime.
-        if (rules === this.entries)
+        if (rules === this.rules)
           this.#byCredential.set(credential, {
             authenticated,
             expiresAtMs: Math.min(expiresAtMs, this.#clock.nowMs() + ttlMs),

@@ -8,14 +8,14 @@ import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ChangeService } from '../../service/changes/change-service.ts';
 import type { ChangePublisher } from '../../service/changes/change-publisher.ts';
-import type { Meters } from '../metrics/meters.ts';
+import type { ServerMetrics } from '../metrics/server-metrics.ts';
 
 export interface ChangeAlertsOptions {
   readonly changes: Pick<ChangeService, 'read'>;
   readonly publisher: Pick<ChangePublisher, 'publish'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly meters: Pick<Meters, 'gauges' | 'counter'>;
+  readonly metrics: Pick<ServerMetrics, 'registerLabeledGauge' | 'registerCounter'>;
   /** Null if no webhook is configured. */
   readonly webhook: { readonly send: (body: string) => void } | null;
 }
@@ -33,16 +33,16 @@ export class ChangeAlerts {
 
   constructor(options: ChangeAlertsOptions) {
     this.#options = options;
-    const { clock, meters } = options;
+    const { clock, metrics } = options;
     const countOngoing = (kind: DetectedChange['kind']): number =>
       this.#currentChanges.filter((change) => change.kind === kind && change.untilMs === null).length;
-    meters.gauges(
+    metrics.registerLabeledGauge(
       'kind',
       'quorate_changes',
       'Changes that go on, as the first page of the web UI shows them: calls that fail, that are slow, or that are made more often.',
       () => ({ failed: countOngoing('failed'), slow: countOngoing('slow'), calls: countOngoing('calls') }),
     );
-    meters.counter(
+    metrics.registerCounter(
       'quorate_changes_told_total',
       'Changes that this node has told since its start. Only the leader tells them.',
       () => this.#publishedCount,

@@ -104,7 +104,7 @@ export class Webhook {
 /** Rejects with a one-line error if the file is invalid. */
 export async function openWebhook(
   path: string,
-  options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'meters'>,
+  options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'metrics'>,
 ): Promise<{ readonly webhook: Webhook; readonly file: WatchedFile }> {
   let target: WebhookTarget = { url: '', headers: {} };
   const load = (content: string): void => void (target = parseTarget(content));

@@ -59,7 +59,7 @@ export interface DeletionRequest {
   readonly id: string | null;
   readonly selection: DeletionCriteria;
   /** The number of traces that the client expects to match. */
-  readonly confirm: number | undefined;
+  readonly confirmedCount: number | undefined;
   readonly ticket: string | null;
 }
 
@@ -75,14 +75,14 @@ export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequ
   return {
     id,
     selection: parseDeletionCondition(conditionBody, nowMs, deletionBodyMessage),
-    confirm: confirm as number | undefined,
+    confirmedCount: confirm as number | undefined,
     ticket: parsedTicket,
   };
 }
 
 /** Finds the traces to delete. Rejects with `conflict` if their number differs from the confirmed one. */
 export async function resolveDeletion(
-  { id, selection, confirm, ticket }: DeletionRequest,
+  { id, selection, confirmedCount, ticket }: DeletionRequest,
   find: FindMatches,
 ): Promise<ResolvedDeletion> {
   const traceIds = new TraceIdList();
@@ -94,11 +94,11 @@ export async function resolveDeletion(
     readGaps(totals).filter((gap) => id === null || !gapsCoveredByTombstone.has(gap.reason)),
   );
   if (traceIds.size === 0 && totals.unfinished === undefined) throw noMatchError(coverage);
-  if (confirm === undefined || confirm === traceIds.size || confirm === totals.unfinished?.confirm)
+  if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)
     return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps };
   throw new QuorateError(
     'conflict',
-    `${confirm} traces were confirmed, but ${traceIds.size} match, so nothing was deleted: look at them again`,
+    `${confirmedCount} traces were confirmed, but ${traceIds.size} match, so nothing was deleted: look at them again`,
     { details: { ...coverage } },
   );
 }

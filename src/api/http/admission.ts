@@ -13,7 +13,7 @@ export class AdmissionController {
     this.#maxBytes = maxBytes;
   }
 
-  get bytes(): number {
+  get reservedBytes(): number {
     return this.#reservedBytes;
   }
 

@@ -17,10 +17,10 @@ interface ConnectionState {
 }
 
 export class ConnectionTracker {
-  readonly #options: Pick<ServerOptions, 'clock' | 'getMaxConnectionAgeMs' | 'meters'>;
+  readonly #options: Pick<ServerOptions, 'clock' | 'getMaxConnectionAgeMs' | 'metrics'>;
   readonly #states = new WeakMap<Socket, ConnectionState>();
 
-  constructor(options: Pick<ServerOptions, 'clock' | 'getMaxConnectionAgeMs' | 'meters'>) {
+  constructor(options: Pick<ServerOptions, 'clock' | 'getMaxConnectionAgeMs' | 'metrics'>) {
     this.#options = options;
   }
 
@@ -35,7 +35,7 @@ export class ConnectionTracker {
   admitRequest({ method, url = '', socket }: IncomingMessage, response: ServerResponse): boolean {
     // An earlier request in the same packet was rejected.
     if (socket.destroyed) return false;
-    const { clock, getMaxConnectionAgeMs, meters } = this.#options;
+    const { clock, getMaxConnectionAgeMs, metrics } = this.#options;
     const nowMs = clock.monotonicMs();
     const state = this.#states.get(socket) ?? {
       expiresAtMs: nowMs + getMaxConnectionAgeMs(),
@@ -50,7 +50,7 @@ export class ConnectionTracker {
     state.pipelinedRequests += 1;
     response.once('close', () => (state.pipelinedRequests -= 1));
     if (state.pipelinedRequests <= limits.pipelinedRequestsMax) return true;
-    meters.countRejection({ limit: 'pipelinedRequestsMax' });
+    metrics.countRejection({ limit: 'pipelinedRequestsMax' });
     socket.destroy();
     return false;
   }

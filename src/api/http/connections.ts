@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
-import type { Meters, Protocol } from '../metrics/meters.ts';
+import type { ServerMetrics, Protocol } from '../metrics/server-metrics.ts';
 
 export interface ConnectionsOptions {
   readonly clock: Clock;
@@ -15,7 +15,7 @@ export interface ConnectionsOptions {
   readonly maxPerSource: number;
   /** Maximum number of connections from all addresses together. */
   readonly maxTotal: number;
-  readonly meters: Meters;
+  readonly metrics: ServerMetrics;
 }
 
 /** The connections of one server. */
@@ -38,7 +38,7 @@ export interface Connections {
 /** Enforces the connection limits on `server`. A connection above a limit is closed immediately. */
 export function limitConnections(
   server: Server,
-  { clock, protocol, maxPerSource, maxTotal, meters }: ConnectionsOptions,
+  { clock, protocol, maxPerSource, maxTotal, metrics }: ConnectionsOptions,
 ): Connections {
   const countBySource = new Map<string, number>();
   const sockets = new Set<Socket>();
@@ -47,19 +47,19 @@ export function limitConnections(
     const source = socket.remoteAddress ?? '';
     const openCount = countBySource.get(source) ?? 0;
     if (openCount >= maxPerSource) {
-      meters.countRejection({ limit: 'connectionsPerSourceMax' });
+      metrics.countRejection({ limit: 'connectionsPerSourceMax' });
       socket.destroy();
       return;
     }
     countBySource.set(source, openCount + 1);
     sockets.add(socket);
-    meters.trackConnections(protocol, 1);
+    metrics.trackConnections(protocol, 1);
     socket.once('close', () => {
       sockets.delete(socket);
       const remaining = (countBySource.get(source) ?? 1) - 1;
       if (remaining === 0) countBySource.delete(source);
       else countBySource.set(source, remaining);
-      meters.trackConnections(protocol, -1);
+      metrics.trackConnections(protocol, -1);
     });
   });
   // With TLS, only the decrypted socket shows whether the client has sent a request.
@@ -69,7 +69,7 @@ export function limitConnections(
   });
   const applyTotalLimit = (listener: Server): void => {
     listener.maxConnections = maxTotal;
-    listener.on('drop', () => meters.countRejection({ limit: 'connectionsPercentMax' }));
+    listener.on('drop', () => metrics.countRejection({ limit: 'connectionsPercentMax' }));
   };
   applyTotalLimit(server);
   const extraListeners: Server[] = [];

@@ -46,7 +46,7 @@ export const busyHeader = 'quorate-busy';
 
 /** The HTTP status, RPC status and HTTP headers of a rejected export. */
 interface ExportRejection {
-  readonly http: number;
+  readonly httpStatus: number;
   readonly status: RpcStatus;
   readonly headers: Readonly<Record<string, string>>;
 }
@@ -59,7 +59,7 @@ export function toExportRejection(error: QuorateError): ExportRejection {
     errorCodes[code].retryable && requestedSeconds !== null && requestedSeconds <= exportRetryAfterSeconds.max;
   const retryAfterSeconds = hasUsableDelay ? Math.max(requestedSeconds, exportRetryAfterSeconds.min) : null;
   return {
-    http: httpStatus,
+    httpStatus,
     status: { ...toRpcStatus(error), code: grpcCode, retryAfterSeconds },
     headers: {
       ...(errorCodes[code].retryable ? {} : buildErrorHeaders(error)),

@@ -7,7 +7,7 @@ import type { Server, Socket } from 'node:net';
 import type { Server as TlsServer, TlsOptions } from 'node:tls';
 import type { ClientLimits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Protocol } from '../metrics/meters.ts';
+import type { Protocol } from '../metrics/server-metrics.ts';
 import type { ClientWarnings } from './client-warnings.ts';
 import { lingerAndClose, sniffConnections, type DetectedProtocol } from './protocol-detection.ts';
 import { sendRawResponse } from './wrong-endpoint.ts';

@@ -99,7 +99,7 @@ async function* listServices(
   reads: TraceReads,
   { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const services = await new Listings(reads, clock).services();
+  const services = await new Listings(reads, clock).listServices();
   yield writeObject(jaegerResponses.services, { services: services.map(toJaegerServiceName) });
 }
 

@@ -45,7 +45,7 @@ export async function* encodeV1Traces(
     encoder = new V1TraceEncoder(traceId, { isRaw, isPretty, isSinglePage: trace.isLastPage });
     yield prefix + encoder.prefix;
     for await (const page of trace.pages()) yield* json.toChunks(encoder.encodePage(page));
-    if (trace.lacksArchive) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
+    if (trace.isArchiveUnavailable) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
     else if (trace.hasExpired) encoder.warnings.push('a part of this trace has expired');
   }
   if (encoder !== null && warning !== null) encoder.warnings.push(warning);

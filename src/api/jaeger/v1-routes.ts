@@ -59,7 +59,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     new Listings(store.getScopedReads(services), clock, reply);
 
   server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) => {
-    const services = await createListings(principal, reply).services();
+    const services = await createListings(principal, reply).listServices();
     return buildV1Body(services.map(toJaegerServiceName));
   });
 

@@ -39,7 +39,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   );
 
   server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => {
-    const services = await new Listings(store.getScopedReads(principal.services), clock, reply).services();
+    const services = await new Listings(store.getScopedReads(principal.services), clock, reply).listServices();
     return { services: services.map(toJaegerServiceName) };
   });
 

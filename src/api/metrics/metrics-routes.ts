@@ -12,21 +12,21 @@ export async function metricsRoutes(server: FastifyInstance, options: StatusOpti
 /** `register` adds the metrics that are specific to a node or a gateway. */
 export function serveMetrics(
   server: FastifyInstance,
-  { intake, meters, selfTraces }: ServerOptions,
+  { ingestPipeline, metrics, selfTraces }: ServerOptions,
   serverKind: 'node' | 'gateway',
   register: () => void,
 ): void {
-  const { registry } = meters;
+  const { registry } = metrics;
   collectDefaultMetrics({ register: registry });
   register();
-  meters.gauge(
+  metrics.registerGauge(
     'quorate_admitted_bytes',
     `Bytes of memory reserved for exports in progress; at --admission-bytes-max the ${serverKind} refuses more with 503.`,
-    () => intake.admittedBytes,
+    () => ingestPipeline.admittedBytes,
   );
   // Concurrent scrapes share one rendering, which takes several milliseconds.
   const renderPrometheus = coalescePerTick(() => registry.metrics());
-  const renderOpenMetrics = coalescePerTick(() => meters.formatOpenMetrics());
+  const renderOpenMetrics = coalescePerTick(() => metrics.formatOpenMetrics());
   server.get('/metrics', { config: { role: 'metrics' } }, async ({ headers }, reply) => {
     // Only a node with `--self-traces` has exemplars.
     const useOpenMetrics = selfTraces !== null && headers.accept?.includes('application/openmetrics-text') === true;

@@ -6,8 +6,8 @@ import { spaceLevels } from '../../platform/disk-space.ts';
 import { transferReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
 
-export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters }: StatusOptions): void {
-  meters.registerAll({
+export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metrics }: StatusOptions): void {
+  metrics.registerAll({
     quorate_disk_free_bytes: [
       'Free bytes on the disk that holds --data, without the ballast file.',
       () => cluster.health.disk.freeBytes,
@@ -26,35 +26,35 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
       () => spaceLevels.indexOf(cluster.health.disk.level),
     ],
   });
-  meters.histogram(
+  metrics.registerHistogram(
     'quorate_log_sync_duration_seconds',
     'Seconds that each synced write of the log to disk took.',
     () => cluster.durations?.syncs ?? null,
   );
-  meters.histogram(
+  metrics.registerHistogram(
     'quorate_log_queue_duration_seconds',
     'Seconds that each write of the log waited for the write before it.',
     () => cluster.durations?.queues ?? null,
   );
   // Kept for dashboards built for Quorate 0.2. Unlike the histograms above, these cannot be aggregated across nodes.
   for (const percentile of ['50', '99'] as const) {
-    meters.gauge(
+    metrics.registerGauge(
       `quorate_log_sync_p${percentile}_seconds`,
       `Seconds that a synced write of the log took, percentile ${percentile} of the last ten seconds; 0 when nothing was written.`,
       () => (cluster.health.logWrites?.[`syncP${percentile}Ms`] ?? 0) / 1_000,
     );
-    meters.gauge(
+    metrics.registerGauge(
       `quorate_log_queue_p${percentile}_seconds`,
       `Seconds that a write of the log waited for the write before it, percentile ${percentile} of the last ten seconds; 0 when nothing was written.`,
       () => (cluster.health.logWrites?.[`queueP${percentile}Ms`] ?? 0) / 1_000,
     );
   }
-  meters.histogram(
+  metrics.registerHistogram(
     'quorate_commit_duration_seconds',
     'Seconds until each block of spans that this node built was on the disks of a majority, and could be looked up here.',
     () => cluster.durations?.commits ?? null,
   );
-  meters.registerAll({
+  metrics.registerAll({
     quorate_log_writes_total: [
       'Synced writes of the log to disk since the node started.',
       () => cluster.health.logWriteCount,
@@ -118,25 +118,25 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
   });
   const createCollectorByMember = (read: (member: MemberStatus) => number | null) => () =>
     Object.fromEntries(cluster.status.members.map((member) => [member.id, read(member)]));
-  meters.gauges(
+  metrics.registerLabeledGauge(
     'member',
     'quorate_member_match_index',
     'Index of the last log entry that each member has on disk. Only the leader reports it.',
     createCollectorByMember((member) => member.matchIndex),
   );
-  meters.gauges(
+  metrics.registerLabeledGauge(
     'member',
     'quorate_member_lag_seconds',
     'Seconds since each member last had every committed entry; 0: it has them now. Only the leader reports it.',
     createCollectorByMember((member) => (member.lagMs === null ? null : member.lagMs / 1_000)),
   );
-  meters.gauges(
+  metrics.registerLabeledGauge(
     'member',
     'quorate_member_learner',
     '1 for a learner: a new member that becomes a voter by itself once it has caught up.',
     createCollectorByMember((member) => (member.learner ? 1 : 0)),
   );
-  meters.gauges(
+  metrics.registerLabeledGauge(
     'why',
     'quorate_last_hand_over_timestamp_seconds',
     'Unix time, in seconds, at which a leader last handed over to another node, by reason; 0: the last one had another reason.',
@@ -148,7 +148,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
       );
     },
   );
-  meters.registerAll({
+  metrics.registerAll({
     quorate_event_loop_delay_p99_seconds: [
       'Seconds by which the event loop of the node was late, 99th percentile since the last scrape.',
       () => loopDelay.takeP99Ms() / 1_000,

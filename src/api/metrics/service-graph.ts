@@ -26,7 +26,7 @@ import { decodeUtf8Range } from '../../query/filter/string-predicates.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { LabeledHistogram, registerHistogram, registerMetric } from './histogram.ts';
-import type { Meters } from './meters.ts';
+import type { ServerMetrics } from './server-metrics.ts';
 import { Visibility } from '../../query/visibility.ts';
 
 /** The caller's or the callee's span of a call. The other span may arrive later. */
@@ -60,7 +60,7 @@ export interface ServiceGraphOptions {
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly codec: Codec;
   readonly executor: Executor;
-  readonly meters: Pick<Meters, 'registry' | 'counter'>;
+  readonly metrics: Pick<ServerMetrics, 'registry' | 'registerCounter'>;
   /** Returns the current term if this node is the leader, and otherwise null. */
   readonly getLeaderTerm: () => Term | null;
 }
@@ -255,8 +255,8 @@ export class ServiceGraph implements LogConsumer {
   }
 
   #registerMetrics(): void {
-    const { meters } = this.#options;
-    const { registry } = meters;
+    const { metrics } = this.#options;
+    const { registry } = metrics;
     const addHistogram = (name: string, help: string, source: LabeledHistogram): void =>
       registerHistogram(registry, { name, help, read: () => source.series });
     const addCounter = (name: string, help: string, { labelNames, series }: LabeledHistogram): void =>
@@ -281,7 +281,7 @@ export class ServiceGraph implements LogConsumer {
       'Seconds that calls took where they were made.',
       this.#clientDurations,
     );
-    meters.counter(
+    metrics.registerCounter(
       'quorate_service_graph_skipped_blocks_total',
       'Blocks of spans that are not in the service graph, because this node was too busy to count them.',
       () => this.#skippedBlockCount,

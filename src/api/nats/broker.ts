@@ -10,7 +10,7 @@ import { Sleeper } from '../../platform/timers.ts';
 import { parseNatsCredentials } from './credentials.ts';
 
 export interface NatsBrokerOptions {
-  readonly access: {
+  readonly connectionConfig: {
     /** Addresses in the form `host:port`. */
     readonly servers: readonly string[];
     readonly isTls: boolean;
@@ -71,7 +71,7 @@ export class NatsBroker {
   /** Returns the current connection unless it is closed. The client library reconnects automatically. */
   async connect(): Promise<NatsConnection> {
     if (this.#connection !== null && !this.#connection.isClosed()) return this.#connection;
-    const { servers, isTls, credentials } = this.#options.access;
+    const { servers, isTls, credentials } = this.#options.connectionConfig;
     const authenticator = credentials === null ? {} : { authenticator: await readCredentials(credentials) };
     this.#connection = await connect({
       ...authenticator,

@@ -96,16 +96,16 @@ export class EventPublisher {
     const client = jetstream(connection);
     const streamEnd = await this.#reader.findEnd(manager);
     if (streamEnd === null) return;
-    const { others, maxMessageBytes: maxBytes } = streamEnd;
+    const { otherClusters, maxMessageBytes: maxBytes } = streamEnd;
     let { position: after, sequence } = streamEnd;
     while (isLeader() && !this.#broker.isClosed) {
       this.#publishedIndex = after;
       const { events: batch, upTo } = await this.#read(after);
       for (const event of batch) {
         const maxPayloadBytes =
-          Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - headerBytes - others.length;
+          Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - headerBytes - otherClusters.length;
         const messageHeaders = headers();
-        messageHeaders.set(otherClustersHeader, others);
+        messageHeaders.set(otherClustersHeader, otherClusters);
         const ack = await client.publish(subject, fitEventToSize(event, maxPayloadBytes), {
           headers: messageHeaders,
           msgID: event.id,

@@ -6,13 +6,13 @@
 import { AckPolicy, jetstream, jetstreamManager, type JsMsg } from '@nats-io/jetstream';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Events } from '../../service/events.ts';
-import type { Intake } from '../otlp/intake.ts';
+import type { IngestPipeline } from '../otlp/ingest-pipeline.ts';
 import { NatsBroker, type NatsBrokerOptions, findStream } from './broker.ts';
 import { ensureConsumer, getConsumerName } from './cluster-consumer.ts';
 
 export interface ConsumerOptions extends NatsBrokerOptions {
   readonly events: Pick<Events, 'listAncestors' | 'epoch'>;
-  readonly intake: Pick<Intake, 'ingest'>;
+  readonly ingestPipeline: Pick<IngestPipeline, 'ingest'>;
   readonly subject: string;
 }
 
@@ -69,7 +69,7 @@ export class ExportConsumer {
     const { data, seq } = message;
     const isJson = data[0] === '{'.charCodeAt(0);
     try {
-      await this.#options.intake.ingest({
+      await this.#options.ingestPipeline.ingest({
         protocol: 'nats',
         encoding: isJson ? 'json' : 'protobuf',
         body: { source: toSingleChunk(data), coding: null, declaredBytes: data.length },

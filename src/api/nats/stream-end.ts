@@ -18,7 +18,7 @@ interface StreamEnd {
   /** The sequence number of the last message on the subject, or 0 if there is none. */
   readonly sequence: number;
   /** The value of `otherClustersHeader`: the last event ID of each other cluster, or `noOtherClusters`. */
-  readonly others: string;
+  readonly otherClusters: string;
   /** The stream's maximum message size, including headers. */
   readonly maxMessageBytes: number;
 }
@@ -77,12 +77,12 @@ export class SubjectReader {
     if (newestEvent === null) {
       // A stream that was deleted and recreated restarts its sequence numbers at 1.
       this.#scannedUpTo = 0;
-      return { ...streamState, others: noOtherClusters, position: await this.#findStartPosition(manager, info) };
+      return { ...streamState, otherClusters: noOtherClusters, position: await this.#findStartPosition(manager, info) };
     }
     const id = getMessageId(newestEvent);
     const otherClusters = newestEvent.header.get(otherClustersHeader);
     const position = events.parseId(id);
-    if (position !== null) return { ...streamState, others: otherClusters || noOtherClusters, position };
+    if (position !== null) return { ...streamState, otherClusters: otherClusters || noOtherClusters, position };
     const ancestors = await events.listAncestors();
     const cluster = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? id;
     const isAncestor = ancestors.has(parseEpoch(id) ?? '');
@@ -113,7 +113,7 @@ export class SubjectReader {
       );
     }
     const otherIds = ids.filter((eventId) => events.parseId(eventId) === null).slice(0, maxOtherClusters);
-    return { ...streamState, others: otherIds.join(), position: asIndex(Math.max(...positions)) };
+    return { ...streamState, otherClusters: otherIds.join(), position: asIndex(Math.max(...positions)) };
   }
 
   /**

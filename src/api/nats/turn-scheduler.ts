@@ -33,7 +33,7 @@ export class TurnScheduler {
    * The range of foreign events seen since this cluster last published, and when its wait began. Null if it is not
    * waiting.
    */
-  #currentWait: { readonly first: number; last: number; sinceMs: number } | null = null;
+  #currentWait: { readonly firstSequence: number; lastSequence: number; sinceMs: number } | null = null;
   #legacySilenceMs = turnMs / 2;
   /** When the current period of uninterrupted publishing started. */
   #busySinceMs = -Infinity;
@@ -47,12 +47,12 @@ export class TurnScheduler {
   isOurTurn({ sequence, cluster, isLegacy, isAncestor }: ForeignEvent): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#currentWait === null) {
-      this.#currentWait = { first: sequence, last: sequence, sinceMs: nowMs };
+      this.#currentWait = { firstSequence: sequence, lastSequence: sequence, sinceMs: nowMs };
       if (isLegacy) this.#legacySilenceMs *= 2;
     }
-    if (isLegacy && this.#currentWait.last !== sequence) this.#currentWait.sinceMs = nowMs;
-    this.#currentWait.last = sequence;
-    if (!isAncestor || this.#currentWait.first !== sequence) this.#warnOnce(cluster, isLegacy);
+    if (isLegacy && this.#currentWait.lastSequence !== sequence) this.#currentWait.sinceMs = nowMs;
+    this.#currentWait.lastSequence = sequence;
+    if (!isAncestor || this.#currentWait.firstSequence !== sequence) this.#warnOnce(cluster, isLegacy);
     return nowMs - this.#currentWait.sinceMs >= (isLegacy ? this.#legacySilenceMs : turnMs);
   }
 

@@ -26,7 +26,7 @@ import { getTempoStreamingHint } from '../http/grpc-rejection.ts';
 import { lingerAndClose, sniffConnections, type DetectedProtocol } from '../http/protocol-detection.ts';
 import { requireTls, tlsRequiredMessage } from '../http/tls.ts';
 import { type JaegerDeps, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
-import type { Meters } from '../metrics/meters.ts';
+import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import {
   sendUnaryResponse,
   startResponse,
@@ -100,7 +100,7 @@ export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerD
 
 /** Creates the gRPC server, without starting to listen. */
 export function createGrpcServer(options: GrpcOptions): GrpcServer {
-  const { clock, limits, meters } = options;
+  const { clock, limits, metrics } = options;
   const watches = new Set<HealthWatch>();
   const healthCallCounts = new WeakMap<Http2Session, number>();
   const sessions = new Set<ServerHttp2Session>();
@@ -119,7 +119,7 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
     protocol: 'grpc',
     maxPerSource: limits.connectionsPerSourceMax,
     maxTotal: options.maxConnections,
-    meters,
+    metrics,
   });
   server.on('session', (session: ServerHttp2Session) => {
     sessions.add(session);
@@ -345,26 +345,32 @@ class GrpcCall {
   }
 
   async #serveExport(principal: Principal): Promise<void> {
-    const { intake } = this.#options;
+    const { ingestPipeline } = this.#options;
     const client = {
       address: this.#metadata.socket?.remoteAddress,
       userAgent: this.#headers['user-agent'],
     };
     const body = await this.#openBody();
-    const acknowledgement = await intake.ingest({ protocol: 'grpc', encoding: 'protobuf', body, client, principal });
+    const acknowledgement = await ingestPipeline.ingest({
+      protocol: 'grpc',
+      encoding: 'protobuf',
+      body,
+      client,
+      principal,
+    });
     const response = encodeExportResponse('protobuf', acknowledgement);
     const wasSent = sendUnaryResponse(this.#stream, response, { 'quorate-mode': acknowledgement.mode });
     if (wasSent) this.#recordExport(acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial', 0);
   }
 
   /** Records the metrics and the self-trace span of a finished export. */
-  #recordExport(code: Parameters<Meters['countExport']>[2], status: number): void {
-    const { clock, meters, selfTraces } = this.#options;
+  #recordExport(code: Parameters<ServerMetrics['countExport']>[2], status: number): void {
+    const { clock, metrics, selfTraces } = this.#options;
     const durationMs = clock.monotonicMs() - this.#startMs;
     const name = `${traceService}/Export`;
     const statusName = statusNames[status] ?? '';
-    meters.countExport('grpc', 'protobuf', code);
-    meters.recordGrpcCall(durationMs, name, statusName);
+    metrics.countExport('grpc', 'protobuf', code);
+    metrics.recordGrpcCall(durationMs, name, statusName);
     const attributes = { 'rpc.response.status_code': statusName };
     selfTraces?.traceExport(this.#headers, { name, durationMs, attributes, failed: status !== 0 });
   }
@@ -402,13 +408,13 @@ class GrpcCall {
   }
 
   #fail(thrown: unknown): void {
-    const { logger, meters, signals } = this.#options;
+    const { logger, metrics, signals } = this.#options;
     const error = asQuorateError(thrown, logger);
     const isExport = this.#path === paths.export || signals?.has(this.#path) === true;
     const { status, headers } = isExport ? toExportRejection(error) : { status: toRpcStatus(error), headers: {} };
     if (!this.#stream.headersSent) {
       if (this.#path === paths.export) this.#recordExport(error.code, status.code);
-      meters.countRejection(error);
+      metrics.countRejection(error);
     }
     failCall(this.#stream, status, { ...headers, 'grpc-accept-encoding': acceptedEncodings });
   }

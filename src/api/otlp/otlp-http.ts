@@ -13,7 +13,7 @@ import type { ServerOptions } from '../api-options.ts';
 import { negotiateCoding } from '../http/compression.ts';
 import { gatewayHeader, type Principal, failoverHeader } from '../auth/authorizer.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
-import type { ClientInfo } from './intake.ts';
+import type { ClientInfo } from './ingest-pipeline.ts';
 import {
   type IncomingBody,
   readChunks,
@@ -86,7 +86,7 @@ async function serveFastPathExport(
   response: ServerResponse,
   options: ServerOptions,
 ): Promise<void> {
-  const { audit, clock, authorizer, meters, selfTraces } = options;
+  const { audit, clock, authorizer, metrics, selfTraces } = options;
   const startMs = clock.monotonicMs();
   const getMetadata = (): ExportMetadata => ({
     encoding: 'protobuf',
@@ -103,7 +103,7 @@ async function serveFastPathExport(
   if (body.length === 0) response.end();
   else response.end(body);
   const durationMs = clock.monotonicMs() - startMs;
-  meters.recordHttpRequest(durationMs, { method: 'POST', route: '/v1/traces', status });
+  metrics.recordHttpRequest(durationMs, { method: 'POST', route: '/v1/traces', status });
   selfTraces?.traceExport(request.headers, {
     name: 'POST /v1/traces',
     durationMs,
@@ -124,13 +124,13 @@ async function ingestExport(
   getMetadata: () => ExportMetadata,
   options: ServerOptions,
 ): Promise<OtlpResponse> {
-  const { intake, limits, meters } = options;
+  const { ingestPipeline, limits, metrics } = options;
   try {
     const { encoding, coding, principal: pendingPrincipal } = getMetadata();
     // Authorization is almost always synchronous, so avoid the cost of an `await` for every export.
     const principal = pendingPrincipal instanceof Promise ? await pendingPrincipal : pendingPrincipal;
     const body = toIncomingBody(request, coding);
-    const acknowledgement = await intake.ingest({
+    const acknowledgement = await ingestPipeline.ingest({
       protocol: 'http',
       encoding,
       body,
@@ -138,7 +138,7 @@ async function ingestExport(
       principal:
         request.headers[gatewayHeader] === undefined ? principal : { ...principal, origin: getExportOrigin(request) },
     });
-    meters.countExport('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
+    metrics.countExport('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
     return await finalizeResponse(request.headers, encoding, {
       status: 200,
       headers: { 'quorate-mode': acknowledgement.mode },
@@ -179,16 +179,16 @@ interface OtlpResponse {
 async function buildErrorResponse(
   thrown: unknown,
   headers: IncomingHttpHeaders,
-  { logger, meters }: ServerOptions,
+  { logger, metrics }: ServerOptions,
 ): Promise<OtlpResponse> {
   const error = asQuorateError(thrown, logger);
-  const { http, status, headers: errorHeaders } = toExportRejection(error);
+  const { httpStatus, status, headers: errorHeaders } = toExportRejection(error);
   const requestEncoding = parseEncoding(headers);
   const encoding = requestEncoding ?? 'json';
-  meters.countExport('http', requestEncoding ?? 'unknown', error.code);
-  meters.countRejection(error);
+  metrics.countExport('http', requestEncoding ?? 'unknown', error.code);
+  metrics.countRejection(error);
   return finalizeResponse(headers, encoding, {
-    status: http,
+    status: httpStatus,
     headers: errorHeaders,
     body: encodeRpcStatus(encoding, status),
   });

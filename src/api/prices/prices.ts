@@ -30,7 +30,7 @@ export class Prices implements PriceList {
   /** Rejects with a one-line error if the file is invalid. */
   static async open(
     path: string,
-    options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'meters'>,
+    options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'metrics'>,
   ): Promise<{ readonly prices: Prices; readonly file: WatchedFile }> {
     const prices = new Prices();
     return {

@@ -16,7 +16,7 @@ export class FullTraceReader {
   /** Whether any page read so far reported that part of the trace has expired. */
   hasExpired: boolean;
   /** Whether the archive may contain more spans, but could not be read. */
-  readonly lacksArchive: boolean;
+  readonly isArchiveUnavailable: boolean;
   readonly skippedFiles: readonly FileFault[];
 
   private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, firstPage: TraceReadResult) {
@@ -24,7 +24,7 @@ export class FullTraceReader {
     this.#traceId = traceId;
     this.#page = firstPage;
     this.hasExpired = firstPage.expired;
-    this.lacksArchive = firstPage.lacksArchive === true;
+    this.isArchiveUnavailable = firstPage.lacksArchive === true;
     this.skippedFiles = firstPage.skippedFiles ?? [];
   }
 
@@ -58,7 +58,7 @@ export class FullTraceReader {
 
   /** A message that explains what is missing from the trace, or null if it is complete. */
   get gapMessage(): string | null {
-    if (this.lacksArchive) return describeArchiveGap(this.skippedFiles);
+    if (this.isArchiveUnavailable) return describeArchiveGap(this.skippedFiles);
     return this.hasExpired ? 'A part of this trace has expired.' : null;
   }
 

@@ -47,7 +47,7 @@ export class Listings {
   }
 
   /** Returns the sorted service names, including an empty string if some spans have none. */
-  async services(): Promise<string[]> {
+  async listServices(): Promise<string[]> {
     const series = await this.#readSeries(byService);
     return series.map(({ name }) => name).toSorted();
   }
@@ -57,7 +57,7 @@ export class Listings {
     return series.map(({ name, kind = '' }) => ({ name, kind: kind === 'unspecified' ? '' : kind }));
   }
 
-  async attributes(): Promise<string[]> {
+  async listAttributes(): Promise<string[]> {
     const { attributes } = await this.#readAllTime((fromMs, toMs) =>
       this.#statistics.attributes(null, { fromMs, toMs }, null),
     );
@@ -67,7 +67,7 @@ export class Listings {
   /**
    * Returns the most frequent values of an attribute, for one service or all. They are sampled if there are many spans.
    */
-  async values(key: string, service: string | null): Promise<string[]> {
+  async listValues(key: string, service: string | null): Promise<string[]> {
     const request = { key, service, prefix: '', limit: maxValues };
     const { values } = await this.#readAllTime((fromMs, toMs) =>
       this.#statistics.attributeValues(null, { fromMs, toMs }, request),
@@ -81,7 +81,7 @@ export class Listings {
    */
   async listRemoteServices(service: string): Promise<string[]> {
     const key = 'peer.service';
-    const names = new Set(await this.values(key, service));
+    const names = new Set(await this.listValues(key, service));
     const addresses = (await this.#readSeries(byAddress)).flatMap(({ name, to = '' }) =>
       name === service && !isIpAddress(to) ? to : [],
     );

@@ -19,10 +19,10 @@ const protobufContentType = 'application/x-protobuf';
 
 export async function traceRoutes(
   server: FastifyInstance,
-  { clock, json, meters, store }: Pick<ApiOptions, 'clock' | 'json' | 'meters'> & QueryDeps,
+  { clock, json, metrics, store }: Pick<ApiOptions, 'clock' | 'json' | 'metrics'> & QueryDeps,
 ): Promise<void> {
   const durations = new LatencyHistogram();
-  meters.histogram(
+  metrics.registerHistogram(
     'quorate_lookup_duration_seconds',
     'Seconds that it took to find and read a trace, without the time to send it.',
     () => durations,

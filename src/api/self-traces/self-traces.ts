@@ -13,7 +13,7 @@ import { decodeJsonExport } from '../../otlp/json/json-decode.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { version } from '../../common/version.ts';
-import type { Meters } from '../metrics/meters.ts';
+import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import type { SpanIds } from './request-span.ts';
 
 interface FinishedSpan {
@@ -28,7 +28,7 @@ interface FinishedSpan {
 
 interface Options {
   readonly clock: Clock;
-  readonly meters: Pick<Meters, 'recordExemplar'>;
+  readonly metrics: Pick<ServerMetrics, 'recordExemplar'>;
   readonly id: NodeId;
   /** Receives the spans as an OTLP protobuf export. */
   readonly write: (request: Uint8Array) => Promise<unknown>;
@@ -49,7 +49,7 @@ export class SelfTraces {
 
   /** Records a span for the request when its response closes. */
   traceRequest(request: FastifyRequest, { raw }: FastifyReply): void {
-    const { clock, meters } = this.#options;
+    const { clock, metrics } = this.#options;
     const ids = createSpanIds(request.headers);
     if (ids === null) return;
     request.span = ids;
@@ -61,7 +61,7 @@ export class SelfTraces {
       const attributes = { 'http.request.method': method, 'http.route': route, 'http.response.status_code': status };
       const durationMs = clock.monotonicMs() - startMs;
       if (this.#add({ name: `${method} ${route}`, durationMs, attributes, failed: status >= 500 }, ids))
-        meters.recordExemplar({ method, route, status }, { durationMs, endMs: clock.nowMs(), ids });
+        metrics.recordExemplar({ method, route, status }, { durationMs, endMs: clock.nowMs(), ids });
     });
   }
 

@@ -5,7 +5,7 @@
  */
 import type { ServerOptions } from '../api-options.ts';
 import { ClientWarnings } from '../http/client-warnings.ts';
-import { Meters } from '../metrics/meters.ts';
+import { ServerMetrics } from '../metrics/server-metrics.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
 import { type PriceList, Prices } from '../prices/prices.ts';
 import { AuditLog } from '../auth/audit.ts';
@@ -18,7 +18,7 @@ import type { WatchedFile } from '../watched-file.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PeerTls } from '../../platform/real/peer-tls.ts';
 
-export interface ApiResources extends Pick<ServerOptions, 'audit' | 'meters' | 'tls' | 'warnings'> {
+export interface ApiResources extends Pick<ServerOptions, 'audit' | 'metrics' | 'tls' | 'warnings'> {
   readonly auth: AuthSetup;
   readonly auditFile: AuditFile | null;
   readonly peerTls: PeerTls | null;
@@ -29,19 +29,19 @@ export interface ApiResources extends Pick<ServerOptions, 'audit' | 'meters' | '
 }
 
 export async function openApiResources(config: NodeConfig, clock: Clock, logger: Logger): Promise<ApiResources> {
-  const meters = new Meters();
+  const metrics = new ServerMetrics();
   const warnings = new ClientWarnings({ clock, logger });
-  const deps = { clock, logger, meters };
+  const deps = { clock, logger, metrics };
   const auth = await openAuth(config, { ...deps, warnings });
   const auditFile =
     config.audit === null ? null : await AuditFile.open(config.audit, { node: config.id, clock, logger });
-  if (auditFile !== null) registerAuditMetrics(auditFile, meters);
+  if (auditFile !== null) registerAuditMetrics(auditFile, metrics);
   const audit = new AuditLog({ clock, logger: auditFile ?? logger });
   const { tls, peerTls, files } = await openCertificates(config, deps);
   const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
   const prices = config.prices === null ? null : await Prices.open(config.prices, deps);
   return {
-    meters,
+    metrics,
     warnings,
     auth,
     audit,
@@ -54,13 +54,13 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   };
 }
 
-function registerAuditMetrics(file: AuditFile, meters: Meters): void {
-  meters.gauge(
+function registerAuditMetrics(file: AuditFile, metrics: ServerMetrics): void {
+  metrics.registerGauge(
     'quorate_audit_failing',
     '1 while the file of --audit cannot be written. Requests go on; the log says why.',
     () => (file.isFailing ? 1 : 0),
   );
-  meters.counter(
+  metrics.registerCounter(
     'quorate_audit_lost_lines_total',
     'Lines missing in the file of --audit, because it could not be written for too long.',
     () => file.lost,

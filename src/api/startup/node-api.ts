@@ -1,7 +1,7 @@
 /** Assembles the API of a node on top of an open store: the HTTP and gRPC servers, NATS, change alerts and self-tracing. */
 import type { ApiOptions } from '../api-options.ts';
 import { createGrpcServer } from '../otlp/grpc-server.ts';
-import { Intake } from '../otlp/intake.ts';
+import { IngestPipeline } from '../otlp/ingest-pipeline.ts';
 import { JsonCodec } from '../json/json-codec.ts';
 import { ChangeAlerts } from '../changes/change-alerts.ts';
 import type { Webhook } from '../changes/webhook.ts';
@@ -70,24 +70,35 @@ function createApiOptions(
   { platform, logger, resources, store, redactor }: NodeApiDeps,
 ): ApiOptions {
   const { clock, executor, random } = platform;
-  const { audit, auth, meters, prices, tls, warnings } = resources;
+  const { audit, auth, metrics, prices, tls, warnings } = resources;
   const json = new JsonCodec({ clock, executor, logger });
   if (redactor !== null)
-    meters.counters(
+    metrics.registerLabeledCounter(
       'what',
       'quorate_redactions_total',
       'What was redacted before spans were stored: attributes removed, attributes hashed, card numbers masked.',
       () => redactor.counts,
     );
-  const intake = new Intake({ store, json, limits: config.limits, meters, warnings });
+  const ingestPipeline = new IngestPipeline({ store, json, limits: config.limits, metrics, warnings });
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
       ? (request: Uint8Array) => store.write(request)
       : createSpanSender(config.selfTraces, logger);
   const selfTraces =
-    config.selfTraces === null ? null : new SelfTraces({ clock, meters, id: asNodeId(config.id), write });
+    config.selfTraces === null ? null : new SelfTraces({ clock, metrics, id: asNodeId(config.id), write });
   return {
-    ...createServerOptions(config, { audit, auth, clock, intake, logger, meters, random, selfTraces, tls, warnings }),
+    ...createServerOptions(config, {
+      audit,
+      auth,
+      clock,
+      ingestPipeline,
+      logger,
+      metrics,
+      random,
+      selfTraces,
+      tls,
+      warnings,
+    }),
     store,
     cluster: store.cluster,
     archive: store.archive,
@@ -102,33 +113,33 @@ function createApiOptions(
 /** Few nodes need NATS, so its client is loaded only for them. */
 async function startNats(
   config: NatsConfig,
-  { cluster, clock, intake, logger, meters }: ApiOptions,
+  { cluster, clock, ingestPipeline, logger, metrics }: ApiOptions,
   events: Events,
 ): Promise<{ readonly close: () => Promise<unknown> }> {
   const { EventPublisher } = await import('../nats/event-publisher.ts');
   const { ExportConsumer } = await import('../nats/export-consumer.ts');
-  const natsOptions = { access: config, events, clock, logger };
+  const natsOptions = { connectionConfig: config, events, clock, logger };
   const publisher = new EventPublisher({
     ...natsOptions,
     subject: config.subject,
     isLeader: () => cluster.replicaStatus?.role === 'leader',
   });
-  meters.gauge(
+  metrics.registerGauge(
     'quorate_events_lag_entries',
     'Log entries whose events are not published to NATS yet; 0 on nodes that do not lead.',
     () => publisher.lag,
   );
   const { ingest: subject } = config;
-  const consumer = subject === null ? null : new ExportConsumer({ ...natsOptions, intake, subject });
+  const consumer = subject === null ? null : new ExportConsumer({ ...natsOptions, ingestPipeline, subject });
   return { close: () => Promise.all([publisher.close(), consumer?.close()]) };
 }
 
 function watchChanges(
-  { clock, logger, meters }: ApiOptions,
+  { clock, logger, metrics }: ApiOptions,
   { changes, changePublisher: publisher }: TraceStore,
   webhook: Webhook | null,
 ): { readonly close: () => Promise<void> } {
-  const alerts = new ChangeAlerts({ changes, publisher, clock, logger, meters, webhook });
+  const alerts = new ChangeAlerts({ changes, publisher, clock, logger, metrics, webhook });
   return {
     close: async () => {
       alerts.close();

@@ -17,7 +17,7 @@ type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsO
 
 export interface ServerDeps extends Pick<
   ServerOptions,
-  'audit' | 'clock' | 'intake' | 'logger' | 'meters' | 'selfTraces' | 'tls' | 'warnings'
+  'audit' | 'clock' | 'ingestPipeline' | 'logger' | 'metrics' | 'selfTraces' | 'tls' | 'warnings'
 > {
   readonly auth: AuthSetup;
   readonly random: Random;

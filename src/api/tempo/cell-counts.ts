@@ -35,7 +35,7 @@ export const encodeCellCounts = ({
 export const decodeCellCounts = (bytes: Buffer): CellCounts => packr.unpack(bytes) as CellCounts;
 
 interface CellCountsRequest {
-  readonly metric: number;
+  readonly metricIndex: number;
   readonly isByMinute: boolean;
 }
 
@@ -43,14 +43,17 @@ interface CellCountsRequest {
 export const parseCellCountsRequest = (query: RawParameters): CellCountsRequest | null =>
   getStringParameter(query, 'counts') === null
     ? null
-    : { metric: parseCountParameter(query, 'counts', 0), isByMinute: parseCountParameter(query, 'minutes', 0) === 1 };
+    : {
+        metricIndex: parseCountParameter(query, 'counts', 0),
+        isByMinute: parseCountParameter(query, 'minutes', 0) === 1,
+      };
 
 export function computeCellCounts(
-  { metric, isByMinute }: CellCountsRequest,
+  { metricIndex, isByMinute }: CellCountsRequest,
   { getGrid, ...query }: MetricRequest,
   countSpans: CountSpans,
 ): Promise<SpanCounts> {
-  const selected = listBaseMetrics(query)[metric];
-  if (selected === undefined) throw badRequest(`invalid counts: the query has no metric number ${metric}`);
+  const selected = listBaseMetrics(query)[metricIndex];
+  if (selected === undefined) throw badRequest(`invalid counts: the query has no metric number ${metricIndex}`);
   return countSpans(selected, isByMinute ? () => getGrid(true) : getGrid);
 }

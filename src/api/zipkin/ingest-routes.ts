@@ -9,13 +9,13 @@ import { translateZipkinSpans } from './translate-spans.ts';
 
 export async function zipkinIngestRoutes(
   server: FastifyInstance,
-  { clock, executor, intake, limits, logger, meters }: ServerOptions & Pick<ApiOptions, 'executor'>,
+  { clock, executor, ingestPipeline, limits, logger, metrics }: ServerOptions & Pick<ApiOptions, 'executor'>,
 ): Promise<void> {
   server.setErrorHandler((thrown, _request, reply) => {
     const error = asQuorateError(thrown, logger);
-    meters.countRejection(error);
-    const { http, headers } = toExportRejection(error);
-    return reply.code(http).headers(headers).type('text/plain').send(error.message);
+    metrics.countRejection(error);
+    const { httpStatus, headers } = toExportRejection(error);
+    return reply.code(httpStatus).headers(headers).type('text/plain').send(error.message);
   });
   // As with OTLP exports, the body is read only after admission.
   server.removeAllContentTypeParsers();
@@ -28,7 +28,7 @@ export async function zipkinIngestRoutes(
         throw new QuorateError('unsupported-media-type', `Content-Encoding must be one of ${codingNames}, or none`);
       const isProtobuf = headers['content-type']?.startsWith('application/x-protobuf') === true;
       let totalSpanCount = 0;
-      const { mode, rejectedSpans, message } = await intake.ingest({
+      const { mode, rejectedSpans, message } = await ingestPipeline.ingest({
         protocol: 'http',
         encoding: isProtobuf ? 'protobuf' : 'json',
         body: toIncomingBody(raw, coding),

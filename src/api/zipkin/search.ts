@@ -98,7 +98,7 @@ function parseNameFilter(query: RawParameters, name: string): string | null {
 
 /** Matches every stored spelling of the service name, because the index is case-sensitive. */
 async function buildServiceCondition(service: string, listings: Listings): Promise<SpanCondition> {
-  const storedNames = (await listings.services()).filter((name) => name.toLowerCase() === service);
+  const storedNames = (await listings.listServices()).filter((name) => name.toLowerCase() === service);
   return {
     kind: 'or',
     of: [...new Set([service, ...storedNames])].map((text) => ({ kind: 'service', test: { kind: 'equals', text } })),

@@ -44,11 +44,11 @@ export async function zipkinRoutes(
     [...new Set(names.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
   /** Returns the stored service names that equal `service`, ignoring case. */
   const findStoredNames = async (service: string, listings: Listings): Promise<string[]> =>
-    (await listings.services()).filter((name) => name.toLowerCase() === service.toLowerCase());
+    (await listings.listServices()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
   server.get('/config.json', { config: { role: 'open' } }, async () => lensSettings);
   server.get<CompatibilityRequest>('/api/v2/services', readRoute, async ({ principal }, reply) =>
-    normalizeNames(await createListings(principal, reply).services()),
+    normalizeNames(await createListings(principal, reply).listServices()),
   );
   server.get<CompatibilityRequest>('/api/v2/spans', readRoute, async ({ query, principal }, reply) => {
     const listings = createListings(principal, reply);
@@ -64,10 +64,10 @@ export async function zipkinRoutes(
     );
   });
   server.get<CompatibilityRequest>('/api/v2/autocompleteKeys', readRoute, async ({ principal }, reply) =>
-    createListings(principal, reply).attributes(),
+    createListings(principal, reply).listAttributes(),
   );
   server.get<CompatibilityRequest>('/api/v2/autocompleteValues', readRoute, async ({ query, principal }, reply) =>
-    (await createListings(principal, reply).values(getRequiredParameter(query, 'key'), null)).toSorted(),
+    (await createListings(principal, reply).listValues(getRequiredParameter(query, 'key'), null)).toSorted(),
   );
 
   server.get<CompatibilityRequest>('/api/v2/dependencies', readRoute, async ({ query, principal }, reply) => {

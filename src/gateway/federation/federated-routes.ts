@@ -18,7 +18,7 @@ import { federatedMetricRoutes } from './federated-metrics.ts';
 import { FederatedReads, type FederationOptions } from './federated-reads.ts';
 import { tempoTagRoutes } from './tempo-tags.ts';
 
-export interface FederatedRoutesOptions extends Pick<ApiOptions, 'json' | 'logger' | 'meters'>, FederationOptions {
+export interface FederatedRoutesOptions extends Pick<ApiOptions, 'json' | 'logger' | 'metrics'>, FederationOptions {
   /** Returns the credentials to send to the cells on behalf of this client. */
   readonly getCredentials: (request: FastifyRequest) => Readonly<Record<string, string>>;
 }

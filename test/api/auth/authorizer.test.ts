@@ -12,7 +12,7 @@ import { browserRoutes } from '../../../src/api/auth/sign-in/browser-routes.ts';
 import { deviceRoutes } from '../../../src/api/auth/sign-in/device-routes.ts';
 import { serveResourceMetadata } from '../../../src/api/auth/sign-in/resource-metadata.ts';
 import { SignIn } from '../../../src/api/auth/sign-in/sign-in.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { createGrpcServer, type GrpcServer, methodRoles } from '../../../src/api/otlp/grpc-server.ts';
 import { createServer } from '../../../src/api/node-routes.ts';
 import type { HttpServer } from '../../../src/api/server.ts';
@@ -48,14 +48,14 @@ const recordRoutes = (message: unknown): void => {
 
 beforeAll(async () => {
   // The backends are empty stubs, so a request that bypasses the authorizer gets a different response.
-  const stubs = { tls: null, archive: {}, store: {}, intake: {}, json: {} };
+  const stubs = { tls: null, archive: {}, store: {}, ingestPipeline: {}, json: {} };
   const warnings = new ClientWarnings({ clock, logger });
   const ports = { http: 4318, grpc: 4317 };
   const audit = new AuditLog({ clock, logger });
   const deps = {
     authorizer: denyAllAuthorizer,
     audit,
-    meters: new Meters(),
+    metrics: new ServerMetrics(),
     limits,
     clock,
     logger,
@@ -251,11 +251,11 @@ describe('role enforcement', () => {
       {
         clock,
         warnings: options.warnings,
-        meters: new Meters(),
+        metrics: new ServerMetrics(),
         userResolver,
       },
     );
-    server = await createServer({ ...options, authorizer, meters: new Meters() });
+    server = await createServer({ ...options, authorizer, metrics: new ServerMetrics() });
     grpc = createGrpcServer({ ...options, authorizer });
     url = `http://127.0.0.1:${(await server.listen(anyPort)).port}`;
   });

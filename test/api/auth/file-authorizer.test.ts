@@ -6,7 +6,7 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, test } from 'vitest';
 import { gatewayHeader, type Principal, type RequestMetadata, type Role } from '../../../src/api/auth/authorizer.ts';
 import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { parseAuthFile } from '../../../src/config/auth-file.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { TestAuthority } from '../../support/certificates.ts';
@@ -20,7 +20,7 @@ const createAuthorizer = (file: object): SyncAuthorizer =>
   new FileAuthorizer(parseAuthFile(JSON.stringify(file)), {
     clock,
     warnings: { warn: () => undefined },
-    meters: new Meters(),
+    metrics: new ServerMetrics(),
   }) as SyncAuthorizer;
 const createHead = (...authorization: string[]): RequestMetadata => ({
   headers: authorization[0] === undefined ? {} : { authorization: authorization[0] },

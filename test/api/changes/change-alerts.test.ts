@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { ChangeAlerts } from '../../../src/api/changes/change-alerts.ts';
 import { openWebhook } from '../../../src/api/changes/webhook.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { formatChange } from '../../../src/common/format-change.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import type { DetectedChange } from '../../../src/common/api-types.ts';
@@ -55,7 +55,7 @@ test('sends the webhook only the events that this node publishes', async () => {
   };
   const webhookBodies: string[] = [];
   let isLeader = true;
-  const meters = new Meters();
+  const metrics = new ServerMetrics();
   const alerts = new ChangeAlerts({
     changes: { read: async () => ({ changes: [errorRateChange], looked: null, isReading: false, share: 1 }) },
     publisher: {
@@ -65,7 +65,7 @@ test('sends the webhook only the events that this node publishes', async () => {
         throw new QuorateError('unavailable', 'no majority');
       },
     },
-    ...{ clock, logger: silentLogger, meters },
+    ...{ clock, logger: silentLogger, metrics },
     webhook: { send: (body) => void webhookBodies.push(body) },
   });
   const runPoll = async (): Promise<void> => {
@@ -78,9 +78,9 @@ test('sends the webhook only the events that this node publishes', async () => {
   await runPoll();
   alerts.close();
   expect(webhookBodies).toEqual(['cards']);
-  const metrics = await meters.registry.metrics();
-  expect(metrics).toContain('quorate_changes{kind="failed"} 1');
-  expect(metrics).toContain('quorate_changes_told_total 1');
+  const exposition = await metrics.registry.metrics();
+  expect(exposition).toContain('quorate_changes{kind="failed"} 1');
+  expect(exposition).toContain('quorate_changes_told_total 1');
 });
 
 /** Starts a webhook receiver, and writes a configuration file that points to it. */
@@ -120,7 +120,7 @@ async function openTestWebhook(
   const log: string[] = [];
   const record = (fields: object, line: string): void => void log.push(JSON.stringify(fields) + line);
   const logger = { ...silentLogger, warn: record, error: record };
-  const hook = await openWebhook(path, { clock: immediateClock, logger, meters: new Meters() });
+  const hook = await openWebhook(path, { clock: immediateClock, logger, metrics: new ServerMetrics() });
   onTestFinished(() => hook.webhook.close());
   return { ...hook, log };
 }
@@ -176,14 +176,14 @@ test.each([
 ])('explains what is wrong with the --change-webhook file %j', async (content, message) => {
   const path = join(createTestDirectory('webhook'), 'webhook');
   writeFileSync(path, content);
-  const options = { clock: immediateClock, logger: silentLogger, meters: new Meters() };
+  const options = { clock: immediateClock, logger: silentLogger, metrics: new ServerMetrics() };
   const error: unknown = await openWebhook(path, options).catch((thrown: unknown) => thrown);
   expect(String(error)).toContain(`--change-webhook: ${path} is invalid (${message}`);
   expect(String(error)).not.toContain('s3cret');
 });
 
 test('reports the path of a missing --change-webhook file', async () => {
-  const options = { clock: immediateClock, logger: silentLogger, meters: new Meters() };
+  const options = { clock: immediateClock, logger: silentLogger, metrics: new ServerMetrics() };
   await expect(openWebhook('/nowhere/webhook', options)).rejects.toThrow(
     '--change-webhook: /nowhere/webhook cannot be read (ENOENT). Correct it, and start again.',
   );

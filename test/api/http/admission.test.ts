@@ -38,7 +38,7 @@ test('admits up to its budget, and again after a release', () => {
   expect(first?.grow(101)).toBe(false);
   first?.release();
   first?.release();
-  expect(admission.bytes).toBe(0);
+  expect(admission.reservedBytes).toBe(0);
   expect(admission.admit(100)).not.toBeNull();
 });
 

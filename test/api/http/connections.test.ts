@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { describe, expect, test } from 'vitest';
 import { limitConnections, type Connections } from '../../../src/api/http/connections.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { readChunks } from '../../../src/api/otlp/request-body.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
@@ -24,7 +24,7 @@ async function startWithStalledRequest(): Promise<{
 }> {
   const server = Fastify({ forceCloseConnections: 'idle' });
   const connections = limitConnections(server.server, {
-    ...{ clock: realClock, protocol: 'http', maxPerSource: 9, maxTotal: 9, meters: new Meters() },
+    ...{ clock: realClock, protocol: 'http', maxPerSource: 9, maxTotal: 9, metrics: new ServerMetrics() },
   });
   const { promise: started, resolve: start } = Promise.withResolvers<{ readonly body: Promise<Uint8Array[]> }>();
   server.removeAllContentTypeParsers();
@@ -75,7 +75,7 @@ describe('listening', () => {
       protocol: 'http',
       maxPerSource: 9,
       maxTotal: 9,
-      meters: new Meters(),
+      metrics: new ServerMetrics(),
     });
     const address = await connections.listen({ host, port: 0 }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
@@ -97,13 +97,13 @@ describe('listening', () => {
 
   test('enforces the total connection limit across all source addresses', async () => {
     const server = createServer((socket) => socket.write('served'));
-    const meters = new Meters();
+    const metrics = new ServerMetrics();
     const connections = limitConnections(server, {
       clock: realClock,
       protocol: 'http',
       maxPerSource: 9,
       maxTotal: 2,
-      meters,
+      metrics,
     });
     const { host, port } = await connections.listen({ host: '127.0.0.1', port: 0 }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
@@ -113,7 +113,7 @@ describe('listening', () => {
     const third = connect(port, host);
     await once(third, 'close');
     expect(third.bytesRead).toBe(0);
-    expect(await meters.registry.metrics()).toContain('quorate_limits_met_total{limit="connectionsPercentMax"} 1');
+    expect(await metrics.registry.metrics()).toContain('quorate_limits_met_total{limit="connectionsPercentMax"} 1');
     for (const socket of sockets) socket.destroy();
     server.close();
   });
@@ -125,7 +125,7 @@ describe('listening', () => {
       protocol: 'grpc',
       maxPerSource: 9,
       maxTotal: 9,
-      meters: new Meters(),
+      metrics: new ServerMetrics(),
     });
     const { port } = await connections.listen({ host: 'localhost', port: 0 }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
@@ -145,7 +145,7 @@ describe('listening', () => {
       protocol: 'http',
       maxPerSource: 9,
       maxTotal: 9,
-      meters: new Meters(),
+      metrics: new ServerMetrics(),
     });
     const listening = connections.listen({ host: 'localhost', port }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),

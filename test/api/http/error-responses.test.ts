@@ -8,8 +8,8 @@ const createRejection = (code: ErrorCode, details: ConstructorParameters<typeof 
 
 test('maps exactly the retryable errors to 503 and UNAVAILABLE, which every exporter with retries honors', () => {
   for (const [code, { retryable }] of Object.entries(errorCodes)) {
-    const { http, status } = createRejection(code as ErrorCode);
-    expect([code, http === 503, status.code === 14]).toEqual([code, retryable, retryable]);
+    const { httpStatus, status } = createRejection(code as ErrorCode);
+    expect([code, httpStatus === 503, status.code === 14]).toEqual([code, retryable, retryable]);
     // Without a retry delay, exporters use their own backoff and keep retrying for longer.
     expect(status.retryAfterSeconds).toBeNull();
   }

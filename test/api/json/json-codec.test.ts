@@ -8,7 +8,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { JsonWorkerRequest, WorkerData } from '../../../src/api/json/json-messages.ts';
 import { JsonCodec } from '../../../src/api/json/json-codec.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { traceRoutes } from '../../../src/api/query/trace-routes.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -303,7 +303,7 @@ describe('a streamed HTTP response', () => {
       store: store as unknown as TraceService,
       json,
       clock: realClock,
-      meters: new Meters(),
+      metrics: new ServerMetrics(),
     });
     await server.listen({ host: '127.0.0.1', port: 0 });
     resources.push(server);

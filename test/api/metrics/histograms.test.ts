@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { registerNodeMetrics } from '../../../src/api/metrics/node-metrics.ts';
 import { LatencyHistogram } from '../../../src/platform/latency-histogram.ts';
 import type { StatusOptions } from '../../../src/api/api-options.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -16,11 +16,11 @@ beforeAll(async () => {
 afterAll(async () => node.stop());
 
 test('exposes cumulative buckets in the Prometheus format', async () => {
-  const meters = new Meters();
+  const metrics = new ServerMetrics();
   const durations = new LatencyHistogram();
-  meters.histogram('a_seconds', 'Help.', () => durations);
+  metrics.registerHistogram('a_seconds', 'Help.', () => durations);
   for (const durationMs of [0, 1, 1.5, 300, 10_000, 10_001]) durations.add(durationMs);
-  const lines = (await meters.registry.metrics()).split('\n').filter((line) => line.includes('a_seconds'));
+  const lines = (await metrics.registry.metrics()).split('\n').filter((line) => line.includes('a_seconds'));
   const readBucket = (le: string): string | undefined =>
     lines.find((line) => line.includes(`le="${le}"`))?.split(' ')[1];
   expect(lines.slice(0, 2)).toEqual(['# HELP a_seconds Help.', '# TYPE a_seconds histogram']);
@@ -31,11 +31,11 @@ test('exposes cumulative buckets in the Prometheus format', async () => {
 test('keeps the log write percentile gauges of 0.2.0, in seconds, and reports 0 without writes', async () => {
   const logWrites = { syncP50Ms: 2, syncP99Ms: 30, queueP50Ms: 0.5, queueP99Ms: 7 };
   const health: { logWrites: typeof logWrites | null } = { logWrites };
-  const meters = new Meters();
-  registerNodeMetrics({ meters, cluster: { health } } as unknown as StatusOptions);
+  const metrics = new ServerMetrics();
+  registerNodeMetrics({ metrics, cluster: { health } } as unknown as StatusOptions);
   const readGauges = async (): Promise<(number | undefined)[]> => {
     const names = ['sync_p50', 'sync_p99', 'queue_p50', 'queue_p99'];
-    const gauges = names.map((name) => meters.registry.getSingleMetric(`quorate_log_${name}_seconds`));
+    const gauges = names.map((name) => metrics.registry.getSingleMetric(`quorate_log_${name}_seconds`));
     return Promise.all(gauges.map(async (gauge) => (await gauge?.get())?.values[0]?.value));
   };
   expect(await readGauges()).toEqual([0.002, 0.03, 0.0005, 0.007]);

@@ -1,7 +1,7 @@
 /** `--service-graph`: the metrics from which Grafana draws its service graph. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { ServiceGraph } from '../../../src/api/metrics/service-graph.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -44,9 +44,9 @@ test('counts each span on exactly one node, across a leader change', async () =>
   const executor = openRealExecutor();
   let leader = 0;
   const nodes = [1, 2].map((node) => {
-    const meters = new Meters();
+    const metrics = new ServerMetrics();
     const getLeaderTerm = (): Term | null => (leader === node ? asTerm(leader) : null);
-    return { meters, graph: new ServiceGraph({ clock, codec, executor, meters, getLeaderTerm }) };
+    return { metrics, graph: new ServiceGraph({ clock, codec, executor, metrics, getLeaderTerm }) };
   });
   let last: LogPosition = emptyLog;
   let spans = 0;
@@ -63,8 +63,8 @@ test('counts each span on exactly one node, across a leader change', async () =>
   }
   const readCounts = async (): Promise<number[]> =>
     Promise.all(
-      nodes.map(async ({ meters }) => {
-        const lines = (await meters.registry.metrics()).split('\n');
+      nodes.map(async ({ metrics }) => {
+        const lines = (await metrics.registry.metrics()).split('\n');
         const calls = lines.filter((line) => line.startsWith('traces_spanmetrics_calls_total{'));
         return calls.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
       }),
@@ -75,10 +75,10 @@ test('counts each span on exactly one node, across a leader change', async () =>
 });
 
 test('counts calls without a server span by their address, like the service map', async () => {
-  const meters = new Meters();
+  const metrics = new ServerMetrics();
   let nowMs = 1_000_000;
   const graph = new ServiceGraph({
-    ...{ codec, meters, clock: { nowMs: () => nowMs }, executor: openRealExecutor() },
+    ...{ codec, metrics, clock: { nowMs: () => nowMs }, executor: openRealExecutor() },
     getLeaderTerm: () => asTerm(1),
   });
   let last: LogPosition = emptyLog;
@@ -100,7 +100,7 @@ test('counts calls without a server span by their address, like the service map'
   const storeServerSpan = (trace: number): void =>
     store('shop', { traceId: `${trace}`.repeat(32), spanId: serverSpanId, parentSpanId: clientSpanId, kind: 2 });
   const readCounts = async (): Promise<string[]> =>
-    (await meters.registry.metrics())
+    (await metrics.registry.metrics())
       .split('\n')
       .filter((line) => /^traces_service_graph_request_(failed_)?total.* [1-9]/.test(line))
       .map((line) => line.replace(/^traces_service_graph_request_/, '').replaceAll('"', "'"));
@@ -123,13 +123,13 @@ test('counts calls without a server span by their address, like the service map'
 });
 
 test('a deletion removes the series whose labels came only from deleted traces', async () => {
-  const meters = new Meters();
+  const metrics = new ServerMetrics();
   const graph = new ServiceGraph({
-    ...{ codec, meters, clock: { nowMs: () => 1_000_000 }, executor: openRealExecutor() },
+    ...{ codec, metrics, clock: { nowMs: () => 1_000_000 }, executor: openRealExecutor() },
     getLeaderTerm: () => asTerm(1),
   });
   const listSpanNames = async (): Promise<string[]> =>
-    (await meters.registry.metrics()).match(/(?<=calls_total\{.*span_name=")[^"]+/g) ?? [];
+    (await metrics.registry.metrics()).match(/(?<=calls_total\{.*span_name=")[^"]+/g) ?? [];
   let last: LogPosition = emptyLog;
   const apply = (payload: Uint8Array, kind: EntryKind = 'block'): void => {
     const entry = { ...makeEntryAfter(last, { term: 1, payload }), kind };

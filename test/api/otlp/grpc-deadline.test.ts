@@ -6,8 +6,8 @@ import { AuditLog } from '../../../src/api/auth/audit.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
 import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
 import { createGrpcServer, type GrpcServer } from '../../../src/api/otlp/grpc-server.ts';
-import { Intake } from '../../../src/api/otlp/intake.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { IngestPipeline } from '../../../src/api/otlp/ingest-pipeline.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger as logger } from '../../../src/common/logger.ts';
@@ -15,25 +15,25 @@ import { realClock as clock } from '../../../src/platform/real/clock.ts';
 
 const unconfirmed = new QuorateError('unavailable', 'no majority: sending it again is safe');
 let grpc: GrpcServer;
-let intake: Intake;
+let ingestPipeline: IngestPipeline;
 let session: ClientHttp2Session;
 const unused = (): never => undefined as never;
 
 beforeAll(async () => {
-  const meters = new Meters();
+  const metrics = new ServerMetrics();
   // A store whose writes never complete.
   const store = { admissionError: null, write: () => new Promise<never>(() => undefined) };
   const json = { decode: () => Promise.reject(new Error('no JSON here')) };
   const warnings = new ClientWarnings({ clock, logger });
-  intake = new Intake({ store, json, limits, meters, warnings });
+  ingestPipeline = new IngestPipeline({ store, json, limits, metrics, warnings });
   grpc = createGrpcServer({
     authorizer: allowAllAuthorizer,
     audit: new AuditLog({ clock, logger }),
     tls: null,
     store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReads: unused },
     executor: unused(),
-    intake,
-    meters,
+    ingestPipeline,
+    metrics,
     selfTraces: null,
     limits,
     clock,
@@ -78,12 +78,12 @@ test('returns UNAVAILABLE with the reason if the write is not committed before t
 });
 
 test('returns DEADLINE_EXCEEDED and releases the memory if the message is incomplete at the deadline', async () => {
-  const before = intake.admittedBytes;
+  const before = ingestPipeline.admittedBytes;
   expect(await sendExport('100m', 10, 1_000)).toMatchObject({
     'grpc-status': '4',
     'grpc-message': expect.stringContaining('deadline'),
   });
-  expect(intake.admittedBytes).toBe(before);
+  expect(ingestPipeline.admittedBytes).toBe(before);
 });
 
 test.each(['0n', '1n', '1m'])(

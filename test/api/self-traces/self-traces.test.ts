@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { traceLeaderChanges } from '../../../src/api/self-traces/leader-spans.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { getTraceLogFields } from '../../../src/api/self-traces/request-span.ts';
 import { SelfTraces } from '../../../src/api/self-traces/self-traces.ts';
 import { createSpanSender } from '../../../src/api/self-traces/span-sender.ts';
@@ -80,7 +80,7 @@ test('records only slow exports, at most ten per second, and writes them in one 
     written.push(walkExportSync(request, limits).spanCount);
     throw new Error('there is no majority');
   };
-  const traces = new SelfTraces({ clock, meters: new Meters(), id: asNodeId('n1'), write });
+  const traces = new SelfTraces({ clock, metrics: new ServerMetrics(), id: asNodeId('n1'), write });
   const recordExport = (durationMs: number): void =>
     traces.traceExport({}, { name: 'POST /v1/traces', durationMs, attributes: {}, failed: false });
   recordExport(limits.slowExportMs - 1);
@@ -164,7 +164,12 @@ test('sends spans to an external receiver, marked so that the receiver does not 
     monotonicMs: () => 0,
     after: (_, fire) => (timers.push(fire), () => undefined),
   };
-  const traces = new SelfTraces({ clock, meters: new Meters(), id: asNodeId('n1'), write: async () => undefined });
+  const traces = new SelfTraces({
+    clock,
+    metrics: new ServerMetrics(),
+    id: asNodeId('n1'),
+    write: async () => undefined,
+  });
   const slow = { name: 'POST /v1/traces', durationMs: limits.slowExportMs, attributes: {} };
   traces.traceExport(headers ?? {}, slow);
   expect(timers).toHaveLength(0);

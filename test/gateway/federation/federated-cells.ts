@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { sendError } from '../../../src/api/http/error-responses.ts';
 import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
 import { JsonCodec } from '../../../src/api/json/json-codec.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import type { ReadTarget } from '../../../src/gateway/federation/fan-out.ts';
 import { createFederationOptions } from '../../../src/gateway/federation/federated-reads.ts';
 import { federatedRoutes } from '../../../src/gateway/federation/federated-routes.ts';
@@ -71,7 +71,7 @@ export class FederatedCells {
       ...createFederationOptions({ clock, codec, executor, cells: () => targets, lookupTargets: () => targets }),
       json,
       logger,
-      meters: new Meters(),
+      metrics: new ServerMetrics(),
       getCredentials: () => ({}),
     });
     await server.listen({ host: '127.0.0.1', port: 0 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { type AuthSetup, openAuth } from '../../../../src/api/auth/auth-files.ts';
 import type { Role } from '../../../../src/api/auth/authorizer.ts';
-import { Meters } from '../../../../src/api/metrics/meters.ts';
+import { ServerMetrics } from '../../../../src/api/metrics/server-metrics.ts';
 import { Sealer } from '../../../../src/api/auth/sign-in/sealer.ts';
 import { silentLogger as logger } from '../../../../src/common/logger.ts';
 import { realClock as clock } from '../../../../src/platform/real/clock.ts';
@@ -18,7 +18,7 @@ let auth: AuthSetup;
 beforeEach(async () => {
   provider = await IdentityProvider.start();
   files = writeOidcFiles(provider.url, provider.url);
-  auth = await openAuth(files, { clock, logger, meters: new Meters(), warnings: { warn: () => undefined } });
+  auth = await openAuth(files, { clock, logger, metrics: new ServerMetrics(), warnings: { warn: () => undefined } });
   onTestFinished(async () => {
     await provider.stop();
     rmSync(files.directory, { recursive: true });

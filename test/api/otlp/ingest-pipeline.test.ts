@@ -1,10 +1,10 @@
 /**
- * `Intake` is the entry point for all exports. It rejects what it can before reading the body, and always releases the
+ * `IngestPipeline` is the entry point for all exports. It rejects what it can before reading the body, and always releases the
  * reserved memory.
  */
 import { describe, expect, test } from 'vitest';
-import { type Acknowledgement, Intake } from '../../../src/api/otlp/intake.ts';
-import { Meters } from '../../../src/api/metrics/meters.ts';
+import { type Acknowledgement, IngestPipeline } from '../../../src/api/otlp/ingest-pipeline.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
@@ -16,8 +16,8 @@ const overloaded = new QuorateError('overloaded', 'behind', { limit: 'queueWaitM
 function setUp({ admissionError = null }: { admissionError?: QuorateError | null } = {}) {
   const written: Uint8Array[] = [];
   const warnings: unknown[][] = [];
-  const meters = new Meters();
-  const intake = new Intake({
+  const metrics = new ServerMetrics();
+  const ingestPipeline = new IngestPipeline({
     store: {
       admissionError,
       write: async (request) => {
@@ -28,7 +28,7 @@ function setUp({ admissionError = null }: { admissionError?: QuorateError | null
     },
     json: { decode: async (text, decodeLimits) => decodeJsonExport(text, decodeLimits) },
     limits,
-    meters,
+    metrics,
     warnings: { warn: (...warning) => warnings.push(warning) },
   });
   let reads = 0;
@@ -42,16 +42,16 @@ function setUp({ admissionError = null }: { admissionError?: QuorateError | null
   });
   const client = { address: '10.0.0.7', userAgent: 'OTel-Test/1' };
   const ingest = (encoding: 'protobuf' | 'json', requestBody: ReturnType<typeof body>): Promise<Acknowledgement> =>
-    intake.ingest({ protocol: 'http', encoding, body: requestBody, client, principal: { quota: null } });
-  return { intake, ingest, written, warnings, meters, body, reads: () => reads };
+    ingestPipeline.ingest({ protocol: 'http', encoding, body: requestBody, client, principal: { quota: null } });
+  return { ingestPipeline, ingest, written, warnings, metrics, body, reads: () => reads };
 }
 
 const request = encodeSpansAsExport(spanFields());
 
 test('rejects an export before reading its body if the store is overloaded', async () => {
-  const { intake, ingest, body, reads } = setUp({ admissionError: overloaded });
+  const { ingestPipeline, ingest, body, reads } = setUp({ admissionError: overloaded });
   await expect(ingest('protobuf', body(request))).rejects.toBe(overloaded);
-  expect([reads(), intake.admittedBytes]).toEqual([0, 0]);
+  expect([reads(), ingestPipeline.admittedBytes]).toEqual([0, 0]);
 });
 
 test('reports an oversized export as too large even if the store is overloaded, so that it is not retried', async () => {
@@ -65,7 +65,7 @@ test('reports an oversized export as too large even if the store is overloaded, 
 });
 
 test('passes protobuf through, converts JSON to protobuf, and releases the reserved memory', async () => {
-  const { intake, ingest, body, written } = setUp();
+  const { ingestPipeline, ingest, body, written } = setUp();
   const json = Buffer.from(
     '{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"0102030405060708090a0b0c0d0e0f10","spanId":"a1a2a3a4a5a6a7a8"}]}]}]}',
   );
@@ -80,7 +80,7 @@ test('passes protobuf through, converts JSON to protobuf, and releases the reser
     Buffer.from(request).toString('hex'),
   ]);
   await expect(ingest('json', body(Buffer.from('{')))).rejects.toMatchObject({ code: 'bad-request' });
-  expect(intake.admittedBytes).toBe(0);
+  expect(ingestPipeline.admittedBytes).toBe(0);
 });
 
 describe('a non-empty export without spans', () => {
@@ -103,14 +103,14 @@ describe('a non-empty export without spans', () => {
     ['unknown protobuf fields', bytesField(7, 'x'), advice],
     ['an empty scope in protobuf', messageField(1, [messageField(2, [])]), advice],
   ])('%s: returns a warning with the cause, counts it and logs it', async (_, document, reason) => {
-    const { ingest, body, warnings, meters } = setUp();
+    const { ingest, body, warnings, metrics } = setUp();
     const message = `the request held no spans, so nothing was stored: ${reason}`;
     const result =
       document instanceof Uint8Array
         ? ingest('protobuf', body(document))
         : ingest('json', body(Buffer.from(JSON.stringify(document))));
     expect(await result).toEqual({ mode: 'cp', rejectedSpans: 0, message });
-    expect(await meters.registry.metrics()).toContain('exports_without_spans_total{protocol="http"} 1');
+    expect(await metrics.registry.metrics()).toContain('exports_without_spans_total{protocol="http"} 1');
     const fields = { userAgent: 'OTel-Test/1', why: message };
     expect(warnings).toEqual([['10.0.0.7', expect.stringMatching(/^an export of a client held no spans, /), fields]]);
   });
@@ -146,7 +146,7 @@ test('logs rejected spans with their sender, because many exporters do not repor
 
 test('does not reuse a buffer that a gateway may still be sending after the acknowledgment', async () => {
   const forwarded: Uint8Array[] = [];
-  const intake = new Intake({
+  const ingestPipeline = new IngestPipeline({
     store: {
       admissionError: null,
       write: async (bytes) => {
@@ -156,7 +156,7 @@ test('does not reuse a buffer that a gateway may still be sending after the ackn
     },
     json: { decode: async () => Promise.reject(new Error('not JSON')) },
     limits,
-    meters: new Meters(),
+    metrics: new ServerMetrics(),
     warnings: { warn: () => undefined },
   });
   // Smaller buffers are never reused.
@@ -169,7 +169,7 @@ test('does not reuse a buffer that a gateway may still be sending after the ackn
       fill: async (buffer: Uint8Array) => void buffer.fill(value),
     };
     const client = { address: '', userAgent: '' };
-    await intake.ingest({ protocol: 'http', encoding: 'protobuf', body, client, principal: { quota: null } });
+    await ingestPipeline.ingest({ protocol: 'http', encoding: 'protobuf', body, client, principal: { quota: null } });
   }
   expect(forwarded.map((bytes) => new Set(bytes))).toEqual([new Set([1]), new Set([2])]);
 });

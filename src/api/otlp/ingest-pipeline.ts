@@ -16,7 +16,7 @@ import { AdmissionController, type Reservation } from '../http/admission.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
-import type { ExportProtocol, Meters } from '../metrics/meters.ts';
+import type { ExportProtocol, ServerMetrics } from '../metrics/server-metrics.ts';
 import {
   type IncomingBody,
   createAdmissionError,
@@ -27,14 +27,14 @@ import {
 } from './request-body.ts';
 import { RequestBufferPool } from './request-buffer-pool.ts';
 
-export interface IntakeOptions {
+export interface IngestPipelineOptions {
   /** On a gateway, `write` resolves with the acknowledgment from a node, which has already counted the spans. */
   readonly store: Pick<TraceService, 'admissionError'> & {
     readonly write: (request: Uint8Array, principal: ExportingClient) => Promise<WriteResult | Acknowledgement>;
   };
   readonly json: Pick<JsonCodec, 'decode'>;
   readonly limits: ClientLimits;
-  readonly meters: Meters;
+  readonly metrics: ServerMetrics;
   readonly warnings: Pick<ClientWarnings, 'warn'>;
 }
 
@@ -80,19 +80,19 @@ const maxUserAgentLength = 200;
 const joinMessages = (...parts: readonly (string | null)[]): string =>
   parts.filter((part) => part !== null && part !== '').join('; ');
 
-export class Intake {
-  readonly #options: IntakeOptions;
+export class IngestPipeline {
+  readonly #options: IngestPipelineOptions;
   readonly #admission: AdmissionController;
   readonly #bufferPool = new RequestBufferPool();
 
-  constructor(options: IntakeOptions) {
+  constructor(options: IngestPipelineOptions) {
     this.#options = options;
     this.#admission = new AdmissionController(options.limits.admissionBytesMax);
   }
 
   /** Bytes reserved by all requests in progress. */
   get admittedBytes(): number {
-    return this.#admission.bytes;
+    return this.#admission.reservedBytes;
   }
 
   /**
@@ -100,7 +100,7 @@ export class Intake {
    * and does so before reading the body if there is no memory for it.
    */
   async ingest({ protocol, encoding, body, client, principal, translate }: IncomingExport): Promise<Acknowledgement> {
-    const { store, limits, meters } = this.#options;
+    const { store, limits, metrics } = this.#options;
     // Check the size first: an oversized request must get a permanent error even under overload, because a retry cannot
     // succeed.
     if ((body.declaredBytes ?? 0) > limits.requestBytesMax) throw createTooLargeError(limits.requestBytesMax);
@@ -119,7 +119,7 @@ export class Intake {
         throw error;
       });
       quota?.reconcile({ declaredBytes, inflatedBytes: bytes.length });
-      meters.countReceivedBytes(protocol, { received: receivedBytes, inflated: bytes.length });
+      metrics.countReceivedBytes(protocol, { received: receivedBytes, inflated: bytes.length });
       const decoded =
         translate !== undefined
           ? await this.#translate(bytes, reservation, translate)
@@ -133,7 +133,7 @@ export class Intake {
         rejected: rejectedInTranslation = nothingRejected,
       }: DecodedExport & Partial<TranslatedExport> = decoded;
       const result = await store.write(request, principal);
-      meters.countSpans(0, rejectedInTranslation.countsByReason);
+      metrics.countSpans(0, rejectedInTranslation.countsByReason);
       // This is a gateway. It may still be sending the export to a slower node, so the buffer must not be reused.
       if ('rejectedSpans' in result) {
         // The node received protobuf, so it cannot report misspelled fields in the client's JSON.
@@ -153,10 +153,10 @@ export class Intake {
       const { accepted, countsByReason, mode, warning = null } = result;
       const rejected = result.rejected + rejectedInTranslation.count;
       const firstRejectionMessage = rejectedInTranslation.firstMessage ?? result.firstMessage;
-      meters.countSpans(accepted, countsByReason);
+      metrics.countSpans(accepted, countsByReason);
       if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
         const message = formatNoSpansMessage(decoded);
-        meters.countEmptyExport(protocol);
+        metrics.countEmptyExport(protocol);
         this.#warn(
           client,
           'an export of a client held no spans, so nothing was stored: correct the client, "why" names the likely mistake',

@@ -44,7 +44,7 @@ const toSamples = (values: ReturnType<ReadLabeledValues>, label: string): { labe
     value === null ? [] : [{ labels: { [label]: labelValue }, value }],
   );
 
-export class Meters {
+export class ServerMetrics {
   readonly registry = new Registry();
   readonly #requests = this.#createCounter(
     ['protocol', 'encoding', 'code'],
@@ -115,34 +115,34 @@ export class Meters {
   }
 
   /** Registers a gauge whose value is read at each scrape. */
-  gauge(name: string, help: string, read: () => number): void {
+  registerGauge(name: string, help: string, read: () => number): void {
     registerMetric(this.registry, { name, help, type: 'gauge' }, () => [{ value: read() }]);
   }
 
   /** Registers a counter whose value is read at each scrape. */
-  counter(name: string, help: string, read: () => number): void {
+  registerCounter(name: string, help: string, read: () => number): void {
     registerMetric(this.registry, { name, help, type: 'counter' }, () => [{ value: read() }]);
   }
 
   /** Registers a gauge with one label, whose values are read at each scrape. */
-  gauges(label: string, name: string, help: string, read: ReadLabeledValues): void {
+  registerLabeledGauge(label: string, name: string, help: string, read: ReadLabeledValues): void {
     registerMetric(this.registry, { name, help, type: 'gauge', labelNames: [label] }, () => toSamples(read(), label));
   }
 
   /** Registers a counter with one label, whose values are read at each scrape. */
-  counters(label: string, name: string, help: string, read: ReadLabeledValues): void {
+  registerLabeledCounter(label: string, name: string, help: string, read: ReadLabeledValues): void {
     registerMetric(this.registry, { name, help, type: 'counter', labelNames: [label] }, () => toSamples(read(), label));
   }
 
   /** Registers several metrics. Names that end in `_total` become counters, and all others gauges. */
   registerAll(metrics: Readonly<Record<string, readonly [help: string, read: () => number]>>): void {
     for (const [name, [help, read]] of Object.entries(metrics))
-      if (name.endsWith('_total')) this.counter(name, help, read);
-      else this.gauge(name, help, read);
+      if (name.endsWith('_total')) this.registerCounter(name, help, read);
+      else this.registerGauge(name, help, read);
   }
 
   /** Registers a histogram of durations that are recorded elsewhere. `read` returns null until there are any. */
-  histogram(name: string, help: string, read: () => LatencyHistogram | null): void {
+  registerHistogram(name: string, help: string, read: () => LatencyHistogram | null): void {
     registerHistogram(this.registry, {
       name,
       help,
@@ -172,12 +172,12 @@ export class Meters {
    */
   async formatOpenMetrics(): Promise<string> {
     const families = (await this.registry.metrics()).trimEnd().split('\n\n');
-    const others = families
+    const otherFamilies = families
       .filter((family) => !family.startsWith(`# HELP ${httpDurationMetric} `))
       .map((family) =>
         /^# TYPE \S+ counter$/m.test(family) ? family.replaceAll(/^(# \S+ \S+)_total /gm, '$1 ') : family,
       );
-    return `${others.join('\n')}\n${await this.#exemplarRegistry.metrics()}`;
+    return `${otherFamilies.join('\n')}\n${await this.#exemplarRegistry.metrics()}`;
   }
 
   recordGrpcCall(durationMs: number, method: string, status: string): void {
