@@ -30,7 +30,7 @@ export interface Member {
   readonly uncopied: { readonly spans: number; readonly bytes: number; readonly ageMs: number } | null;
   readonly firstIndex: number | null;
   readonly lastIndex: number | null;
-  /** Number of log entries by which the member lags. */
+  /** Number of committed entries that the member is missing. */
   readonly behind: number | null;
   readonly behindMs: number | null;
   readonly disk: {
@@ -63,9 +63,9 @@ export interface Cluster {
   } | null;
   readonly voterSets: readonly (readonly string[])[];
   readonly members: readonly Member[];
-  /** Nodes that have asked to join the cluster. */
+  /** Nodes that are waiting to be added to the cluster. */
   readonly applicants: readonly { readonly id: string; readonly peer: string }[];
-  /** Removed members whose local logs are not yet drained. */
+  /** Members that may still hold unreplicated spans from AP mode. */
   readonly unsettled: readonly string[];
   readonly clockAlarm: string | null;
 }

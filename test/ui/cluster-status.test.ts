@@ -43,18 +43,18 @@ describe('quorum', () => {
     [jointVoters, ['n3', 'n4'], true, 0, 0],
     [jointVoters, ['n1', 'n3'], false, 0, 1],
     [[], [], false, 0, 0],
-  ])('is computed for voters %j with %j down', (voterSets, down, hasMajority, spare, missing) => {
-    expect(evaluateQuorum(voterSets, new Set(down))).toMatchObject({ hasMajority, spare, missing });
+  ])('is computed for voters %j with %j down', (voterSets, down, hasQuorum, faultTolerance, shortfall) => {
+    expect(evaluateQuorum(voterSets, new Set(down))).toMatchObject({ hasQuorum, faultTolerance, shortfall });
   });
 });
 
 describe('what-if analysis', () => {
   const describeOutage = (down: readonly string[], mode: 'cp' | 'ap' = 'cp', voterSets = threeVoters): string => {
-    const { isHealthy, writes, reads, remedy } = describeFailureImpact(
+    const { hasQuorum, writes, reads, remedy } = describeFailureImpact(
       { voterSets, mode, leader: 'n2' },
       new Set(down),
     );
-    return [isHealthy ? 'fine' : 'not fine', writes, reads, remedy].join('\n');
+    return [hasQuorum ? 'fine' : 'not fine', writes, reads, remedy].join('\n');
   };
 
   test('describes the loss of the leader', () => {

@@ -10,14 +10,14 @@ const parsePeriod = (parameters: Record<string, string>) => getPeriod({ path: '/
 test("computes a new cluster's rates over the time since its first span", () => {
   const hour = parsePeriod({});
   expect(getEffectivePeriod(hour, nowMs - 59 * minuteMs, nowMs)).toEqual({
-    ms: 60 * minuteMs,
+    lengthMs: 60 * minuteMs,
     label: 'in the last hour',
   });
   expect(getEffectivePeriod(hour, nowMs - 10 * minuteMs, nowMs)).toMatchObject({
-    ms: 10 * minuteMs,
+    lengthMs: 10 * minuteMs,
     label: expect.stringMatching(/^since \d\d:20$/),
   });
-  expect(getEffectivePeriod(hour, nowMs + minuteMs, nowMs).ms).toBeGreaterThan(0);
+  expect(getEffectivePeriod(hour, nowMs + minuteMs, nowMs).lengthMs).toBeGreaterThan(0);
   expect(getEffectivePeriod(parsePeriod({ last: '7d' }), nowMs - 3 * 1_440 * minuteMs, nowMs).label).toMatch(
     /^since 2026-12-18 /,
   );
@@ -28,7 +28,10 @@ test('keeps an absolute period fixed', () => {
   const parameters = { from: `${nowMs - 60 * minuteMs}000000`, to: `${nowMs - 30 * minuteMs}000000` };
   const period = parsePeriod(parameters);
   expect(period.getParameters()).toEqual(parameters);
-  expect(getEffectivePeriod(period, nowMs - 40 * minuteMs, nowMs)).toEqual({ ms: 10 * minuteMs, label: period.label });
+  expect(getEffectivePeriod(period, nowMs - 40 * minuteMs, nowMs)).toEqual({
+    lengthMs: 10 * minuteMs,
+    label: period.label,
+  });
 });
 
 test.each([{ last: 'constructor' }, { last: '' }, { from: 'x', to: 'y' }])(

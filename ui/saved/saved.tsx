@@ -56,7 +56,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
           <input
             ref={inputRef}
             type="text"
-            value={state.find.value}
+            value={state.searchText.value}
             aria-label="Find in this trace"
             placeholder="Find in this trace"
             onInput={({ currentTarget }) =>
@@ -67,7 +67,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
         </form>
       </header>
       <main>
-        <TracePage state={state} loaded={loaded} conversation={Conversation} leave={() => undefined} />
+        <TracePage state={state} loaded={loaded} conversation={Conversation} onLeave={() => undefined} />
       </main>
       <HelpDialog />
       <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
@@ -119,12 +119,12 @@ async function start(): Promise<void> {
   const loaded = buildLoadedTrace(columns, saved.source, true);
   const { trace } = loaded;
   const state = new TraceState(saved.id, {
-    details: async (span) => decodeSpanDetails(columns, span),
+    getDetails: async (span) => decodeSpanDetails(columns, span),
     find: async (text) => findSpans(columns, text),
-    agents: async () => saved.run,
+    getAgentRun: async () => saved.run,
     close: () => undefined,
   });
-  state.open(loaded);
+  state.setTrace(loaded);
   const root = findMainRoot(trace);
   document.title = `${root === none ? saved.id : getSpanName(trace, root)} · Quorate`;
   render(<SavedTracePage saved={saved} state={state} />, document.body);

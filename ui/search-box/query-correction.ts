@@ -34,22 +34,24 @@ export async function suggestQueries(
   if (/[(){}]/.test(query)) return [];
   let queries = [''];
   for (let index = 0; index < tokens.length;) {
-    const { options, length } = await correctWord(tokens, index, lookup);
-    queries = queries.flatMap((prefix) => options.map((option) => `${prefix} ${option}`.trim())).slice(0, maxQueries);
-    index += length;
+    const { conditions, wordCount } = await correctWord(tokens, index, lookup);
+    queries = queries
+      .flatMap((prefix) => conditions.map((option) => `${prefix} ${option}`.trim()))
+      .slice(0, maxQueries);
+    index += wordCount;
   }
   return queries;
 }
 
 interface Correction {
-  readonly options: readonly string[];
+  readonly conditions: readonly string[];
   /** Number of words that the condition replaces. */
-  readonly length: number;
+  readonly wordCount: number;
 }
 
 async function correctWord(tokens: readonly string[], index: number, lookup: ConditionLookup): Promise<Correction> {
   const word = tokens[index] ?? '';
-  if (validConditionPattern.test(word)) return { options: [word], length: 1 };
+  if (validConditionPattern.test(word)) return { conditions: [word], wordCount: 1 };
   const [, negation = '', field = '', value = ''] = /^([-!]?)(?:([^:"]+):)?(.*)$/s.exec(word) ?? [];
   const nextConditionOffset = tokens
     .slice(index + 1)
@@ -58,14 +60,16 @@ async function correctWord(tokens: readonly string[], index: number, lookup: Con
     value,
     ...tokens.slice(index + 1, nextConditionOffset === -1 ? undefined : index + 1 + nextConditionOffset),
   ].slice(0, maxPhraseWords);
-  for (let length = bareWords.length; length > 0; length -= 1) {
-    const matches = await lookup(bareWords.slice(0, length).join(' ').replaceAll('"', ''));
+  for (let wordCount = bareWords.length; wordCount > 0; wordCount -= 1) {
+    const matches = await lookup(bareWords.slice(0, wordCount).join(' ').replaceAll('"', ''));
     const exactMatches = matches.filter(({ isExact }) => isExact);
-    const candidates = length === 1 && exactMatches.length === 0 && field === '' ? matches : exactMatches;
+    const candidates = wordCount === 1 && exactMatches.length === 0 && field === '' ? matches : exactMatches;
     // For `tenant:acme`, prefer `tenant.id` over other attributes with the same value.
     const fieldMatches = candidates.filter(({ condition }) => condition.startsWith(field));
-    const options = (fieldMatches.length > 0 ? fieldMatches : candidates).map(({ condition }) => negation + condition);
-    if (options.length > 0) return { options, length };
+    const conditions = (fieldMatches.length > 0 ? fieldMatches : candidates).map(
+      ({ condition }) => negation + condition,
+    );
+    if (conditions.length > 0) return { conditions, wordCount };
   }
-  return { options: [], length: 1 };
+  return { conditions: [], wordCount: 1 };
 }

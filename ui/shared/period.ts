@@ -78,7 +78,7 @@ export function getPeriod({ parameters }: UiLocation): Period {
 
 /** The part of a period that has data. A new cluster has less history than the period covers. */
 export interface EffectivePeriod {
-  readonly ms: number;
+  readonly lengthMs: number;
   /** `since 14:20`, or the label of the period. */
   readonly label: string;
 }
@@ -94,9 +94,9 @@ export function getEffectivePeriod(
   nowMs: number = Date.now(),
 ): EffectivePeriod {
   const end = endMs ?? nowMs;
-  if (firstMs === null || firstMs - (end - lengthMs) < negligibleFraction * lengthMs) return { ms: lengthMs, label };
+  if (firstMs === null || firstMs - (end - lengthMs) < negligibleFraction * lengthMs) return { lengthMs, label };
   const startLabel = formatClock(firstMs, settings.value.zone, nowMs);
-  return { ms: Math.max(minPeriodMs, end - firstMs), label: endMs === null ? `since ${startLabel}` : label };
+  return { lengthMs: Math.max(minPeriodMs, end - firstMs), label: endMs === null ? `since ${startLabel}` : label };
 }
 
 /** Returns the URL parameters that carry the period over to another view. */

@@ -35,19 +35,19 @@ export const undoSkewAdjustment = (trace: Trace): Trace =>
 
 interface SkewSummary {
   /** Number of calls that did not fit inside their parents, excluding descendants that moved with them. */
-  readonly calls: number;
+  readonly callCount: number;
   /** The largest adjustment. */
   readonly maxNs: number;
 }
 
 /** Summarizes the adjustments made by `adjustClockSkew`. */
 export function summarizeSkew({ parent, adjustmentNs }: Trace): SkewSummary {
-  let calls = 0;
+  let callCount = 0;
   let maxNs = 0;
   for (const [span, ns] of adjustmentNs.entries()) {
     const shiftNs = Math.abs(ns - (adjustmentNs[parent[span] as number] ?? 0));
-    if (shiftNs > 0) calls += 1;
+    if (shiftNs > 0) callCount += 1;
     maxNs = Math.max(maxNs, shiftNs);
   }
-  return { calls, maxNs };
+  return { callCount, maxNs };
 }

@@ -27,12 +27,12 @@ interface PanelProps {
 }
 
 export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
-  const span = state.selected.value;
+  const span = state.selectedSpan.value;
   const row = state.cursor.value;
   const rows = state.rows.value;
   if (span === none || rows === null) return null;
   const size = rows.size[row] ?? 1;
-  const firstMember = rows.from[row] ?? 0;
+  const firstMember = rows.firstMember[row] ?? 0;
   const { trace } = loaded;
   // Until the user sets a width, the panel scales with the window.
   const width = settings.value.detailsWidth ?? Math.round(Math.min(760, Math.max(380, 0.3 * innerWidth)));
@@ -121,7 +121,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
   const [filter, setFilter] = useState('');
   useEffect(() => {
     let isCurrent = true;
-    void state.reader.details(span).then((result) => {
+    void state.reader.getDetails(span).then((result) => {
       if (isCurrent) setDetails(result);
     });
     return () => void (isCurrent = false);
@@ -157,7 +157,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
         attributes={event.attributes}
         pattern={pattern}
         buildGroupLink={buildGroupLink}
-        showsWhenEmpty={pattern === null}
+        isShownWhenEmpty={pattern === null}
       />
     ));
   return (
@@ -255,8 +255,8 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
           />
           <p class="quiet">
             {details.scope === '' ? '' : `Instrumented with ${details.scope}.`}{' '}
-            {details.dropped > 0
-              ? `The sender left out ${pluralize(details.dropped, 'attribute, event or link', 'attributes, events or links')}.`
+            {details.droppedCount > 0
+              ? `The sender left out ${pluralize(details.droppedCount, 'attribute, event or link', 'attributes, events or links')}.`
               : ''}
           </p>
         </>

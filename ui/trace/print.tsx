@@ -45,7 +45,7 @@ function PrintedRows({ trace, rows, range }: { readonly trace: Trace; readonly r
   return (
     <>
       {rows.span.slice(0, maxPrintedRows).map((span, row) => {
-        const firstMember = rows.from[row] ?? 0;
+        const firstMember = rows.firstMember[row] ?? 0;
         const members = rows.members.slice(firstMember, firstMember + (rows.size[row] ?? 1));
         const sumNs = members.reduce((sum, member) => sum + (trace.durationNs[member] ?? 0), 0);
         const gap = rows.gaps.get(row);

@@ -32,7 +32,7 @@ export function filterRowsByRange(rows: Rows, extents: SubtreeExtents, range: Ra
   const visibleRows: number[] = [];
   for (let row = 0; row < rows.count; row += 1) {
     const gap = rows.gaps.get(row);
-    const firstMember = rows.from[row] as number;
+    const firstMember = rows.firstMember[row] as number;
     const members = rows.members.slice(firstMember, firstMember + (rows.size[row] as number));
     const isShown =
       gap === undefined

@@ -12,8 +12,8 @@ interface RowElement {
   readonly expander: HTMLElement;
   readonly service: HTMLElement;
   readonly name: HTMLElement;
-  readonly times: HTMLElement;
-  readonly failed: HTMLElement;
+  readonly groupSize: HTMLElement;
+  readonly errorBadge: HTMLElement;
   /** Describes the bar for screen readers. */
   readonly bar: HTMLElement;
   /** Identifies the rendered content, so that unchanged rows are skipped. */
@@ -59,7 +59,7 @@ export class RowElements {
   }
 
   #isMatch({ rows, matches }: Scene, row: number): boolean {
-    const firstMember = rows.from[row] as number;
+    const firstMember = rows.firstMember[row] as number;
     for (let memberIndex = firstMember; memberIndex < firstMember + (rows.size[row] as number); memberIndex += 1)
       if (matches?.[rows.members[memberIndex] as number] === 1) return true;
     return false;
@@ -81,12 +81,12 @@ export class RowElements {
       expander: createSpan('twist'),
       service: createSpan('service'),
       name: createSpan('operation'),
-      times: createSpan('times'),
-      failed: createSpan('failed'),
+      groupSize: createSpan('times'),
+      errorBadge: createSpan('failed'),
       bar: createSpan('spoken'),
       renderKey: '',
     };
-    row.append(element.expander, element.service, element.name, element.times, element.failed, element.bar);
+    row.append(element.expander, element.service, element.name, element.groupSize, element.errorBadge, element.bar);
     element.expander.setAttribute('aria-hidden', 'true');
     this.#parent.append(row);
     return element;
@@ -98,7 +98,7 @@ function setText({ firstChild }: HTMLElement, text: string): void {
 }
 
 function renderRow(
-  { row: element, expander, service, name, times, failed, bar }: RowElement,
+  { row: element, expander, service, name, groupSize, errorBadge, bar }: RowElement,
   scene: Scene,
   row: number,
 ): void {
@@ -119,10 +119,10 @@ function renderRow(
   const depthPrefix = depth > maxIndentLevels ? `${depth} ` : '';
   setText(service, depthPrefix + (gap === undefined ? getServiceName(trace, span) : ''));
   setText(name, gap === undefined ? formatCall(trace, span) : describeGap(gap));
-  setText(times, size > 1 ? `×${formatCount(size)}` : '');
+  setText(groupSize, size > 1 ? `×${formatCount(size)}` : '');
   let ownErrorCount = 0;
   let descendantErrors = 0;
-  const firstMember = rows.from[row] as number;
+  const firstMember = rows.firstMember[row] as number;
   for (let memberIndex = firstMember; memberIndex < firstMember + size; memberIndex += 1) {
     ownErrorCount += trace.isError[rows.members[memberIndex] as number] as number;
     descendantErrors += trace.descendantErrors[rows.members[memberIndex] as number] as number;
@@ -131,9 +131,9 @@ function renderRow(
   const hiddenErrorCount = isOpen === false ? descendantErrors : 0;
   const errorCount = ownErrorCount + hiddenErrorCount;
   setText(
-    failed,
+    errorBadge,
     errorCount === 0 ? '' : errorCount === 1 && ownErrorCount === 1 ? '✕' : `✕${formatCount(errorCount)}`,
   );
-  failed.title = hiddenErrorCount > 0 ? `${formatCount(hiddenErrorCount)} failed below` : '';
+  errorBadge.title = hiddenErrorCount > 0 ? `${formatCount(hiddenErrorCount)} failed below` : '';
   setText(bar, describeRow(scene, row));
 }

@@ -34,7 +34,7 @@ export interface Rows {
    * The spans of row r are the `size[r]` elements of `members` starting at `firstMember[r]`. Size 1 is a single span.
    * Size 0 is a gap, whose `span` is the span that contains it.
    */
-  readonly from: readonly number[];
+  readonly firstMember: readonly number[];
   readonly size: readonly number[];
   readonly members: readonly number[];
   /** Null for a row that cannot be expanded. */
@@ -45,7 +45,7 @@ export interface Rows {
 
 /** The spans of one row: `size` elements of `members`, starting at `firstMember`. */
 interface RowEntry {
-  readonly from: number;
+  readonly firstMember: number;
   readonly size: number;
   readonly gap?: Gap;
 }
@@ -86,11 +86,11 @@ class SiblingGrouper {
       const operationId = operation[call] as number;
       const size = countByOperation[operationId] as number;
       if (size < minGroupSize) {
-        entries.push({ from: members.push(call) - 1, size: 1 });
+        entries.push({ firstMember: members.push(call) - 1, size: 1 });
         continue;
       }
       if (nextSlotByOperation[operationId] === none) {
-        entries.push({ from: members.length, size });
+        entries.push({ firstMember: members.length, size });
         nextSlotByOperation[operationId] = members.length;
         members.length += size;
       }
@@ -133,7 +133,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
     const calls = grouper.groupChildren(parentSpan);
     const spanGaps = gapsBySpan.get(parentSpan);
     if (spanGaps === undefined) return calls;
-    const getStartNs = ({ from: memberIndex, gap }: RowEntry): number =>
+    const getStartNs = ({ firstMember: memberIndex, gap }: RowEntry): number =>
       gap?.fromNs ?? (trace.startNs[members[memberIndex] as number] as number);
     return [...calls, ...spanGaps.map((gap) => ({ from: 0, size: 0, gap }))].sort(
       (a, b) => getStartNs(a) - getStartNs(b),
@@ -142,11 +142,11 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
   push(getChildEntries(none), 0, none);
   for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     const { entry } = next;
-    const firstSpan = (entry.gap?.span ?? members[entry.from]) as number;
+    const firstSpan = (entry.gap?.span ?? members[entry.firstMember]) as number;
     const row = span.push(firstSpan) - 1;
     depth.push(next.depth);
     parent.push(next.parent);
-    firstMember.push(entry.from);
+    firstMember.push(entry.firstMember);
     size.push(entry.size);
     if (entry.gap !== undefined) {
       gaps.set(row, entry.gap);
@@ -156,7 +156,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
       isOpen.push(isGroupOpen);
       if (isGroupOpen)
         push(
-          Array.from({ length: entry.size }, (_, index) => ({ from: entry.from + index, size: 1 })),
+          Array.from({ length: entry.size }, (_, index) => ({ from: entry.firstMember + index, size: 1 })),
           next.depth + 1,
           row,
         );
@@ -165,7 +165,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
       if (open[firstSpan] === 1) push(getChildEntries(firstSpan), next.depth + 1, row);
     } else isOpen.push(null);
   }
-  return { count: span.length, span, depth, parent, from: firstMember, size, members, isOpen, gaps };
+  return { count: span.length, span, depth, parent, firstMember, size, members, isOpen, gaps };
 }
 
 const initialRowBudget = 80;
@@ -187,8 +187,8 @@ export function computeInitialExpansion(
   const candidates: { readonly span: number; readonly weight: number }[] = [];
   const addCandidates = (entries: readonly RowEntry[]): void => {
     rowCount += entries.length;
-    for (const { from, size } of entries) {
-      const span = grouper.members[from] as number;
+    for (const { firstMember, size } of entries) {
+      const span = grouper.members[firstMember] as number;
       if (size > 1 || firstChild[span] === none) continue;
       // A span's self time is visible without expanding it.
       const descendantNs = (subtreeNs[span] as number) - (selfNs[span] as number);
@@ -220,7 +220,7 @@ export function pickRows(rows: Rows, selectedRows: readonly number[]): Rows {
     ...{
       span: pick(rows.span),
       depth: pick(rows.depth),
-      from: pick(rows.from),
+      firstMember: pick(rows.firstMember),
       size: pick(rows.size),
       isOpen: pick(rows.isOpen),
     },
@@ -258,17 +258,17 @@ export function expandToSpan(trace: Trace, expansion: ExpansionState, span: numb
     if (parentSpan !== none) open[parentSpan] = 1;
     const entry = grouper
       .groupChildren(parentSpan)
-      .find(({ from, size }) => sliceIncludes(grouper.members, from, size, ancestor));
-    if (entry !== undefined && entry.size > 1) openGroups.add(grouper.members[entry.from] as number);
+      .find(({ firstMember, size }) => sliceIncludes(grouper.members, firstMember, size, ancestor));
+    if (entry !== undefined && entry.size > 1) openGroups.add(grouper.members[entry.firstMember] as number);
   }
   return { ...expansion, open, openGroups };
 }
 
 /** Returns the span's own row, or else the row of its group, or -1 if the span is hidden. */
-export function findRowForSpan({ count, from, size, members }: Rows, span: number): number {
+export function findRowForSpan({ count, firstMember, size, members }: Rows, span: number): number {
   // Scan backward, because an expanded group's row precedes the rows of its members.
   for (let row = count - 1; row >= 0; row -= 1)
-    if (sliceIncludes(members, from[row] as number, size[row] as number, span)) return row;
+    if (sliceIncludes(members, firstMember[row] as number, size[row] as number, span)) return row;
   return -1;
 }
 

@@ -10,7 +10,7 @@ import { initialRunBytes } from './trace-state.ts';
 import { findMainRoot, getSpanName, none } from './trace.ts';
 
 export async function saveTrace(id: string, { trace, source }: LoadedTrace, reader: TraceReader): Promise<void> {
-  const [bytes, run] = await Promise.all([reader.bytes(), reader.agents(initialRunBytes)]);
+  const [bytes, run] = await Promise.all([reader.getBytes(), reader.getAgentRun(initialRunBytes)]);
   const compressed = bytes.stream().pipeThrough(new CompressionStream('gzip'));
   const saved: SavedTrace = {
     id,

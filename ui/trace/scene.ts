@@ -35,7 +35,7 @@ export function describeRow({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row:
   const gap = rows.gaps.get(row);
   if (gap !== undefined) return `after ${formatDuration(gap.fromNs)}`;
   const size = rows.size[row] as number;
-  const firstMember = rows.from[row] as number;
+  const firstMember = rows.firstMember[row] as number;
   let sumNs = 0;
   let errorCount = 0;
   for (let index = firstMember; index < firstMember + size; index += 1) {

@@ -34,7 +34,7 @@ export interface SpanDetails {
   readonly statusMessage: string;
   readonly traceState: string;
   /** Total number of attributes, events and links that the sender dropped. */
-  readonly dropped: number;
+  readonly droppedCount: number;
 }
 
 const getFieldSchema = (schema: MessageSchema, name: string): MessageSchema => {
@@ -65,7 +65,7 @@ export function decodeSpanDetails(columns: SpanColumns, span: number): SpanDetai
     })),
     statusMessage: getString((decoded['status'] as Message | undefined) ?? {}, 'message'),
     traceState: getString(decoded, 'traceState'),
-    dropped: ['droppedAttributesCount', 'droppedEventsCount', 'droppedLinksCount'].reduce(
+    droppedCount: ['droppedAttributesCount', 'droppedEventsCount', 'droppedLinksCount'].reduce(
       (sum, name) => sum + Number(decoded[name] ?? 0),
       0,
     ),

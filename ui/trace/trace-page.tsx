@@ -42,7 +42,7 @@ function toggleViewMode(target: ViewMode): void {
   replaceParameters({ view: next === 'conversation' ? next : null, as: next === 'flame' ? next : null });
 }
 
-export function TracePage({ state, loaded, actions, conversation, liveFeatures, leave }: TracePageProps) {
+export function TracePage({ state, loaded, actions, conversation, liveFeatures, onLeave }: TracePageProps) {
   usePrintLayout(state);
   const mode = getViewMode();
   useShortcuts({
@@ -56,7 +56,7 @@ export function TracePage({ state, loaded, actions, conversation, liveFeatures, 
     <>
       <TraceHeader loaded={loaded} state={state} actions={actions} hasFlame={liveFeatures !== undefined} />
       <div class="trace">
-        <Visualization state={state} leave={leave} />
+        <Visualization state={state} onLeave={onLeave} />
         <DetailsPanel state={state} loaded={loaded} liveFeatures={liveFeatures} />
       </div>
     </>
@@ -72,9 +72,12 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
   const { zone } = settings.value;
   const bottleneck = useMemo(() => summarizeBottleneck(trace, loaded.path), [loaded]);
   const completeness = summarizeCompleteness(trace, source, isComplete, zone);
-  const errors = useMemo(() => trace.isError.reduce((sum, flag) => sum + flag, 0), [trace]);
-  const matches = useMemo(() => state.matches.value?.reduce((sum, flag) => sum + flag, 0) ?? 0, [state.matches.value]);
-  const services = useMemo(() => new Set(trace.service).size, [trace]);
+  const errorCount = useMemo(() => trace.isError.reduce((sum, flag) => sum + flag, 0), [trace]);
+  const matchCount = useMemo(
+    () => state.matches.value?.reduce((sum, flag) => sum + flag, 0) ?? 0,
+    [state.matches.value],
+  );
+  const serviceCount = useMemo(() => new Set(trace.service).size, [trace]);
   const root = findMainRoot(trace);
   const skew = state.skew.value;
   const run = state.run.value;
@@ -100,16 +103,16 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
           <span key={text}>{text}</span>
         ))}
         <span>{pluralize(trace.count, 'span')}</span>
-        <span>{pluralize(services, 'service')}</span>
-        {errors === 0 ? (
+        <span>{pluralize(serviceCount, 'service')}</span>
+        {errorCount === 0 ? (
           <span>no errors</span>
         ) : (
           <button
             class="bare error"
             title="Go to what made the trace fail, then to the next error"
-            onClick={() => state.nextError(1)}
+            onClick={() => state.selectNextError(1)}
           >
-            ✕ {pluralize(errors, 'error')} <kbd aria-hidden="true">e</kbd>
+            ✕ {pluralize(errorCount, 'error')} <kbd aria-hidden="true">e</kbd>
           </button>
         )}
         <span>
@@ -130,7 +133,7 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
         {isComplete ? bottleneck.text : 'Reading the rest of the trace'}{' '}
         {bottleneck.span === none || !isComplete ? null : (
           <button class="bare" onClick={() => state.select(bottleneck.span)}>
-            Show {bottleneck.calls > 1 ? 'the first' : 'it'}
+            Show {bottleneck.callCount > 1 ? 'the first' : 'it'}
           </button>
         )}
       </p>
@@ -160,19 +163,19 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
         </p>
         {mode === 'conversation' ? null : (
           <div role="group" aria-label="What is shown">
-            {state.find.value === ''
+            {state.searchText.value === ''
               ? null
-              : renderFilterButton('matches', `only the ${pluralize(matches, 'match', 'matches')}`, 'm')}
-            {errors === 0 ? null : renderFilterButton('errors', 'only errors', '')}
+              : renderFilterButton('matches', `only the ${pluralize(matchCount, 'match', 'matches')}`, 'm')}
+            {errorCount === 0 ? null : renderFilterButton('errors', 'only errors', '')}
             {renderFilterButton('path', 'only where the time went', 'c')}
             <button aria-pressed={state.isGrouped.value} onClick={() => state.toggleGroups()}>
               repeated calls as one row <kbd aria-hidden="true">g</kbd>
             </button>
-            {skew === null || skew.calls === 0 ? null : (
+            {skew === null || skew.callCount === 0 ? null : (
               <button
-                aria-pressed={state.isAligned.value}
-                title={`${pluralize(skew.calls, 'call')} did not fit into the time of the parent, by up to ${formatDuration(skew.maxNs)}`}
-                onClick={() => state.toggleTimes()}
+                aria-pressed={state.isSkewAdjusted.value}
+                title={`${pluralize(skew.callCount, 'call')} did not fit into the time of the parent, by up to ${formatDuration(skew.maxNs)}`}
+                onClick={() => state.toggleSkewAdjustment()}
               >
                 clocks differ: align the times <kbd aria-hidden="true">t</kbd>
               </button>

@@ -15,7 +15,7 @@ export interface TraceListener {
 
 export class TraceReader implements SpanDataSource {
   readonly #worker = new Worker(toTrustedScriptUrl(workerUrl), { type: 'module' });
-  readonly #pending = new Map<number, (response: WorkerResponse) => void>();
+  readonly #pendingRequests = new Map<number, (response: WorkerResponse) => void>();
   #lastRequestId = 0;
 
   /** `path` is the API path, `/api/v1/traces/ID`. */
@@ -28,15 +28,15 @@ export class TraceReader implements SpanDataSource {
         reportApiError(error, token);
         onError(error);
       } else {
-        this.#pending.get(data.requestId)?.(data);
-        this.#pending.delete(data.requestId);
+        this.#pendingRequests.get(data.requestId)?.(data);
+        this.#pendingRequests.delete(data.requestId);
       }
     });
     this.#worker.addEventListener('error', (event) => onError(new ApiError('unknown', event.message)));
     this.#worker.postMessage({ kind: 'open', path, token } satisfies WorkerRequest);
   }
 
-  async details(span: number): Promise<SpanDetails> {
+  async getDetails(span: number): Promise<SpanDetails> {
     const response = await this.#send((requestId) => ({ kind: 'details', requestId, span }));
     if (response.kind !== 'details') throw new Error('the worker gave another answer');
     return response.details;
@@ -48,14 +48,14 @@ export class TraceReader implements SpanDataSource {
     return response.matches;
   }
 
-  async agents(maxBytes: number): Promise<AgentRun | null> {
+  async getAgentRun(maxBytes: number): Promise<AgentRun | null> {
     const response = await this.#send((requestId) => ({ kind: 'agents', requestId, maxBytes }));
     if (response.kind !== 'agents') throw new Error('the worker gave another answer');
     return response.run;
   }
 
   /** Returns all spans as one protobuf message. */
-  async bytes(): Promise<Blob> {
+  async getBytes(): Promise<Blob> {
     const response = await this.#send((requestId) => ({ kind: 'bytes', requestId }));
     if (response.kind !== 'bytes') throw new Error('the worker gave another answer');
     return response.bytes;
@@ -69,7 +69,7 @@ export class TraceReader implements SpanDataSource {
     this.#lastRequestId += 1;
     const requestId = this.#lastRequestId;
     return new Promise((resolve) => {
-      this.#pending.set(requestId, resolve);
+      this.#pendingRequests.set(requestId, resolve);
       this.#worker.postMessage(createRequest(requestId));
     });
   }

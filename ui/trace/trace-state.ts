@@ -34,8 +34,8 @@ export type SpanFilter = (typeof spanFilters)[number];
 
 const minRangeNs = 100;
 /**
- * How many bytes of spans to read for the agent transcript at first. Each model call repeats the history, so traces get
- * large.
+ * Initial limit on the bytes of spans that are read for the agent transcript. Each model call repeats the history, so
+ * these traces can be very large.
  */
 export const initialRunBytes = 16 * 1024 * 1024;
 
@@ -45,23 +45,25 @@ const getParameter = (name: string): string => currentLocation.value.parameters[
 
 /** Provides the span data that is not in the columns: the worker, or the embedded data of a saved trace. */
 export interface SpanDataSource {
-  details(span: number): Promise<SpanDetails>;
+  getDetails(span: number): Promise<SpanDetails>;
   /** Returns one flag per span, set to 1 if the span matches. See find-spans.ts. */
   find(text: string): Promise<Uint8Array>;
   /** Returns the agent transcript, or null if the trace has none. Reads at most `maxBytes` of spans. */
-  agents(maxBytes: number): Promise<AgentRun | null>;
+  getAgentRun(maxBytes: number): Promise<AgentRun | null>;
   close(): void;
 }
 
 export class TraceState {
   /** The trace with clock skew adjusted. */
-  readonly #adjusted = signal<LoadedTrace | null>(null);
-  readonly skew = computed(() => (this.#adjusted.value === null ? null : summarizeSkew(this.#adjusted.value.trace)));
-  readonly isAligned = computed(() => getParameter('times') !== 'sent');
+  readonly #adjustedTrace = signal<LoadedTrace | null>(null);
+  readonly skew = computed(() =>
+    this.#adjustedTrace.value === null ? null : summarizeSkew(this.#adjustedTrace.value.trace),
+  );
+  readonly isSkewAdjusted = computed(() => getParameter('times') !== 'sent');
   /** The trace as displayed, with or without the skew adjustment. */
   readonly loaded = computed((): LoadedTrace | null => {
-    const adjusted = this.#adjusted.value;
-    if (adjusted === null || this.isAligned.value) return adjusted;
+    const adjusted = this.#adjustedTrace.value;
+    if (adjusted === null || this.isSkewAdjusted.value) return adjusted;
     const trace = undoSkewAdjustment(adjusted.trace);
     return { ...adjusted, trace, path: computeCriticalPath(trace) };
   });
@@ -79,7 +81,7 @@ export class TraceState {
   #searchedText = '';
   #zoomTimer: ReturnType<typeof setTimeout> | undefined;
 
-  readonly find = computed(() => getParameter('find'));
+  readonly searchText = computed(() => getParameter('find'));
   readonly filter = computed(
     (): SpanFilter | null => spanFilters.find((candidate) => candidate === getParameter('show')) ?? null,
   );
@@ -110,7 +112,7 @@ export class TraceState {
   });
 
   /** The selected span, or `none`. */
-  readonly selected = computed(() => {
+  readonly selectedSpan = computed(() => {
     const trace = this.loaded.value?.trace;
     return trace === undefined ? none : findSpanById(trace, getParameter('group') || getParameter('span'));
   });
@@ -118,11 +120,11 @@ export class TraceState {
   /** The selected row. A group is identified by its first span. */
   readonly cursor = computed(() => {
     const rows = this.rows.value;
-    const span = this.selected.value;
+    const span = this.selectedSpan.value;
     if (rows === null || span === none) return none;
     if (getParameter('group') === '') return findRowForSpan(rows, span);
-    const group = rows.span.findIndex((rowSpan, row) => rowSpan === span && (rows.size[row] ?? 1) > 1);
-    return group === none ? findRowForSpan(rows, span) : group;
+    const groupRow = rows.span.findIndex((rowSpan, row) => rowSpan === span && (rows.size[row] ?? 1) > 1);
+    return groupRow === none ? findRowForSpan(rows, span) : groupRow;
   });
 
   constructor(traceId: string, reader: SpanDataSource) {
@@ -131,7 +133,7 @@ export class TraceState {
     // Debounce the search while the user types.
     this.#disposers.push(
       effect(() => {
-        const text = this.find.value;
+        const text = this.searchText.value;
         const { loaded } = this;
         if (loaded.value === null) return undefined;
         const timer = setTimeout(() => void this.#search(text), 80);
@@ -144,7 +146,7 @@ export class TraceState {
         const isGrouped = this.isGrouped.value;
         const matches = filter === 'matches' ? this.matches.value : null;
         this.#expansion.value = this.#computeExpansion(trace, filter, isGrouped, matches);
-        this.#reveal();
+        this.#revealSelection();
       }),
     );
   }
@@ -165,7 +167,7 @@ export class TraceState {
     if (this.#expansion.peek()?.visible?.[span] === 0) replaceParameters({ show: null });
     const extents = this.#extents.peek();
     if (extents !== null && !overlapsRange(extents, span, this.#urlRange.peek())) this.showRange(this.fullRange);
-    this.#reveal();
+    this.#revealSelection();
   }
 
   /** A nonzero `step` skips gap rows in that direction. Otherwise, a gap row selects the span that contains it. */
@@ -178,13 +180,13 @@ export class TraceState {
     this.select(rows.span[target] ?? none, { isGroup: (rows.size[target] ?? 1) > 1 });
   }
 
-  move(delta: number): void {
+  moveCursor(delta: number): void {
     const cursor = this.cursor.peek();
     this.selectRow(cursor === none ? 0 : cursor + delta, delta > 0 ? 1 : -1);
   }
 
   /** Expands or collapses a row. */
-  toggle(row: number, shouldOpen?: boolean): void {
+  toggleRow(row: number, shouldOpen?: boolean): void {
     const rows = this.rows.peek();
     const expansion = this.#expansion.peek();
     const isOpen = rows?.isOpen[row] ?? null;
@@ -201,7 +203,7 @@ export class TraceState {
   expand(): void {
     const cursor = this.cursor.peek();
     const isOpen = this.rows.peek()?.isOpen[cursor] ?? null;
-    if (isOpen === false) this.toggle(cursor, true);
+    if (isOpen === false) this.toggleRow(cursor, true);
     else if (isOpen === true) this.selectRow(cursor + 1, 1);
   }
 
@@ -209,7 +211,7 @@ export class TraceState {
     const cursor = this.cursor.peek();
     const rows = this.rows.peek();
     if (rows === null || cursor === none) return;
-    if (rows.isOpen[cursor] === true) this.toggle(cursor, false);
+    if (rows.isOpen[cursor] === true) this.toggleRow(cursor, false);
     else if ((rows.parent[cursor] ?? none) !== none) this.selectRow(rows.parent[cursor] as number);
   }
 
@@ -218,7 +220,7 @@ export class TraceState {
     const trace = this.loaded.peek()?.trace;
     if (trace === undefined) return;
     const { count, order, position } = trace;
-    const selected = this.selected.peek();
+    const selected = this.selectedSpan.peek();
     const start = selected === none ? (step === 1 ? -1 : 0) : (position[selected] as number);
     for (let distance = 1; distance <= count; distance += 1) {
       const span = order[(((start + step * distance) % count) + count) % count] as number;
@@ -231,15 +233,15 @@ export class TraceState {
   }
 
   /** Selects the cause of the trace's failure first, and then each error in order. */
-  nextError(step: 1 | -1): void {
+  selectNextError(step: 1 | -1): void {
     const loaded = this.loaded.peek();
     const isError = (span: number): boolean => loaded?.trace.isError[span] === 1;
-    if (step === 1 && loaded?.failure != null && !isError(this.selected.peek())) this.select(loaded.failure.span);
+    if (step === 1 && loaded?.failure != null && !isError(this.selectedSpan.peek())) this.select(loaded.failure.span);
     else this.selectNext(step, isError, 'error');
   }
 
-  async nextMatch(step: 1 | -1): Promise<void> {
-    const text = this.find.peek();
+  async selectNextMatch(step: 1 | -1): Promise<void> {
+    const text = this.searchText.peek();
     if (text === '') {
       showToast(emptySearchMessage);
       return;
@@ -250,7 +252,8 @@ export class TraceState {
 
   /** Applies the filter, or clears it if it is already active. */
   toggleFilter(filter: SpanFilter): void {
-    if (filter === 'matches' && this.find.peek() === '' && this.filter.peek() !== filter) showToast(emptySearchMessage);
+    if (filter === 'matches' && this.searchText.peek() === '' && this.filter.peek() !== filter)
+      showToast(emptySearchMessage);
     else replaceParameters({ show: this.filter.peek() === filter ? null : filter });
   }
 
@@ -258,18 +261,18 @@ export class TraceState {
   toggleGroups(): void {
     replaceParameters({ groups: this.isGrouped.peek() ? 'off' : null });
     const rows = this.rows.peek();
-    let group = none;
+    let groupRow = none;
     for (let row = this.cursor.peek(); rows !== null && row !== none; row = rows.parent[row] ?? none)
-      if ((rows.size[row] ?? 1) > 1) group = row;
-    if (group === none) return;
-    this.selectRow(group);
-    this.toggle(group, false);
+      if ((rows.size[row] ?? 1) > 1) groupRow = row;
+    if (groupRow === none) return;
+    this.selectRow(groupRow);
+    this.toggleRow(groupRow, false);
   }
 
-  toggleTimes(): void {
-    if (this.skew.peek()?.calls === 0) showToast('The times fit together as they were sent.');
+  toggleSkewAdjustment(): void {
+    if (this.skew.peek()?.callCount === 0) showToast('The times fit together as they were sent.');
     // Reset the zoom, because the same range would show different spans on the other time axis.
-    else replaceParameters({ times: this.isAligned.peek() ? 'sent' : null, from: null, to: null });
+    else replaceParameters({ times: this.isSkewAdjusted.peek() ? 'sent' : null, from: null, to: null });
   }
 
   get fullRange(): Range {
@@ -301,12 +304,12 @@ export class TraceState {
     );
   }
 
-  pan(share: number): void {
-    this.#showRangeDebounced(panRange(this.range.peek(), share, this.fullRange));
+  pan(fraction: number): void {
+    this.#showRangeDebounced(panRange(this.range.peek(), fraction, this.fullRange));
   }
 
   /** Zooms to the selected span or group, with some padding. */
-  fit(): void {
+  zoomToSelection(): void {
     const trace = this.loaded.peek()?.trace;
     const rows = this.rows.peek();
     const cursor = this.cursor.peek();
@@ -315,8 +318,8 @@ export class TraceState {
       showToast('Select a span first.');
       return;
     }
-    const from = rows.from[cursor] as number;
-    const members = rows.members.slice(from, from + (rows.size[cursor] as number));
+    const firstMember = rows.firstMember[cursor] as number;
+    const members = rows.members.slice(firstMember, firstMember + (rows.size[cursor] as number));
     const start = members.reduce((min, span) => Math.min(min, trace.startNs[span] as number), Infinity);
     const end = members.reduce((max, span) => Math.max(max, getEndNs(trace, span)), 0);
     const paddingNs = Math.max((end - start) * 0.08, minRangeNs / 2);
@@ -324,18 +327,18 @@ export class TraceState {
   }
 
   /** Displays a newly loaded trace, or a more complete version of it. */
-  open(loaded: LoadedTrace): void {
-    this.#adjusted.value = loaded;
+  setTrace(loaded: LoadedTrace): void {
+    this.#adjustedTrace.value = loaded;
     if (loaded.isComplete) void this.loadRun(initialRunBytes);
   }
 
   async loadRun(maxBytes: number): Promise<void> {
-    this.run.value = await this.reader.agents(maxBytes);
+    this.run.value = await this.reader.getAgentRun(maxBytes);
   }
 
   async #search(text: string): Promise<void> {
     const matches = text === '' ? null : await this.reader.find(text);
-    if (text !== this.find.peek()) return;
+    if (text !== this.searchText.peek()) return;
     this.#searchedText = text;
     this.matches.value = matches;
   }
@@ -361,11 +364,11 @@ export class TraceState {
     return { open: new Uint8Array(trace.count).fill(1), openGroups: new Set(), isGrouped, visible, gaps };
   }
 
-  /** Expands rows until the selected span has its own, unless the filter hides it. */
-  #reveal(): void {
+  /** Expands rows until the selected span has its own row, unless the filter hides the span. */
+  #revealSelection(): void {
     const trace = this.loaded.peek()?.trace;
     const expansion = this.#expansion.peek();
-    const selected = this.selected.peek();
+    const selected = this.selectedSpan.peek();
     if (
       trace === undefined ||
       expansion === null ||

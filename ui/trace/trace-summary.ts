@@ -10,44 +10,44 @@ export interface BottleneckSummary {
   /** The operation's first span on the critical path, or `none`. */
   readonly span: number;
   /** Number of the operation's spans on the critical path. */
-  readonly calls: number;
+  readonly callCount: number;
 }
 
 /** Describes the operation with the most self time on the critical path. */
 export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath): BottleneckSummary {
   const totalNs = root === none ? 0 : (trace.durationNs[root] as number);
-  if (totalNs === 0) return { text: 'This trace took no time that could be measured.', span: none, calls: 0 };
-  const sums = new Float64Array(trace.operationCount);
+  if (totalNs === 0) return { text: 'This trace took no time that could be measured.', span: none, callCount: 0 };
+  const selfNsByOperation = new Float64Array(trace.operationCount);
   const counts = new Uint32Array(trace.operationCount);
   const firstSpans = new Int32Array(trace.operationCount).fill(none);
   for (const span of trace.order) {
     const ns = selfNs[span] as number;
     if (ns === 0) continue;
     const operationId = trace.operation[span] as number;
-    sums[operationId] = (sums[operationId] as number) + ns;
+    selfNsByOperation[operationId] = (selfNsByOperation[operationId] as number) + ns;
     counts[operationId] = (counts[operationId] as number) + 1;
     if (firstSpans[operationId] === none) firstSpans[operationId] = span;
   }
-  const topOperation = sums.indexOf(Math.max(...sums));
-  const [ns, calls, span] = [
-    sums[topOperation] as number,
+  const topOperation = selfNsByOperation.indexOf(Math.max(...selfNsByOperation));
+  const [ns, callCount, span] = [
+    selfNsByOperation[topOperation] as number,
     counts[topOperation] as number,
     firstSpans[topOperation] as number,
   ];
   const basis = isRootMissing(trace) ? 'the longest part' : 'the time';
-  const share = `${Math.max(1, Math.round((100 * ns) / totalNs))} % of ${basis}`;
+  const percentText = `${Math.max(1, Math.round((100 * ns) / totalNs))} % of ${basis}`;
   const spanLabel = formatSpanLabel(trace, span);
   const text =
-    calls > 1
-      ? `${share} went into ${pluralize(calls, 'call')} of ${spanLabel}, ${formatDuration(ns / calls)} each.`
+    callCount > 1
+      ? `${percentText} went into ${pluralize(callCount, 'call')} of ${spanLabel}, ${formatDuration(ns / callCount)} each.`
       : trace.firstChild[span] === none
-        ? `${share} went into ${spanLabel}: ${formatDuration(ns)}.`
-        : `${share} was spent in ${spanLabel} itself, outside the calls that it made: ${formatDuration(ns)}.`;
-  return { text, span, calls };
+        ? `${percentText} went into ${spanLabel}: ${formatDuration(ns)}.`
+        : `${percentText} was spent in ${spanLabel} itself, outside the calls that it made: ${formatDuration(ns)}.`;
+  return { text, span, callCount };
 }
 
 /** Spans that extend beyond the root by less than this fraction are not worth mentioning. */
-const minOverhangShare = 1 / 20;
+const minOverhangFraction = 1 / 20;
 
 /** Without the root span, the duration of the request is unknown. */
 export function isRootMissing(trace: Trace): boolean {
@@ -63,7 +63,7 @@ export const getTraceDurationNs = (trace: Trace): number =>
 export function formatTraceDurations(trace: Trace): string[] {
   const ns = getTraceDurationNs(trace);
   const duration = formatDuration(ns);
-  return trace.lengthNs <= (1 + minOverhangShare) * ns || isRootMissing(trace)
+  return trace.lengthNs <= (1 + minOverhangFraction) * ns || isRootMissing(trace)
     ? [duration]
     : [duration, `${formatDuration(trace.lengthNs)} from the first span to the last`];
 }
@@ -87,27 +87,28 @@ export function summarizeCompleteness(
     return { severity: 'warn', text: `${pluralize(trace.count, 'span')} so far. More are on their way.` };
   const { node, isLinearizable, askedMs, unsettled, lacksArchive = false } = source;
   const hasExpired = source.hasExpired || lacksArchive;
-  const { missingParents } = trace;
+  const { missingParentCount } = trace;
   const time = formatTime(askedMs, zone, { fraction: false });
-  const isGood = isLinearizable && !hasExpired && !lacksArchive && unsettled === '' && missingParents === 0;
+  const isFullyComplete =
+    isLinearizable && !hasExpired && !lacksArchive && unsettled === '' && missingParentCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`What ${node} had at ${time}. Other nodes may have more.`);
   else if (!hasExpired && !lacksArchive)
-    sentences.push(`${isGood ? 'Complete: all' : 'All'} spans that arrived before ${time} are here.`);
+    sentences.push(`${isFullyComplete ? 'Complete: all' : 'All'} spans that arrived before ${time} are here.`);
   if (lacksArchive) sentences.push('Older parts are in the archive, which cannot be read now.');
   else if (hasExpired) sentences.push('Older parts have expired.');
   if (unsettled !== '') sentences.push(`${unsettled} may have spans that the others still lack.`);
-  if (missingParents > 0) {
-    const isOne = missingParents === 1;
-    const parents = pluralize(missingParents, 'parent span');
-    const explanation = isOne
+  if (missingParentCount > 0) {
+    const isSingular = missingParentCount === 1;
+    const parents = pluralize(missingParentCount, 'parent span');
+    const explanation = isSingular
       ? 'it was lost, or its sender still has it'
       : 'they were lost, or their senders still have them';
     sentences.push(
       isLinearizable && !hasExpired
         ? `${parents} never arrived: ${explanation}.`
-        : `${parents} ${isOne ? 'is' : 'are'} missing.`,
+        : `${parents} ${isSingular ? 'is' : 'are'} missing.`,
     );
   }
-  return { severity: isGood ? 'good' : 'warn', text: sentences.join(' ') };
+  return { severity: isFullyComplete ? 'good' : 'warn', text: sentences.join(' ') };
 }

@@ -37,24 +37,24 @@ export function TraceView({ path }: ViewProps) {
   useEffect(() => () => state.close(), [state]);
   useSearchBox({
     label: 'Find in this trace, or paste a trace id',
-    text: state.find.value,
+    text: state.searchText.value,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => triggerAction('nextMatch'),
   });
   const loaded = state.loaded.value;
   const error = state.error.value;
-  const failure = error === null ? null : <ErrorMessage error={error} retry={() => location.reload()} />;
-  if (loaded === null) return <div class="page">{failure ?? <p class="quiet appears">Reading the trace</p>}</div>;
+  const errorMessage = error === null ? null : <ErrorMessage error={error} retry={() => location.reload()} />;
+  if (loaded === null) return <div class="page">{errorMessage ?? <p class="quiet appears">Reading the trace</p>}</div>;
   return (
     <>
-      {failure}
+      {errorMessage}
       <TracePage
         state={state}
         loaded={loaded}
         actions={<TraceActions id={id} loaded={loaded} reader={reader} />}
         conversation={LiveConversation}
         liveFeatures={liveFeatures}
-        leave={() => navigate('/ui/')}
+        onLeave={() => navigate('/ui/')}
       />
     </>
   );

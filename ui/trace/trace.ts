@@ -50,7 +50,7 @@ export interface Trace {
   /** 1 if the span's parent is missing from the trace. */
   readonly isOrphan: Uint8Array;
   /** Number of distinct missing parents. */
-  readonly missingParents: number;
+  readonly missingParentCount: number;
 }
 
 const twoTo32 = 2 ** 32;
@@ -61,7 +61,7 @@ export function buildTrace(columns: SpanColumns): Trace {
     name: 'envelope' | 'name' | 'address' | 'kind' | 'status' | 'idHigh' | 'idLow',
   ): Uint32Array<ArrayBuffer> => columns.arrays[name].slice(0, count);
   const times = computeTimes(columns);
-  const { parent, isOrphan, missingParents } = resolveParents(columns);
+  const { parent, isOrphan, missingParentCount } = resolveParents(columns);
   const spans = sortByStart(times);
   breakCycles(parent, spans);
   const links = buildTreeLinks(parent, spans);
@@ -97,7 +97,7 @@ export function buildTrace(columns: SpanColumns): Trace {
     ...links,
     descendantErrors,
     isOrphan,
-    missingParents,
+    missingParentCount,
   };
 }
 
@@ -192,12 +192,12 @@ function computeTimes(columns: SpanColumns): TraceTimes {
   return { originNs: (BigInt(originHigh) << 32n) | BigInt(originLow), lengthNs, startNs, durationNs };
 }
 
-function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'missingParents'> {
+function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'missingParentCount'> {
   const { count } = columns;
   const { parentHigh, parentLow } = columns.arrays;
   const parent = new Int32Array(count).fill(none);
   const isOrphan = new Uint8Array(count);
-  const missing = new Set<string>();
+  const missingParentIds = new Set<string>();
   for (let span = 0; span < count; span += 1) {
     const high = parentHigh[span] as number;
     const low = parentLow[span] as number;
@@ -206,23 +206,23 @@ function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan'
     if (parentSpan !== none) parent[span] = parentSpan;
     else {
       isOrphan[span] = 1;
-      missing.add(`${high} ${low}`);
+      missingParentIds.add(`${high} ${low}`);
     }
   }
-  return { parent, isOrphan, missingParents: missing.size };
+  return { parent, isOrphan, missingParentCount: missingParentIds.size };
 }
 
 /** Breaks each cycle of parent links by making one of its spans a root. */
 function breakCycles(parent: Int32Array, spans: Uint32Array): void {
   /** For each span, the number of the walk that visited it. */
   const visited = new Uint32Array(parent.length);
-  let walk = 0;
+  let walkId = 0;
   for (const start of spans) {
-    walk += 1;
+    walkId += 1;
     for (let span = start; span !== none && visited[span] === 0;) {
-      visited[span] = walk;
+      visited[span] = walkId;
       const parentSpan = parent[span] as number;
-      if (parentSpan !== none && visited[parentSpan] === walk) {
+      if (parentSpan !== none && visited[parentSpan] === walkId) {
         // If the walk began on the cycle, its starting span becomes the root.
         parent[parentSpan === start ? start : span] = none;
         break;

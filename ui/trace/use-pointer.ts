@@ -31,17 +31,17 @@ export function usePointer(surfaces: Surfaces, state: TraceState, findRow: (poin
         const { target } = event;
         const row = findRow(event);
         if (row === none || (getSelection()?.toString() ?? '') !== '') return;
-        if (target instanceof Element && target.classList.contains('twist')) state.toggle(row);
+        if (target instanceof Element && target.classList.contains('twist')) state.toggleRow(row);
         else state.selectRow(row);
       },
       { signal },
     );
-    const fit = (event: MouseEvent): void => {
+    const handleDoubleClick = (event: MouseEvent): void => {
       state.selectRow(findRow(event));
-      state.fit();
+      state.zoomToSelection();
     };
-    names?.current?.addEventListener('dblclick', fit, { signal });
-    bars.current?.addEventListener('dblclick', fit, { signal });
+    names?.current?.addEventListener('dblclick', handleDoubleClick, { signal });
+    bars.current?.addEventListener('dblclick', handleDoubleClick, { signal });
     minimap.current?.addEventListener('dblclick', () => state.showRange(state.fullRange), { signal });
 
     /** Converts a horizontal position on a canvas to a time in the trace. */
@@ -54,38 +54,38 @@ export function usePointer(surfaces: Surfaces, state: TraceState, findRow: (poin
       if (canvas === null) continue;
       canvas.addEventListener(
         'pointerdown',
-        (down) => {
-          if (down.button !== 0) return;
-          canvas.setPointerCapture(down.pointerId);
-          const from = toTimeNs(canvas, down.clientX);
+        (downEvent) => {
+          if (downEvent.button !== 0) return;
+          canvas.setPointerCapture(downEvent.pointerId);
+          const fromNs = toTimeNs(canvas, downEvent.clientX);
           const selectionBox = document.createElement('div');
           selectionBox.className = 'dragged';
           const { left, top, height } = canvas.getBoundingClientRect();
           Object.assign(selectionBox.style, {
             top: `${top}px`,
             height: `${height}px`,
-            left: `${Math.max(left, down.clientX)}px`,
+            left: `${Math.max(left, downEvent.clientX)}px`,
           });
-          const move = ({ clientX }: PointerEvent): void => {
-            if (Math.abs(clientX - down.clientX) < dragThresholdPx && !selectionBox.isConnected) return;
+          const handleMove = ({ clientX }: PointerEvent): void => {
+            if (Math.abs(clientX - downEvent.clientX) < dragThresholdPx && !selectionBox.isConnected) return;
             if (!selectionBox.isConnected) document.body.append(selectionBox);
-            selectionBox.style.left = `${Math.min(clientX, down.clientX)}px`;
-            selectionBox.style.width = `${Math.abs(clientX - down.clientX)}px`;
+            selectionBox.style.left = `${Math.min(clientX, downEvent.clientX)}px`;
+            selectionBox.style.width = `${Math.abs(clientX - downEvent.clientX)}px`;
           };
-          const end = (up: PointerEvent): void => {
-            canvas.removeEventListener('pointermove', move);
-            canvas.removeEventListener('pointerup', end);
-            canvas.removeEventListener('pointercancel', end);
+          const handleEnd = (upEvent: PointerEvent): void => {
+            canvas.removeEventListener('pointermove', handleMove);
+            canvas.removeEventListener('pointerup', handleEnd);
+            canvas.removeEventListener('pointercancel', handleEnd);
             const isDrag = selectionBox.isConnected;
             selectionBox.remove();
-            if (up.type === 'pointercancel') return;
-            const to = toTimeNs(canvas, up.clientX);
-            if (isDrag) state.showRange({ from: Math.min(from, to), to: Math.max(from, to) });
-            else if (canvas === bars.current && findRow(up) !== none) state.selectRow(findRow(up));
+            if (upEvent.type === 'pointercancel') return;
+            const toNs = toTimeNs(canvas, upEvent.clientX);
+            if (isDrag) state.showRange({ from: Math.min(fromNs, toNs), to: Math.max(fromNs, toNs) });
+            else if (canvas === bars.current && findRow(upEvent) !== none) state.selectRow(findRow(upEvent));
           };
-          canvas.addEventListener('pointermove', move);
-          canvas.addEventListener('pointerup', end);
-          canvas.addEventListener('pointercancel', end);
+          canvas.addEventListener('pointermove', handleMove);
+          canvas.addEventListener('pointerup', handleEnd);
+          canvas.addEventListener('pointercancel', handleEnd);
         },
         { signal },
       );

@@ -7,40 +7,40 @@ import { none } from './trace.ts';
 interface ShortcutOptions {
   readonly getRowsPerPage: () => number;
   /** Navigates away from the trace. Called on Escape when nothing is open or selected. */
-  readonly leave: () => void;
+  readonly onLeave: () => void;
 }
 
-export function useTraceShortcuts(state: TraceState, { getRowsPerPage, leave }: ShortcutOptions): void {
+export function useTraceShortcuts(state: TraceState, { getRowsPerPage, onLeave }: ShortcutOptions): void {
   useShortcuts({
-    nextRow: () => state.move(1),
-    previousRow: () => state.move(-1),
-    pageDown: () => state.move(getRowsPerPage()),
-    pageUp: () => state.move(-getRowsPerPage()),
+    nextRow: () => state.moveCursor(1),
+    previousRow: () => state.moveCursor(-1),
+    pageDown: () => state.moveCursor(getRowsPerPage()),
+    pageUp: () => state.moveCursor(-getRowsPerPage()),
     first: () => state.selectRow(0),
     last: () => state.selectRow(Infinity, -1),
-    open: () => state.toggle(state.cursor.peek()),
+    open: () => state.toggleRow(state.cursor.peek()),
     expand: () => state.expand(),
     collapse: () => state.collapse(),
-    nextMatch: () => void state.nextMatch(1),
-    previousMatch: () => void state.nextMatch(-1),
-    nextError: () => state.nextError(1),
-    previousError: () => state.nextError(-1),
+    nextMatch: () => void state.selectNextMatch(1),
+    previousMatch: () => void state.selectNextMatch(-1),
+    selectNextError: () => state.selectNextError(1),
+    previousError: () => state.selectNextError(-1),
     criticalPath: () => state.toggleFilter('path'),
     onlyMatches: () => state.toggleFilter('matches'),
     groups: () => state.toggleGroups(),
-    times: () => state.toggleTimes(),
+    times: () => state.toggleSkewAdjustment(),
     expandAll: () => state.toggleFilter('all'),
-    fit: () => state.fit(),
+    fit: () => state.zoomToSelection(),
     resetZoom: () => state.showRange(state.fullRange),
     zoomIn: () => state.zoom(0.6),
     zoomOut: () => state.zoom(1 / 0.6),
     panLeft: () => state.pan(-0.25),
     panRight: () => state.pan(0.25),
     back: () => {
-      if (state.selected.peek() !== none) state.select(none);
+      if (state.selectedSpan.peek() !== none) state.select(none);
       else if (state.filter.peek() !== null) replaceParameters({ show: null });
       else if (state.isZoomed.peek()) state.showRange(state.fullRange);
-      else leave();
+      else onLeave();
     },
   });
 }

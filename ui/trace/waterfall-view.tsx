@@ -16,10 +16,10 @@ export const noVisibleSpansMessage = 'No span is shown. Esc shows all again.';
 export interface VisualizationProps {
   readonly state: TraceState;
   /** Navigates away from the trace. Called on Escape when nothing is open or selected. */
-  readonly leave: () => void;
+  readonly onLeave: () => void;
 }
 
-export function WaterfallView({ state, leave }: VisualizationProps) {
+export function WaterfallView({ state, onLeave }: VisualizationProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const spacer = useRef<HTMLDivElement>(null);
   const names = useRef<HTMLDivElement>(null);
@@ -51,7 +51,7 @@ export function WaterfallView({ state, leave }: VisualizationProps) {
     state,
     ({ clientY }) => waterfall.current?.findRow(clientY) ?? none,
   );
-  useTraceShortcuts(state, { leave, getRowsPerPage: () => waterfall.current?.rowsPerPage ?? 1 });
+  useTraceShortcuts(state, { onLeave, getRowsPerPage: () => waterfall.current?.rowsPerPage ?? 1 });
   return (
     <div class="waterfall" style={{ '--names': `min(${settings.value.namesWidth}px, 60%)` }}>
       <ResizeHandle

@@ -35,7 +35,7 @@ export class Waterfall {
   readonly #dom: WaterfallElements;
   readonly #rowElements: RowElements;
   readonly #minimap: Minimap | null;
-  readonly #frame = createFrameScheduler(() => this.#draw());
+  readonly #frameScheduler = createFrameScheduler(() => this.#draw());
   readonly #resizeObserver = new ResizeObserver(() => this.#resize());
   #scene: Scene | null = null;
   /** Height of the scroller, in px. */
@@ -45,14 +45,14 @@ export class Waterfall {
     this.#dom = dom;
     this.#rowElements = new RowElements(dom.names);
     this.#minimap = dom.minimap === null ? null : new Minimap(dom.minimap);
-    dom.scroller.addEventListener('scroll', this.#frame.request, { passive: true });
+    dom.scroller.addEventListener('scroll', this.#frameScheduler.request, { passive: true });
     this.#resizeObserver.observe(dom.scroller);
   }
 
   close(): void {
-    this.#frame.cancel();
+    this.#frameScheduler.cancel();
     this.#resizeObserver.disconnect();
-    this.#dom.scroller.removeEventListener('scroll', this.#frame.request);
+    this.#dom.scroller.removeEventListener('scroll', this.#frameScheduler.request);
   }
 
   show(scene: Scene): void {
@@ -64,7 +64,7 @@ export class Waterfall {
       this.#dom.spacer.style.height = `${height}px`;
       if (previous !== null && top > 0) this.#scrollTo(anchorScrollTop(previous.rows, scene.rows, top));
     }
-    this.#frame.request();
+    this.#frameScheduler.request();
   }
 
   /** Keeps the selected row visible when the details panel covers it, which happens mostly on phones. */
@@ -73,7 +73,7 @@ export class Waterfall {
     const wasVisible = cursor >= 0 && isRowVisible(cursor, this.#getScrollTopPx(), this.#height);
     this.#height = this.#dom.scroller.clientHeight;
     if (wasVisible) this.reveal(cursor);
-    this.#frame.request();
+    this.#frameScheduler.request();
   }
 
   get rowsPerPage(): number {
@@ -109,8 +109,10 @@ export class Waterfall {
   #getScrollScale(): number {
     const { scroller, spacer } = this.#dom;
     const height = (this.#scene?.rows.count ?? 0) * rowHeight + 12;
-    const visible = scroller.clientHeight;
-    return height <= maxScrollHeightPx || height <= visible ? 1 : (spacer.clientHeight - visible) / (height - visible);
+    const viewportHeight = scroller.clientHeight;
+    return height <= maxScrollHeightPx || height <= viewportHeight
+      ? 1
+      : (spacer.clientHeight - viewportHeight) / (height - viewportHeight);
   }
 
   #getScrollTopPx(): number {
@@ -123,9 +125,9 @@ export class Waterfall {
     const { ruler, bars } = this.#dom;
     const top = this.#getScrollTopPx();
     const { rows } = scene;
-    const first = Math.max(0, Math.floor(top / rowHeight));
-    const last = Math.min(rows.count, Math.ceil((top + this.#dom.scroller.clientHeight) / rowHeight) + 1);
-    this.#rowElements.show(scene, first, last, top);
+    const firstRow = Math.max(0, Math.floor(top / rowHeight));
+    const endRow = Math.min(rows.count, Math.ceil((top + this.#dom.scroller.clientHeight) / rowHeight) + 1);
+    this.#rowElements.show(scene, firstRow, endRow, top);
     this.#minimap?.draw(scene.trace, scene.range, scene);
     drawRuler(ruler, scene);
     const { ctx, width, height } = prepareCanvas(bars);
@@ -133,7 +135,8 @@ export class Waterfall {
     drawGrid(ctx, { width, height }, scene);
     ctx.font = chartFont;
     ctx.textBaseline = 'middle';
-    for (let row = first; row < last; row += 1) drawRow(ctx, scene, row, { top: row * rowHeight - top, width, scale });
+    for (let row = firstRow; row < endRow; row += 1)
+      drawRow(ctx, scene, row, { top: row * rowHeight - top, width, scale });
   }
 }
 
@@ -164,7 +167,7 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
   const { trace, rows, range, palette, colors, path } = scene;
   const { startNs, durationNs, isError, service } = trace;
   const size = rows.size[row] as number;
-  const from = rows.from[row] as number;
+  const firstMember = rows.firstMember[row] as number;
   if (row === scene.cursor) {
     ctx.fillStyle = palette.chosen;
     ctx.fillRect(0, top, width, rowHeight);
@@ -173,25 +176,25 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
   if (gap !== undefined) {
     ctx.fillStyle = palette.quiet;
     const [startX, endX] = [gap.fromNs, gap.untilNs].map((ns) => (ns - range.from) * scale) as [number, number];
-    const first = startX + Math.max(0, Math.ceil(-startX / dotSpacingPx)) * dotSpacingPx;
-    for (let position = first; position < Math.min(endX, width); position += dotSpacingPx)
+    const firstDotX = startX + Math.max(0, Math.ceil(-startX / dotSpacingPx)) * dotSpacingPx;
+    for (let position = firstDotX; position < Math.min(endX, width); position += dotSpacingPx)
       ctx.fillRect(position, top + barTop + barHeight / 2, 2, 2);
     return;
   }
   const color = colors[service[rows.span[row] as number] as number] ?? palette.quiet;
   const toX = (ns: number): number => (ns - range.from) * scale;
   let sumNs = 0;
-  let failed = 0;
+  let errorCount = 0;
   /** The most recently painted interval of the row. */
   let paintedFrom = 0;
   let paintedTo = -1;
   let rightmost = -Infinity;
   let leftmost = Infinity;
   ctx.fillStyle = color;
-  for (let position = from; position < from + size; position += 1) {
+  for (let position = firstMember; position < firstMember + size; position += 1) {
     const span = rows.members[position] as number;
     sumNs += durationNs[span] as number;
-    failed += isError[span] as number;
+    errorCount += isError[span] as number;
     const left = toX(startNs[span] as number);
     const right = Math.max(left + 2, toX(getEndNs(trace, span)));
     leftmost = Math.min(leftmost, left);
@@ -205,7 +208,7 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     paintedFrom = isAdjacent ? paintedFrom : left;
     paintedTo = end;
   }
-  for (let position = from, lastMarkerX = -4; failed > 0 && position < from + size; position += 1) {
+  for (let position = firstMember, lastMarkerX = -4; errorCount > 0 && position < firstMember + size; position += 1) {
     const span = rows.members[position] as number;
     const left = toX(startNs[span] as number);
     if (isError[span] === 0 || left < lastMarkerX + 3 || left > width) continue;

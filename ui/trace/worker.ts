@@ -38,16 +38,16 @@ scope.addEventListener('message', ({ data }) => {
 });
 
 async function loadTrace(firstPath: string): Promise<void> {
-  const askedMs = Date.now();
+  const requestedAtMs = Date.now();
   try {
     let previousSource: TraceSource | null = null;
     let hasSentFirstBatch = false;
-    for (let next: Promise<Page> | null = fetchPage(firstPath); next !== null;) {
-      const { headers, bytes, nextPath }: Page = await next;
+    for (let pendingPage: Promise<Page> | null = fetchPage(firstPath); pendingPage !== null;) {
+      const { headers, bytes, nextPath }: Page = await pendingPage;
       // Prefetch the next page while decoding this one.
-      next = nextPath === null ? null : fetchPage(nextPath);
+      pendingPage = nextPath === null ? null : fetchPage(nextPath);
       pages.push(bytes);
-      const pageSource = parseSourceHeaders(headers, askedMs);
+      const pageSource = parseSourceHeaders(headers, requestedAtMs);
       const source: TraceSource = {
         ...(previousSource ?? pageSource),
         hasExpired: pageSource.hasExpired || previousSource?.hasExpired === true,
@@ -59,7 +59,7 @@ async function loadTrace(firstPath: string): Promise<void> {
           hasSentFirstBatch = true;
           postTrace(source, false);
         }
-      if (next === null) postTrace(source, true);
+      if (pendingPage === null) postTrace(source, true);
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unknown';
@@ -81,12 +81,12 @@ async function fetchPage(pagePath: string): Promise<Page> {
   return { headers, bytes, nextPath: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null };
 }
 
-function parseSourceHeaders(headers: Headers, askedMs: number): TraceSource {
+function parseSourceHeaders(headers: Headers, requestedAtMs: number): TraceSource {
   return {
     node: headers.get('quorate-node') ?? '',
     mode: headers.get('quorate-mode') ?? '',
     isLinearizable: headers.get('quorate-consistency') === 'linearizable',
-    askedMs,
+    askedMs: requestedAtMs,
     hasExpired: headers.get('quorate-partial')?.includes('expired') === true,
     lacksArchive: headers.get('quorate-partial')?.includes('archive') === true,
     unsettled: headers.get('quorate-unsettled') ?? '',

@@ -20,8 +20,8 @@ const query = { service: 'db', name: 'SELECT' };
 const summarize = ({ service, name, caller, a, b, deltaNs }: BreakdownLine): unknown[] => [
   `${service} ${name}`,
   caller,
-  a.calls,
-  b.calls,
+  a.callCount,
+  b.callCount,
   deltaNs / 1e6,
 ];
 
@@ -95,7 +95,7 @@ test('sums to the total difference for arbitrary traces', () => {
         ] as const) {
           const { rows, cursor } = buildCallContext(side, part);
           expect(rows.parent[0]).toBe(none);
-          expect(cursor === none).toBe(part.calls === 0);
+          expect(cursor === none).toBe(part.callCount === 0);
         }
     }),
   );
@@ -124,7 +124,7 @@ test('aligns the context of a call in both traces, and shows the caller where th
     { id: 2, parent: 1, from: 40, to: 80 },
     { ...query, id: 3, parent: 2, from: 50, to: 80 },
   );
-  const { trace, rows } = buildCallContext(deep, { ns: 0, calls: 1, span: 2 });
+  const { trace, rows } = buildCallContext(deep, { selfNs: 0, callCount: 1, span: 2 });
   expect([rows.span, rows.depth, rows.parent]).toEqual([
     [1, 2],
     [0, 1],

@@ -20,7 +20,13 @@ test('reports only conditions that the slow trace has, the other lacks, and slow
   const findInSlow = async (text: string) => new Set(text === 'pool=7' ? [] : ['loans']);
   const findInOther = async (text: string) => new Set(text === 'region=eu' ? ['loans'] : []);
   expect(await findReasons({ inside: 49, outside: 60, differences }, findInSlow, findInOther)).toEqual([
-    { condition: 'tenant.id="delta savings"', query: 'only pool=7', inside: 29, outside: 2, service: 'loans' },
+    {
+      condition: 'tenant.id="delta savings"',
+      query: 'only pool=7',
+      groupCount: 29,
+      baselineCount: 2,
+      service: 'loans',
+    },
   ]);
 });
 

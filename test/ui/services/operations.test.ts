@@ -21,7 +21,7 @@ const rates: TrimmedRates = {
 const filterRows = (find: string) => buildOperationRows(rates, 60_000, { find, order: 'name' });
 
 test('lists calls to different servers in separate rows', () => {
-  expect(filterRows('').map(({ rate }) => formatOperation(rate))).toEqual([
+  expect(filterRows('').map(({ summary }) => formatOperation(summary))).toEqual([
     ...['GET', 'GET → bureau.example', 'GET → customers.bank.svc', 'GET'],
   ]);
   expect(filterRows('bureau')).toHaveLength(1);

@@ -9,7 +9,7 @@ import {
   type SeriesSummary,
   summarizeSeries,
   type Series,
-  formatShare,
+  formatPercent,
   trimRates,
 } from '../../../ui/views/services/rates.ts';
 import { findMostFailing, findLargestSlowdown } from '../../../ui/views/services/outliers.ts';
@@ -99,7 +99,7 @@ test('detects a slowdown in the last quarter of the period, given enough calls',
     ),
   ).toMatchObject({
     name: 'slow',
-    steps: 2,
+    recentStepCount: 2,
   });
   expect(findLargestSlowdown(toRates(createSlowingSeries('rare', 1)))).toBeNull();
 });
@@ -117,7 +117,7 @@ test.each([
   [1, 100_000, '<0.1 %'],
   [99_999, 100_000, '>99.9 %'],
   [5, 5, '100 %'],
-])('formats %d of %d as a percentage', (part, total, text) => expect(formatShare(part, total)).toBe(text));
+])('formats %d of %d as a percentage', (part, total, text) => expect(formatPercent(part, total)).toBe(text));
 
 test('detects deployments and rollbacks', () => {
   const version = (value: string, first: number, last: number) => ({

@@ -17,8 +17,8 @@ test('shifts a remote call and its descendants into the parent span', () => {
     [40, 0, 10],
     [0, 20, 30],
   ]);
-  expect(summarizeSkew(adjusted)).toEqual({ calls: 1, maxNs: 60e6 });
-  expect(summarizeSkew(trace).calls).toBe(0);
+  expect(summarizeSkew(adjusted)).toEqual({ callCount: 1, maxNs: 60e6 });
+  expect(summarizeSkew(trace).callCount).toBe(0);
 });
 
 test("preserves the request's duration under large skew in both directions", () => {

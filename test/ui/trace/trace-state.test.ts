@@ -24,8 +24,13 @@ afterEach(() => {
 
 function open(...spans: readonly SpanSpec[]): void {
   const unused = async (): Promise<never> => Promise.reject(new Error('nothing is asked'));
-  state = new TraceState('1', { details: unused, find: unused, agents: async () => null, close: () => undefined });
-  state.open(buildLoadedTrace(createColumns(spans), source, true));
+  state = new TraceState('1', {
+    getDetails: unused,
+    find: unused,
+    getAgentRun: async () => null,
+    close: () => undefined,
+  });
+  state.setTrace(buildLoadedTrace(createColumns(spans), source, true));
 }
 
 /** Returns the span rows, without gap rows. The selected row is prefixed with an asterisk. */
@@ -59,13 +64,13 @@ test('lets a filter hide the selected span, but reveals a span that is selected 
 
 test('jumps to the root cause first, and then through the other errors', () => {
   open(order, bank, debit, mail);
-  state.nextError(1);
-  expect(state.selected.value).toBe(2);
-  state.nextError(1);
-  expect(state.selected.value).toBe(1);
+  state.selectNextError(1);
+  expect(state.selectedSpan.value).toBe(2);
+  state.selectNextError(1);
+  expect(state.selectedSpan.value).toBe(1);
   state.select(3);
-  state.nextError(1);
-  expect(state.selected.value).toBe(2);
+  state.selectNextError(1);
+  expect(state.selectedSpan.value).toBe(2);
 });
 
 test('regroups repeated calls even if one of them is selected', () => {
@@ -106,9 +111,9 @@ test('refits the time axis when clock skew correction is toggled', () => {
   open({ ...order, kind: 3 }, { id: 9, parent: 1, from: 9_000, to: 9_050, service: 'ahead', kind: 2 });
   expect(state.range.value).toEqual({ from: 0, to: 100e6 });
   state.showRange({ from: 0, to: 10e6 });
-  state.toggleTimes();
+  state.toggleSkewAdjustment();
   expect(state.range.value).toEqual({ from: 0, to: 9_050e6 });
-  state.toggleTimes();
+  state.toggleSkewAdjustment();
   expect(state.range.value).toEqual({ from: 0, to: 100e6 });
 });
 
@@ -117,6 +122,6 @@ test('explains what is missing when an action is not yet possible', () => {
   state.toggleFilter('matches');
   expect(getVisibleRows()).toHaveLength(4);
   expect(toastMessage.value).toContain('Type something to find');
-  state.fit();
+  state.zoomToSelection();
   expect(toastMessage.value).toBe('Select a span first.');
 });

@@ -30,7 +30,7 @@ test('nests spans under their parents, ordered by start time', () => {
     count: 4,
     originNs: BigInt(originMs) * 1_000_000n,
     lengthNs: 100e6,
-    missingParents: 0,
+    missingParentCount: 0,
   });
   const root = findSpanById(trace, '0000000000000001');
   expect([getServiceName(trace, 0), getSpanName(trace, 1), trace.descendantErrors[root]]).toEqual(['cart', 'first', 1]);

@@ -8,7 +8,7 @@ test('keeps the topmost visible row in place', () => {
   const span = Array.from({ length: 100 }, (_, row) => row);
   const ones = span.map(() => 1);
   const all: Rows = {
-    ...{ count: 100, span, depth: ones, parent: ones, from: span, size: ones, members: span },
+    ...{ count: 100, span, depth: ones, parent: ones, firstMember: span, size: ones, members: span },
     ...{ isOpen: span.map(() => null), gaps: new Map() },
   };
   const even = pickRows(

@@ -28,7 +28,7 @@ interface StepListProps extends ConversationProps {
   readonly trace: Trace;
 }
 
-function StepList({ state, leave, header, run, trace }: StepListProps) {
+function StepList({ state, onLeave, header, run, trace }: StepListProps) {
   const { steps } = run;
   const containerRef = useRef<HTMLDivElement>(null);
   /** The tool steps whose nested steps are visible. */
@@ -37,9 +37,9 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
     () => Map.groupBy(steps.keys(), (stepIndex) => steps[stepIndex]?.inside ?? none),
     [steps],
   );
-  const selectedSpan = state.selected.value;
+  const selectedSpan = state.selectedSpan.value;
   const currentStep = useMemo(() => findStepForSpan(run, trace, selectedSpan), [run, trace, selectedSpan]);
-  const searchText = state.find.value;
+  const searchText = state.searchText.value;
   const pattern = useMemo(() => compileFilter(searchText), [searchText]);
   const selectSpanId = (spanId = ''): void => state.select(findSpanById(trace, spanId));
   // Expand the ancestors of the selected step, even if it belongs to a subagent.
@@ -93,9 +93,9 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
     open: () => toggle(currentStep),
     nextMatch: () => selectNextMatch(1),
     previousMatch: () => selectNextMatch(-1),
-    nextError: () => state.nextError(1),
-    previousError: () => state.nextError(-1),
-    back: () => (selectedSpan === none ? leave() : state.select(none)),
+    selectNextError: () => state.selectNextError(1),
+    previousError: () => state.selectNextError(-1),
+    back: () => (selectedSpan === none ? onLeave() : state.select(none)),
   });
 
   const renderSteps = (parentStep: number) => (

@@ -14,7 +14,7 @@ import { tokenVersion } from '../../token.ts';
 
 interface DeleteProps {
   readonly id: string;
-  readonly spans: number;
+  readonly spanCount: number;
 }
 
 export function DeleteButton(props: DeleteProps) {
@@ -32,7 +32,7 @@ export function DeleteButton(props: DeleteProps) {
   );
 }
 
-function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () => void }) {
+function DeleteDialog({ id, spanCount, close }: DeleteProps & { readonly close: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [ticket, setTicket] = useState('');
   const [confirmation, setConfirmation] = useState('');
@@ -63,8 +63,8 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
     <dialog ref={dialog} class="deletion" aria-label="Delete this trace" onClose={close}>
       <form onSubmit={(event) => void submit(event)}>
         <p>
-          {spans === 1 ? 'The span' : `All ${pluralize(spans, 'span')}`} of this trace will be deleted on every node,
-          and in the archive. Nothing brings {spans === 1 ? 'it' : 'them'} back.
+          {spanCount === 1 ? 'The span' : `All ${pluralize(spanCount, 'span')}`} of this trace will be deleted on every
+          node, and in the archive. Nothing brings {spanCount === 1 ? 'it' : 'them'} back.
         </p>
         <label>
           <span>
@@ -79,7 +79,7 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
           />
         </label>
         <label>
-          Type {spans} to go on
+          Type {spanCount} to go on
           <input
             value={confirmation}
             inputMode="numeric"
@@ -89,7 +89,7 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
         </label>
         {error === null ? null : <ErrorMessage error={error} />}
         <div>
-          <button type="submit" disabled={isSubmitting || confirmation.trim() !== String(spans)}>
+          <button type="submit" disabled={isSubmitting || confirmation.trim() !== String(spanCount)}>
             {isSubmitting ? 'Deleting' : 'Delete'}
           </button>{' '}
           <button type="button" onClick={close}>

@@ -26,7 +26,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
   ctx.fillStyle = palette.faint;
-  for (const [row, firstMember] of rows.from.entries()) {
+  for (const [row, firstMember] of rows.firstMember.entries()) {
     const connector = getConnector(scene, row);
     const left = toX(trace.startNs[rows.members[firstMember] as number] as number);
     if (connector === null || connector.from - top > height || connector.to < top || left < 0 || left > width) continue;
@@ -35,7 +35,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
   for (const [row, boxTop] of layout.top.entries()) {
     const y = boxTop - top;
     if (boxTop === none || y > height || y + boxHeight < 0) continue;
-    const firstMember = rows.from[row] as number;
+    const firstMember = rows.firstMember[row] as number;
     for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number))) {
       const left = Math.max(-2, toX(trace.startNs[span] as number));
       const right = Math.min(width + 2, Math.max(left + 1, toX(getEndNs(trace, span))));
@@ -99,7 +99,7 @@ export function hitTest(
 ): { readonly row: number; readonly span: number } | null {
   for (const [row, top] of layout.top.entries()) {
     if (top === none || y < top || y >= top + boxHeight) continue;
-    const firstMember = rows.from[row] as number;
+    const firstMember = rows.firstMember[row] as number;
     for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number)))
       if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= getEndNs(trace, span) + toleranceNs)
         return { row, span };

@@ -19,7 +19,7 @@ import { boxHeight, computeFlameLayout } from './flame-layout.ts';
 const hitTolerancePx = 2;
 const rowsPerPage = 15;
 
-export function FlameGraph({ state, leave }: VisualizationProps) {
+export function FlameGraph({ state, onLeave }: VisualizationProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const bars = useRef<HTMLCanvasElement>(null);
   const ruler = useRef<HTMLCanvasElement>(null);
@@ -77,7 +77,7 @@ export function FlameGraph({ state, leave }: VisualizationProps) {
     });
   };
   usePointer({ scroller, bars, ruler, minimap }, state, (point) => findBoxUnder(point)?.row ?? none);
-  useTraceShortcuts(state, { leave, getRowsPerPage: () => rowsPerPage });
+  useTraceShortcuts(state, { onLeave, getRowsPerPage: () => rowsPerPage });
   const updateTooltip = (event: PointerEvent): void => {
     const hit = findBoxUnder(event);
     if (!(event.currentTarget instanceof HTMLElement) || trace === undefined) return;

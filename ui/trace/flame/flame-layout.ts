@@ -55,7 +55,7 @@ export function computeFlameLayout(trace: Trace, rows: Rows): FlameLayout {
 }
 
 const getRowIntervals = (trace: Trace, rows: Rows, row: number): Range[] => {
-  const firstMember = rows.from[row] as number;
+  const firstMember = rows.firstMember[row] as number;
   return rows.members
     .slice(firstMember, firstMember + (rows.size[row] as number))
     .map((span) => ({ from: trace.startNs[span] as number, to: getEndNs(trace, span) }));

@@ -19,18 +19,18 @@ interface AttributesProps {
   /** Returns a link to similar spans, grouped by the given attribute. */
   readonly buildGroupLink: (key: string) => string;
   /** Whether to show the title even if there are no attributes. */
-  readonly showsWhenEmpty?: boolean;
+  readonly isShownWhenEmpty?: boolean;
 }
 
-export function Attributes({ title, attributes, pattern, buildGroupLink, showsWhenEmpty = false }: AttributesProps) {
-  const matching = useMemo(() => filterAndSort(attributes, pattern), [attributes, pattern]);
+export function Attributes({ title, attributes, pattern, buildGroupLink, isShownWhenEmpty = false }: AttributesProps) {
+  const matchingAttributes = useMemo(() => filterAndSort(attributes, pattern), [attributes, pattern]);
   const [visibleCount, setVisibleCount] = useState(initialAttributeCount);
-  if (matching.length === 0 && !showsWhenEmpty) return null;
+  if (matchingAttributes.length === 0 && !isShownWhenEmpty) return null;
   return (
     <section>
       {title === '' ? null : <h3>{title}</h3>}
       <ul class="attributes">
-        {matching.slice(0, visibleCount).map((attribute) => (
+        {matchingAttributes.slice(0, visibleCount).map((attribute) => (
           <AttributeRow
             key={attribute.key}
             attribute={attribute}
@@ -38,7 +38,7 @@ export function Attributes({ title, attributes, pattern, buildGroupLink, showsWh
             groupHref={buildGroupLink(attribute.key)}
           />
         ))}
-        <ShowMore visibleCount={visibleCount} totalCount={matching.length} onChange={setVisibleCount} />
+        <ShowMore visibleCount={visibleCount} totalCount={matchingAttributes.length} onChange={setVisibleCount} />
       </ul>
     </section>
   );

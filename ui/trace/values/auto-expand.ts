@@ -18,18 +18,18 @@ export const needsMultipleRows = (text: string): boolean =>
  * Returns the nodes to expand along with `node`: up to two levels and the strings below them, within the row budget.
  */
 export function getAutoExpandedNodes(json: JsonIndex, node: number): number[] {
-  const first = expandNode(json, node);
-  const open = [...first.open];
-  let { children } = first;
-  let rows = children.length;
+  const firstLevel = expandNode(json, node);
+  const open = [...firstLevel.open];
+  let { children } = firstLevel;
+  let rowCount = children.length;
   for (const isLastLevel of [false, true]) {
     const expansions = children.map((child) => {
       if (json.hasChildren(child)) return isLastLevel ? noExpansion : expandNode(json, child);
-      const lines = estimateLines(json.getText(child, maxCollapsedLines * charsPerRow));
-      return lines === 1 ? noExpansion : { open: [child], children: [], rows: lines };
+      const lineCount = estimateLines(json.getText(child, maxCollapsedLines * charsPerRow));
+      return lineCount === 1 ? noExpansion : { open: [child], children: [], rowCount: lineCount };
     });
-    rows += expansions.reduce((sum, expansion) => sum + expansion.rows, 0);
-    if (rows > maxExpandedRows) break;
+    rowCount += expansions.reduce((sum, expansion) => sum + expansion.rowCount, 0);
+    if (rowCount > maxExpandedRows) break;
     open.push(...expansions.flatMap((expansion) => expansion.open));
     children = expansions.flatMap((expansion) => expansion.children);
   }
@@ -40,9 +40,9 @@ interface Expansion {
   readonly open: readonly number[];
   /** The nodes that become visible, and could be expanded next. */
   readonly children: readonly number[];
-  readonly rows: number;
+  readonly rowCount: number;
 }
-const noExpansion: Expansion = { open: [], children: [], rows: 0 };
+const noExpansion: Expansion = { open: [], children: [], rowCount: 0 };
 
 /** A single-element array does not count as a level. */
 function expandNode(json: JsonIndex, node: number): Expansion {
@@ -57,7 +57,7 @@ function expandNode(json: JsonIndex, node: number): Expansion {
   return {
     open,
     children: children.slice(0, itemsPerPage),
-    rows: Math.min(children.length, itemsPerPage) + open.length - 1,
+    rowCount: Math.min(children.length, itemsPerPage) + open.length - 1,
   };
 }
 

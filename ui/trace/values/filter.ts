@@ -2,8 +2,8 @@
 import type { JsonIndex } from './json-index.ts';
 
 /** Returns null for empty input. The pattern has no capturing groups. */
-export function compileFilter(typed: string): RegExp | null {
-  const term = typed.trim().replaceAll(/\\+/g, '\\');
+export function compileFilter(input: string): RegExp | null {
+  const term = input.trim().replaceAll(/\\+/g, '\\');
   return term === '' ? null : new RegExp(term.split('').map(toCharacterPattern).join(''), 'i');
 }
 
@@ -13,14 +13,14 @@ export function compileFilter(typed: string): RegExp | null {
  */
 const backslashes = String.raw`(?<!\\)\\`;
 
-function toCharacterPattern(unit: string): string {
-  if (unit === '\\') return `${backslashes}+`;
-  if (/["/]/.test(unit)) return `${backslashes}*${unit}`;
-  if (unit < '\u0080') return unit.replace(/[$()*+.?[\]^{|}]/, String.raw`\$&`);
-  const codes = [unit.toLowerCase(), unit.toUpperCase()].map((form) =>
-    form.charCodeAt(0).toString(16).padStart(4, '0'),
+function toCharacterPattern(codeUnit: string): string {
+  if (codeUnit === '\\') return `${backslashes}+`;
+  if (/["/]/.test(codeUnit)) return `${backslashes}*${codeUnit}`;
+  if (codeUnit < '\u0080') return codeUnit.replace(/[$()*+.?[\]^{|}]/, String.raw`\$&`);
+  const codes = [codeUnit.toLowerCase(), codeUnit.toUpperCase()].map((variant) =>
+    variant.charCodeAt(0).toString(16).padStart(4, '0'),
   );
-  return `(?:${unit}|${backslashes}+u(?:${codes.join('|')}))`;
+  return `(?:${codeUnit}|${backslashes}+u(?:${codes.join('|')}))`;
 }
 
 export interface JsonMatches {

@@ -102,15 +102,15 @@ export class JsonIndex {
   *findMatches(pattern: RegExp): Generator<number, void, void> {
     const globalPattern = new RegExp(pattern, 'gi');
     let node = rootNode;
-    let last = -1;
+    let lastMatchedNode = -1;
     for (const { index, 0: match } of this.text.matchAll(globalPattern)) {
       while (node + 1 < this.#start.length && this.#getEntryStart(node + 1) <= index) node += 1;
       const start = this.#start[node] as number;
       const end = this.hasChildren(node) ? start : (this.#end[node] as number);
       // Reject a match that extends into the JSON punctuation between tokens.
       const isInside = index + match.length <= (index < start ? start : end);
-      if (node === last || !isInside) continue;
-      last = node;
+      if (node === lastMatchedNode || !isInside) continue;
+      lastMatchedNode = node;
       yield node;
     }
   }
@@ -122,12 +122,12 @@ export class JsonIndex {
 
   /** Decodes the string whose opening quote is at `from`, up to `to`, which may cut it short. */
   #decodeString(from: number, to: number): string {
-    const inner = this.text.slice(from + 1, to - 1).replace(/(?<!\\)((?:\\\\)*)\\(?:u[\da-fA-F]{0,3})?$/, '$1');
-    if (!inner.includes('\\')) return inner;
+    const content = this.text.slice(from + 1, to - 1).replace(/(?<!\\)((?:\\\\)*)\\(?:u[\da-fA-F]{0,3})?$/, '$1');
+    if (!content.includes('\\')) return content;
     try {
-      return JSON.parse(`"${inner.replaceAll(/[\0-\x1f]/g, escapeCharacter)}"`) as string;
+      return JSON.parse(`"${content.replaceAll(/[\0-\x1f]/g, escapeCharacter)}"`) as string;
     } catch {
-      return inner;
+      return content;
     }
   }
 }
@@ -150,9 +150,12 @@ function tokenize(text: string): NodeTable | null {
   let isObject = false;
   /** Offset of the next value's key, or -1 if it has none or the key has not been read yet. */
   let nextKey = -1;
-  /** The expected token, other than a closing bracket. */
-  let next: 'first' | 'part' | 'comma' = 'part';
-  const close = (offset: number): void => {
+  /**
+   * The expected token, other than a closing bracket: the first entry of a container, a later entry or value, or a
+   * comma.
+   */
+  let expectedToken: 'first' | 'entry' | 'comma' = 'entry';
+  const closeContainer = (offset: number): void => {
     end[container] = offset;
     subtreeEnd[container] = start.length;
     container = parent[container] as number;
@@ -160,17 +163,17 @@ function tokenize(text: string): NodeTable | null {
   };
   for (let offset = skipWhitespace(text, 0); offset < text.length; offset = skipWhitespace(text, offset)) {
     const character = text[offset];
-    if (next !== 'part' && character === (isObject ? '}' : ']')) {
+    if (expectedToken !== 'entry' && character === (isObject ? '}' : ']')) {
       offset += 1;
-      close(offset);
-      next = 'comma';
+      closeContainer(offset);
+      expectedToken = 'comma';
       if (container !== -1) continue;
       table.isTruncated = false;
       return skipWhitespace(text, offset) === text.length ? table : null;
     }
-    if (next === 'comma') {
+    if (expectedToken === 'comma') {
       if (character !== ',') return null;
-      next = 'part';
+      expectedToken = 'entry';
       offset += 1;
     } else if (isObject && nextKey === -1) {
       if (character !== '"') return null;
@@ -178,7 +181,7 @@ function tokenize(text: string): NodeTable | null {
       if (colon >= text.length) break;
       if (text[colon] !== ':') return null;
       nextKey = offset;
-      next = 'part';
+      expectedToken = 'entry';
       offset = colon + 1;
     } else {
       const node = start.push(offset) - 1;
@@ -188,7 +191,7 @@ function tokenize(text: string): NodeTable | null {
       if (character === '{' || character === '[') {
         container = node;
         isObject = character === '{';
-        next = 'first';
+        expectedToken = 'first';
         offset += 1;
       } else {
         const tokenEnd =
@@ -200,7 +203,7 @@ function tokenize(text: string): NodeTable | null {
           break;
         }
         offset = tokenEnd;
-        next = 'comma';
+        expectedToken = 'comma';
       }
       end.push(offset);
       subtreeEnd.push(node + 1);
@@ -208,7 +211,7 @@ function tokenize(text: string): NodeTable | null {
   }
   // A lone opening bracket does not count as truncated JSON.
   if (start.length < 2) return null;
-  while (container !== -1) close(text.length);
+  while (container !== -1) closeContainer(text.length);
   return table;
 }
 

@@ -56,15 +56,15 @@ interface NodeProps {
 function ChildList({ tree: { json, visible }, tree, node }: NodeProps) {
   const [visibleCount, setVisibleCount] = useState(itemsPerPage);
   const entries = useMemo(() => {
-    const all = json.getChildren(node).map((part, index) => ({ part, index }));
-    const matching = visible === null ? all : all.filter(({ part }) => visible.has(part));
+    const allEntries = json.getChildren(node).map((child, index) => ({ child, index }));
+    const matchingEntries = visible === null ? allEntries : allEntries.filter(({ child }) => visible.has(child));
     // If only the parent's key matched, show all of its children.
-    return matching.length === 0 ? all : matching;
+    return matchingEntries.length === 0 ? allEntries : matchingEntries;
   }, [json, visible, node]);
   return (
     <ul class="parts">
-      {entries.slice(0, visibleCount).map(({ part, index }) => (
-        <TreeNode key={part} tree={tree} node={part} name={json.getKey(part) ?? `${index}`} />
+      {entries.slice(0, visibleCount).map(({ child, index }) => (
+        <TreeNode key={child} tree={tree} node={child} name={json.getKey(child) ?? `${index}`} />
       ))}
       <ShowMore visibleCount={visibleCount} totalCount={entries.length} onChange={setVisibleCount} />
     </ul>
@@ -120,10 +120,10 @@ function ExpandedString({
   name,
 }: NodeProps & { readonly name: string }) {
   const text = useMemo(() => json.getText(node), [json, node]);
-  const nested = useMemo(() => JsonIndex.parse(text), [text]);
-  return nested === null ? (
+  const nestedJson = useMemo(() => JsonIndex.parse(text), [text]);
+  return nestedJson === null ? (
     <TextValue name={name} text={text} pattern={pattern} />
   ) : (
-    <JsonTree json={nested} pattern={pattern} buildQuery={buildQuery} depth={depth + 1} />
+    <JsonTree json={nestedJson} pattern={pattern} buildQuery={buildQuery} depth={depth + 1} />
   );
 }

@@ -38,17 +38,17 @@ const maxUnformattedLength = 60;
 export function formatSql(text: string): string {
   if (text.length <= maxUnformattedLength || text.length > maxAnalyzedChars || text.trim().includes('\n')) return text;
   /** For each open parenthesis, whether it starts a subquery. */
-  const brackets: boolean[] = [];
+  const openParentheses: boolean[] = [];
   return text
     .replaceAll(sqlTokenPattern, (token, ...rest) => {
       const { condition, clause } = rest.at(-1) as { readonly condition?: string; readonly clause?: string };
       if (token === '(') {
         subqueryPattern.lastIndex = rest.at(-3) as number;
-        brackets.push(subqueryPattern.test(text));
-      } else if (token === ')') brackets.pop();
+        openParentheses.push(subqueryPattern.test(text));
+      } else if (token === ')') openParentheses.pop();
       const keyword = condition ?? clause;
-      if (keyword === undefined || brackets.at(-1) === false) return token;
-      const depth = brackets.filter((isQuery) => isQuery).length;
+      if (keyword === undefined || openParentheses.at(-1) === false) return token;
+      const depth = openParentheses.filter((isQuery) => isQuery).length;
       return `\n${'  '.repeat(depth + (condition === undefined ? 0 : 1))}${keyword}`;
     })
     .trim();

@@ -17,13 +17,16 @@ export interface LeaderRecord {
   readonly atMs: number;
   readonly term: number;
   readonly leader: string;
+  /** The previous leader, or null if there was none. */
   readonly before: string | null;
   readonly gapMs: number | null;
+  /** The reason for a leadership transfer, or null for an ordinary election. */
   readonly why: 'asked' | 'stopping' | 'slow disk' | 'low space' | null;
 }
 
 export interface ClusterChange {
   readonly atMs: number;
+  /** The kind of change. `from` and `to` are the old and the new state. */
   readonly about: 'connection' | 'member' | 'space' | 'clock' | 'mode';
   readonly node: string;
   readonly from: string | null;
@@ -54,10 +57,10 @@ export function getLeaderIntervals(
 
 /** Returns the intervals without a leader. Leadership transfers are excluded: they are brief and lose nothing. */
 export function getLeaderlessIntervals({ leaders, toMs }: ClusterHistory, stalledMs: number | null): Interval[] {
-  const ended = leaders.flatMap(({ atMs, gapMs, why }) =>
+  const pastIntervals = leaders.flatMap(({ atMs, gapMs, why }) =>
     gapMs === null || why !== null ? [] : [{ fromMs: atMs - gapMs, toMs: atMs }],
   );
-  return stalledMs === null ? ended : [...ended, { fromMs: toMs - stalledMs, toMs }];
+  return stalledMs === null ? pastIntervals : [...pastIntervals, { fromMs: toMs - stalledMs, toMs }];
 }
 
 /** Returns the intervals in which the reporting node was connected to `node`. A node is always connected to itself. */
@@ -102,20 +105,20 @@ const transferReasons = {
  */
 const disconnectToleranceMs = 1_000;
 
-/** Returns the events, newest first. `self` is the reporting node. */
+/** Returns the events, newest first. `selfId` is the ID of the reporting node. */
 export function listClusterEvents(
   { leaders, changes }: ClusterHistory,
-  self: string,
+  selfId: string,
   mode: 'cp' | 'ap',
 ): ClusterEvent[] {
-  const explained = new Set<ClusterChange>();
+  const explainedChanges = new Set<ClusterChange>();
   const elections = leaders.flatMap(({ atMs, term, leader, before, gapMs, why }, index): ClusterEvent[] => {
     if (before === null || gapMs === null) return [];
     const gap = formatMs(gapMs);
     const outage = mode === 'cp' ? `${gap} without an acknowledgement` : `${gap} in which nothing was copied`;
     if (before === leader) {
       const isSameTerm = leaders[index - 1]?.term === term;
-      const text = isSameTerm ? `${self} had lost touch with ${leader}` : `${leader} was elected again`;
+      const text = isSameTerm ? `${selfId} had lost touch with ${leader}` : `${leader} was elected again`;
       return [{ atMs, isGood: false, text: `${text}. ${outage}.` }];
     }
     if (why !== null)
@@ -128,14 +131,14 @@ export function listClusterEvents(
         change.atMs <= atMs + disconnectToleranceMs &&
         change.atMs >= atMs - gapMs - disconnectToleranceMs,
     );
-    if (disconnect !== undefined) explained.add(disconnect);
+    if (disconnect !== undefined) explainedChanges.add(disconnect);
     const cause = disconnect === undefined ? `${before} no longer led` : `${before} was gone`;
     return [{ atMs, isGood: false, text: `${cause}, and ${leader} was elected. ${outage}.` }];
   });
-  const others = changes
-    .filter((change) => !explained.has(change))
+  const otherEvents = changes
+    .filter((change) => !explainedChanges.has(change))
     .map((change) => ({ ...describeChange(change), atMs: change.atMs }));
-  return [...elections, ...others].toSorted((a, b) => b.atMs - a.atMs);
+  return [...elections, ...otherEvents].toSorted((a, b) => b.atMs - a.atMs);
 }
 
 function describeChange({ about, node, from, to }: ClusterChange): Omit<ClusterEvent, 'atMs'> {

@@ -25,14 +25,14 @@ export interface ClusterSummary {
 }
 
 /**
- * Describes the leader, the meaning and latency of an acknowledgement, and the fault tolerance. `since` is the
+ * Describes the leader, the meaning and latency of an acknowledgement, and the fault tolerance. `leaderSince` is the
  * formatted time of the last election.
  */
-export function describeCluster(cluster: Cluster, since: string | null): ClusterSummary {
+export function describeCluster(cluster: Cluster, leaderSince: string | null): ClusterSummary {
   const { mode, id, acks, voterSets, members } = cluster;
-  const down = getUnavailableNodes(cluster);
-  const leader = cluster.leader !== null && !down.has(cluster.leader) ? cluster.leader : null;
-  const { hasMajority, spare, missing, alive } = evaluateQuorum(voterSets, down);
+  const downNodes = getUnavailableNodes(cluster);
+  const leader = cluster.leader !== null && !downNodes.has(cluster.leader) ? cluster.leader : null;
+  const { hasQuorum, faultTolerance, shortfall, liveVoters } = evaluateQuorum(voterSets, downNodes);
   const voterCount = new Set(voterSets.flat()).size;
   if (voterCount === 0) return { text: `${id} belongs to no cluster yet.`, outlook: '', isHealthy: false };
   const latency =
@@ -40,30 +40,32 @@ export function describeCluster(cluster: Cluster, since: string | null): Cluster
       ? '.'
       : `: half of the time within ${formatMs(acks.p50Ms)}, 99 of 100 times within ${formatMs(acks.p99Ms)}.`;
   const leaderSentence =
-    leader === null ? 'No node leads.' : `${leader} leads${since === null ? '' : ` since ${since}`}.`;
+    leader === null ? 'No node leads.' : `${leader} leads${leaderSince === null ? '' : ` since ${leaderSince}`}.`;
   if (mode === 'ap') {
-    const backlogged = members.filter(({ uncopied }) => (uncopied?.ageMs ?? 0) >= backlogWarningMs);
-    const sizes = backlogged.map(
+    const backloggedMembers = members.filter(({ uncopied }) => (uncopied?.ageMs ?? 0) >= backlogWarningMs);
+    const sizes = backloggedMembers.map(
       ({ id: node, uncopied }) =>
         `${node} ${formatBytes(uncopied?.bytes ?? 0)}, the oldest ${formatMs(uncopied?.ageMs ?? 0)}`,
     );
     return {
       text: `${leaderSentence} An export is acknowledged when the node that took it has it on disk${latency}`,
       outlook:
-        backlogged.length === 0 ? 'The others have it within a second.' : `Only there right now: ${sizes.join('; ')}.`,
-      isHealthy: backlogged.length === 0 && leader !== null && hasMajority,
+        backloggedMembers.length === 0
+          ? 'The others have it within a second.'
+          : `Only there right now: ${sizes.join('; ')}.`,
+      isHealthy: backloggedMembers.length === 0 && leader !== null && hasQuorum,
     };
   }
-  if (!hasMajority)
+  if (!hasQuorum)
     return {
-      text: `${alive.length} of ${voterCount} voters ${alive.length === 1 ? 'is' : 'are'} here, and ${alive.length + missing} are needed.`,
+      text: `${liveVoters.length} of ${voterCount} voters ${liveVoters.length === 1 ? 'is' : 'are'} here, and ${liveVoters.length + shortfall} are needed.`,
       outlook: `Writes wait. Reads show what ${id} has, perhaps without the newest spans.`,
       isHealthy: false,
     };
   if (leader === null)
     return {
       text: cluster.leader === null ? 'No node leads.' : `${cluster.leader} is gone.`,
-      outlook: `Writes wait until ${joinNames(alive, 'or')} is elected.`,
+      outlook: `Writes wait until ${joinNames(liveVoters, 'or')} is elected.`,
       isHealthy: false,
     };
   const quorum =
@@ -72,8 +74,8 @@ export function describeCluster(cluster: Cluster, since: string | null): Cluster
       : `${getQuorumSize(voterCount)} of ${voterCount} nodes`;
   return {
     text: `${leaderSentence} An export is acknowledged when ${voterCount === 1 ? 'this one node has' : `${quorum} have`} it on disk${latency}`,
-    outlook: voterCount === 1 ? 'No other node has a copy.' : describeFaultTolerance(spare),
-    isHealthy: spare > 0 || voterCount === 1,
+    outlook: voterCount === 1 ? 'No other node has a copy.' : describeFaultTolerance(faultTolerance),
+    isHealthy: faultTolerance > 0 || voterCount === 1,
   };
 }
 
@@ -138,11 +140,11 @@ export function describeRole(member: Member, cluster: Cluster): string {
 }
 
 export function describeLag(member: Member, commitIndex: number): string {
-  const missing = countMissingEntries(member, commitIndex);
-  if (missing === null) return '';
-  if (missing === 0) return member.connected ? 'up to date' : '';
+  const missingCount = countMissingEntries(member, commitIndex);
+  if (missingCount === null) return '';
+  if (missingCount === 0) return member.connected ? 'up to date' : '';
   const { connected, behindMs } = member;
-  return `${formatCount(missing)} behind${behindMs === null || !connected ? '' : `, ${formatMs(behindMs)}`}`;
+  return `${formatCount(missingCount)} behind${behindMs === null || !connected ? '' : `, ${formatMs(behindMs)}`}`;
 }
 
 /** For a connected member, uses the reported lag, because its `lastIndex` is slightly staler than `commitIndex`. */

@@ -28,7 +28,7 @@ import {
 } from './cluster-summary.ts';
 
 /** Short enough that a killed node shows as down within a second. */
-const pollIntervalFastMs = 500;
+const fastPollIntervalMs = 500;
 
 /** An unstable cluster produces a long list of events. */
 const initialEventCount = 12;
@@ -40,21 +40,22 @@ interface ClusterSnapshot {
 }
 
 export function ClusterView() {
-  useEffect(() => startFastPolling(pollIntervalFastMs), []);
-  const latest = cluster.value === null ? null : excludeRemovedMembers(cluster.value);
-  const leaderKey = latest === null ? '' : `${latest.leader} ${latest.term} ${latest.stalledMs === null}`;
+  useEffect(() => startFastPolling(fastPollIntervalMs), []);
+  const latestStatus = cluster.value === null ? null : excludeRemovedMembers(cluster.value);
+  const leaderKey =
+    latestStatus === null ? '' : `${latestStatus.leader} ${latestStatus.term} ${latestStatus.stalledMs === null}`;
   const history = useRequest(leaderKey, (signal) => getJson<ClusterHistory>('/api/v1/cluster/history', {}, signal), {
     pollIntervalMs: 1_000,
   });
-  const [frozen, setFrozen] = useState<ClusterSnapshot | null>(null);
-  const live: ClusterSnapshot | null =
-    latest === null ? null : { status: latest, history: history.value, atMs: Date.now() };
-  const snapshot = frozen ?? live;
+  const [pausedSnapshot, setPausedSnapshot] = useState<ClusterSnapshot | null>(null);
+  const liveSnapshot: ClusterSnapshot | null =
+    latestStatus === null ? null : { status: latestStatus, history: history.value, atMs: Date.now() };
+  const snapshot = pausedSnapshot ?? liveSnapshot;
   const [selectedRow, setSelectedRow] = useState(0);
   const [isConfirming, setIsConfirming] = useState(false);
   const members = snapshot?.status.members ?? [];
   const simulatedDown = new Set((currentLocation.value.parameters['gone'] ?? '').split(',').filter((id) => id !== ''));
-  const toggle = (id: string): void => {
+  const toggleSimulatedFailure = (id: string): void => {
     const next = simulatedDown.has(id) ? [...simulatedDown].filter((other) => other !== id) : [...simulatedDown, id];
     replaceParameters({ gone: next.length === 0 ? null : next.toSorted().join(',') });
   };
@@ -69,10 +70,10 @@ export function ClusterView() {
     last: () => select(members.length - 1),
     mark: () => {
       const member = members[selectedRow];
-      if (member !== undefined) toggle(member.id);
+      if (member !== undefined) toggleSimulatedFailure(member.id);
     },
-    pause: () => setFrozen(frozen === null && history.value !== null ? live : null),
-    resume: () => setFrozen(null),
+    pause: () => setPausedSnapshot(pausedSnapshot === null && history.value !== null ? liveSnapshot : null),
+    resume: () => setPausedSnapshot(null),
     transferLeadership: () => {
       const member = members[selectedRow];
       if (snapshot === null || member === undefined) return;
@@ -102,17 +103,17 @@ export function ClusterView() {
       <header>
         <h1 class="sentence">
           {summary.text} <span class={summary.isHealthy ? '' : 'warn'}>{summary.outlook}</span>{' '}
-          <StallTimer status={status} isPaused={frozen !== null} />
+          <StallTimer status={status} isPaused={pausedSnapshot !== null} />
         </h1>
         {status.leader === null && status.mode === 'cp' ? (
           <p>
             <a href="/ui/?consistency=stale">Look at the traces that {status.id} has</a>
           </p>
         ) : null}
-        {frozen === null ? null : (
+        {pausedSnapshot === null ? null : (
           <p class="warn">
-            Paused at {formatTimestamp(frozen.atMs)}.{' '}
-            <button onClick={() => setFrozen(null)}>
+            Paused at {formatTimestamp(pausedSnapshot.atMs)}.{' '}
+            <button onClick={() => setPausedSnapshot(null)}>
               go on <kbd aria-hidden="true">r</kbd>
             </button>
           </p>
@@ -141,7 +142,7 @@ export function ClusterView() {
         <ErrorMessage error={history.error} />
       )}
       <div class="below">
-        <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggle} />
+        <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggleSimulatedFailure} />
         {snapshot.history === null ? null : (
           <EventList history={snapshot.history} status={status} formatTimestamp={formatTimestamp} />
         )}
@@ -159,9 +160,9 @@ function EventList({
   readonly status: Cluster;
   readonly formatTimestamp: (ms: number) => string;
 }) {
-  const [showsAll, setShowsAll] = useState(false);
+  const [isExpanded, setIsExpanded] = useState(false);
   const events = listClusterEvents(history, status.id, status.mode);
-  const shown = showsAll ? events : events.slice(0, initialEventCount);
+  const visibleEvents = isExpanded ? events : events.slice(0, initialEventCount);
   return (
     <section aria-labelledby="happenings">
       <h2 id="happenings">What happened</h2>
@@ -172,7 +173,7 @@ function EventList({
         </p>
       ) : (
         <ol class="happenings">
-          {shown.map(({ atMs, text, isGood }) => (
+          {visibleEvents.map(({ atMs, text, isGood }) => (
             <li key={`${atMs} ${text}`}>
               <time dateTime={new Date(atMs).toISOString()}>{formatTimestamp(atMs)}</time>{' '}
               <span class={isGood ? '' : 'warn'}>{text}</span>
@@ -180,8 +181,8 @@ function EventList({
           ))}
         </ol>
       )}
-      {shown.length === events.length ? null : (
-        <button onClick={() => setShowsAll(true)}>show all {events.length}</button>
+      {visibleEvents.length === events.length ? null : (
+        <button onClick={() => setIsExpanded(true)}>show all {events.length}</button>
       )}
     </section>
   );
@@ -243,7 +244,7 @@ function FailureSimulator({ status, simulatedDown, onToggle }: FailureSimulatorP
       ) : (
         <dl aria-live="polite">
           <dt>Writes</dt>
-          <dd class={impact.isHealthy ? '' : 'warn'}>
+          <dd class={impact.hasQuorum ? '' : 'warn'}>
             <InlineCodeText text={impact.writes} />
           </dd>
           <dt>Reads</dt>

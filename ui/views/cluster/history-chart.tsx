@@ -15,7 +15,7 @@ import {
 const chartHeight = 56;
 
 /** In percent of the chart's width. */
-const labelWidth = 7;
+const labelWidthPercent = 7;
 
 /** A node that started recently shows a shorter window. */
 const windowMinutes = [1, 2, 5, 10] as const;
@@ -24,7 +24,7 @@ export function HistoryChart({ history, status }: { readonly history: ClusterHis
   const { stepMs, toMs, sinceMs } = history;
   const minutes = windowMinutes.find((count) => count * 60_000 >= toMs - sinceMs) ?? 10;
   const lengthMs = minutes * 60_000;
-  const spans = history.spans.slice(-lengthMs / stepMs);
+  const spanCounts = history.spans.slice(-lengthMs / stepMs);
   const fromMs = toMs - lengthMs;
   const toPercent = (ms: number): number => (100 * (Math.min(Math.max(ms, fromMs), toMs) - fromMs)) / lengthMs;
   const toBoxStyle = ({ fromMs: start, toMs: end }: Interval): { left: string; width: string } => ({
@@ -32,9 +32,9 @@ export function HistoryChart({ history, status }: { readonly history: ClusterHis
     width: `${toPercent(end) - toPercent(start)}%`,
   });
   const isVisible = ({ toMs: end }: Interval): boolean => end > fromMs;
-  const maxCount = Math.max(1, ...spans);
+  const maxCount = Math.max(1, ...spanCounts);
   // Omit the last second, which is still incomplete.
-  const outline = spans
+  const outline = spanCounts
     .slice(0, -1)
     .map((count, index) => {
       const top = count === 0 ? chartHeight : Math.min(chartHeight - 1, chartHeight * (1 - count / maxCount));
@@ -42,7 +42,7 @@ export function HistoryChart({ history, status }: { readonly history: ClusterHis
     })
     .join('');
   const gaps = getLeaderlessIntervals(history, status.stalledMs).filter(isVisible);
-  /** The label of such a gap goes on its left, because there is no room on the right. */
+  /** Whether a gap ends so close to the right edge that its label must go on its left. */
   const isNearRightEdge = ({ toMs: end }: Interval): boolean => toPercent(end) > 80;
   return (
     <section class="past" aria-labelledby="past">
@@ -77,7 +77,7 @@ export function HistoryChart({ history, status }: { readonly history: ClusterHis
           </span>
           <svg
             class="track"
-            viewBox={`0 0 ${spans.length} ${chartHeight}`}
+            viewBox={`0 0 ${spanCounts.length} ${chartHeight}`}
             preserveAspectRatio="none"
             role="img"
             aria-label={`Spans that a majority stored in each second, at most ${formatCount(maxCount)}`}
@@ -102,12 +102,12 @@ export function HistoryChart({ history, status }: { readonly history: ClusterHis
             const [from, to] = [toPercent(gap.fromMs), toPercent(gap.toMs)];
             const next = gaps[index + 1];
             // A label needs room up to the next gap, and twice as much if the next label extends toward it.
-            const room = next === undefined ? Infinity : toPercent(next.fromMs) - from;
-            const hasRoom = room > (next !== undefined && isNearRightEdge(next) ? 2 : 1) * labelWidth;
+            const availableWidth = next === undefined ? Infinity : toPercent(next.fromMs) - from;
+            const hasRoom = availableWidth > (next !== undefined && isNearRightEdge(next) ? 2 : 1) * labelWidthPercent;
             return (
               <i
                 key={gap.fromMs}
-                class={to - from > labelWidth ? 'wide' : isNearRightEdge(gap) ? 'late' : ''}
+                class={to - from > labelWidthPercent ? 'wide' : isNearRightEdge(gap) ? 'late' : ''}
                 style={toBoxStyle(gap)}
               >
                 {hasRoom ? <span>{formatMs(gap.toMs - gap.fromMs)}</span> : null}

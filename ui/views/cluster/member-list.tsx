@@ -42,14 +42,18 @@ export function MemberList({
           const { id, connected, role, disk, syncP50Ms, lastIndex } = member;
           const isSelected = row === selectedRow;
           const isLowOnSpace = disk !== null && disk.level !== 'ample';
-          const freeShare = disk === null || disk.totalBytes === 0 ? null : disk.freeBytes / disk.totalBytes;
+          const freeFraction = disk === null || disk.totalBytes === 0 ? null : disk.freeBytes / disk.totalBytes;
           const className = `member ${connected ? '' : 'away'} ${simulatedDown.has(id) ? 'lost' : ''} ${role === 'leader' ? 'leads' : ''}`;
           return (
             <li key={id} class={className} {...(isSelected ? { 'aria-current': 'true' as const } : {})}>
               <button class="name" onClick={() => onSelect(row)}>
                 <b>{id}</b> {describeRole(member, status)}
               </button>
-              <LogBar member={member} from={oldestIndex} missing={countMissingEntries(member, commitIndex)} />
+              <LogBar
+                member={member}
+                oldestIndex={oldestIndex}
+                missingCount={countMissingEntries(member, commitIndex)}
+              />
               <span class="number newest" title="The newest entry of its log">
                 {lastIndex === null ? '' : formatCount(lastIndex)}
               </span>
@@ -66,7 +70,9 @@ export function MemberList({
                 class={isLowOnSpace ? 'warn' : 'quiet'}
                 title={disk === null ? '' : `${formatBytes(disk.freeBytes)} free`}
               >
-                {freeShare === null ? '' : `disk ${Math.floor(100 * freeShare)} % free${isLowOnSpace ? ' !' : ''}`}
+                {freeFraction === null
+                  ? ''
+                  : `disk ${Math.floor(100 * freeFraction)} % free${isLowOnSpace ? ' !' : ''}`}
               </span>
               <TransferLeadershipButton
                 status={status}
@@ -142,22 +148,22 @@ function LocalLogBacklog({
 /** Shows the member's log on a scale from the oldest entry on any node to the newest. */
 function LogBar({
   member: { firstIndex, lastIndex },
-  from,
-  missing,
+  oldestIndex,
+  missingCount,
 }: {
   readonly member: Member;
-  readonly from: number;
-  readonly missing: number | null;
+  readonly oldestIndex: number;
+  readonly missingCount: number | null;
 }) {
-  if (firstIndex === null || lastIndex === null || missing === null) return <span class="log" />;
-  const length = Math.max(1, lastIndex + missing - from + 1);
+  if (firstIndex === null || lastIndex === null || missingCount === null) return <span class="log" />;
+  const length = Math.max(1, lastIndex + missingCount - oldestIndex + 1);
   return (
     <span class="log" title={`entries ${formatCount(firstIndex)} to ${formatCount(lastIndex)}`}>
       <i
         style={{
-          left: `${(100 * (firstIndex - from)) / length}%`,
+          left: `${(100 * (firstIndex - oldestIndex)) / length}%`,
           // Keep even a single missing entry visible.
-          right: missing === 0 ? '0' : `max(4px, ${(100 * missing) / length}%)`,
+          right: missingCount === 0 ? '0' : `max(4px, ${(100 * missingCount) / length}%)`,
         }}
       />
     </span>

@@ -7,7 +7,7 @@ export interface CallContext extends ComparedTrace {
   readonly rows: Rows;
   /** The row of the call, or `none` if this trace does not have it. */
   readonly cursor: number;
-  /** The time that the rows span. */
+  /** The length of the time range that the rows cover. */
   readonly lengthNs: number;
 }
 
@@ -15,25 +15,25 @@ export interface CallContext extends ComparedTrace {
  * Returns the caller, its children, and the children of the call itself. Times are relative to the first row, so that
  * both traces start at the same position.
  */
-export function buildCallContext({ trace, path }: ComparedTrace, { span, calls }: CallStats): CallContext {
-  const hasCall = calls > 0;
+export function buildCallContext({ trace, path }: ComparedTrace, { span, callCount }: CallStats): CallContext {
+  const hasCall = callCount > 0;
   const parentSpan = trace.parent[span] as number;
-  const top = hasCall && parentSpan !== none ? parentSpan : span;
+  const topSpan = hasCall && parentSpan !== none ? parentSpan : span;
   const visible = new Uint8Array(trace.count);
-  for (let ancestor = top; ancestor !== none; ancestor = trace.parent[ancestor] as number) visible[ancestor] = 1;
-  for (const expandedSpan of new Set([top, span]))
+  for (let ancestor = topSpan; ancestor !== none; ancestor = trace.parent[ancestor] as number) visible[ancestor] = 1;
+  for (const expandedSpan of new Set([topSpan, span]))
     for (const call of iterateChildren(trace, expandedSpan)) visible[call] = 1;
   const open = visible.slice();
   const allRows = buildRows(trace, { open, openGroups: new Set(), isGrouped: true, visible });
-  const rows = dropLeadingRows(allRows, trace.depth[top] as number);
-  const startNs = trace.startNs[top] as number;
-  const shift = (times: Float64Array): Float64Array => times.map((ns) => ns - startNs);
+  const rows = dropLeadingRows(allRows, trace.depth[topSpan] as number);
+  const startNs = trace.startNs[topSpan] as number;
+  const shiftTimes = (times: Float64Array): Float64Array => times.map((ns) => ns - startNs);
   return {
-    trace: { ...trace, startNs: shift(trace.startNs) },
-    path: { ...path, fromNs: shift(path.fromNs), untilNs: shift(path.untilNs) },
+    trace: { ...trace, startNs: shiftTimes(trace.startNs) },
+    path: { ...path, fromNs: shiftTimes(path.fromNs), untilNs: shiftTimes(path.untilNs) },
     rows,
     cursor: hasCall ? findRowForSpan(rows, span) : none,
-    lengthNs: Math.max(getEndNs(trace, top), getEndNs(trace, span)) - startNs,
+    lengthNs: Math.max(getEndNs(trace, topSpan), getEndNs(trace, span)) - startNs,
   };
 }
 
@@ -42,12 +42,12 @@ export function buildCallContext({ trace, path }: ComparedTrace, { span, calls }
  * times longer, so the scale is capped to keep the other trace's call visible.
  */
 export function computeCommonLengthNs(contexts: readonly Pick<CallContext, 'cursor' | 'lengthNs'>[]): number {
-  const longest = (subset: typeof contexts): number => Math.max(1, ...subset.map(({ lengthNs }) => lengthNs));
-  return Math.min(longest(contexts), 10 * longest(contexts.filter(({ cursor }) => cursor !== none)));
+  const getMaxLengthNs = (subset: typeof contexts): number => Math.max(1, ...subset.map(({ lengthNs }) => lengthNs));
+  return Math.min(getMaxLengthNs(contexts), 10 * getMaxLengthNs(contexts.filter(({ cursor }) => cursor !== none)));
 }
 
 /** Removes the chain of ancestors at the top, and reduces the depth of the other rows to match. */
 function dropLeadingRows(rows: Rows, count: number): Rows {
-  const rest = pickRows(rows, rows.span.map((_, row) => row).slice(count));
-  return { ...rest, depth: rest.depth.map((depth) => depth - count) };
+  const remainingRows = pickRows(rows, rows.span.map((_, row) => row).slice(count));
+  return { ...remainingRows, depth: remainingRows.depth.map((depth) => depth - count) };
 }

@@ -59,42 +59,42 @@ const linesPerPage = 100;
 function Comparison({ ids, a, b, children }: ComparisonProps) {
   const lines = useMemo(() => computeBreakdown(a, b), [a, b]);
   const { like: medianSampleSize = null, line: lineParameter = null } = currentLocation.value.parameters;
-  const expanded = lineParameter === null ? null : (lines[Number(lineParameter)] ?? null);
-  const [cursor, setCursor] = useState(expanded === null ? 0 : Number(lineParameter));
+  const expandedLine = lineParameter === null ? null : (lines[Number(lineParameter)] ?? null);
+  const [cursor, setCursor] = useState(expandedLine === null ? 0 : Number(lineParameter));
   const [visibleCount, setVisibleCount] = useState(() =>
-    Math.max(countSignificantLines(lines), expanded === null ? 0 : Number(lineParameter) + 1),
+    Math.max(countSignificantLines(lines), expandedLine === null ? 0 : Number(lineParameter) + 1),
   );
-  const count = Math.min(visibleCount, lines.length);
-  const rest = lines.slice(count);
-  const last = count - (rest.length === 0 ? 1 : 0);
+  const lineCount = Math.min(visibleCount, lines.length);
+  const hiddenLines = lines.slice(lineCount);
+  const lastRow = lineCount - (hiddenLines.length === 0 ? 1 : 0);
   const body = useRef<HTMLTableSectionElement>(null);
   const expandLine = (row: number): void => replaceParameters({ line: String(row) });
   const select = (row: number): void => {
-    const next = Math.min(Math.max(row, 0), last);
+    const next = Math.min(Math.max(row, 0), lastRow);
     setCursor(next);
-    if (expanded !== null && next < count) expandLine(next);
+    if (expandedLine !== null && next < lineCount) expandLine(next);
   };
   const activateRow = (row: number): void => {
     setCursor(row);
-    if (row === count) setVisibleCount(count + linesPerPage);
-    else if (expanded === lines[row]) replaceParameters({ line: null });
+    if (row === lineCount) setVisibleCount(lineCount + linesPerPage);
+    else if (expandedLine === lines[row]) replaceParameters({ line: null });
     else expandLine(row);
   };
   useEffect(() => {
-    const current = body.current?.querySelector('[aria-current]');
-    if (expanded !== null) current?.nextElementSibling?.scrollIntoView({ block: 'nearest' });
-    current?.scrollIntoView({ block: 'nearest' });
-  }, [cursor, expanded]);
+    const currentRow = body.current?.querySelector('[aria-current]');
+    if (expandedLine !== null) currentRow?.nextElementSibling?.scrollIntoView({ block: 'nearest' });
+    currentRow?.scrollIntoView({ block: 'nearest' });
+  }, [cursor, expandedLine]);
   useRowShortcuts(cursor, select, {
     open: () => activateRow(cursor),
-    back: () => (expanded === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
+    back: () => (expandedLine === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
   });
   const maxDeltaNs = Math.max(1, Math.abs(lines[0]?.deltaNs ?? 0));
   const getRowProps = (index: number) => ({
     onClick: () => activateRow(index),
     ...(index === cursor ? { 'aria-current': 'true' as const } : {}),
   });
-  const restNs = rest.reduce((sum, { deltaNs }) => sum + deltaNs, 0);
+  const hiddenDeltaNs = hiddenLines.reduce((sum, { deltaNs }) => sum + deltaNs, 0);
   return (
     <div class="page compare">
       <h1 class="sentence">
@@ -118,15 +118,15 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
           </tr>
         </thead>
         <tbody ref={body}>
-          {lines.slice(0, count).map((line, index) => (
+          {lines.slice(0, lineCount).map((line, index) => (
             <Fragment key={index}>
               <BreakdownRow
                 line={line}
                 maxDeltaNs={maxDeltaNs}
-                isOpen={line === expanded}
+                isOpen={line === expandedLine}
                 rowProps={getRowProps(index)}
               />
-              {line === expanded ? (
+              {line === expandedLine ? (
                 <tr class="inside">
                   <td colSpan={6}>
                     <CallContextPanel ids={ids} a={a} b={b} line={line} />
@@ -135,19 +135,19 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
               ) : null}
             </Fragment>
           ))}
-          {rest.length === 0 ? null : (
-            <tr {...getRowProps(count)}>
-              <td class="number">{formatDelta(restNs)}</td>
+          {hiddenLines.length === 0 ? null : (
+            <tr {...getRowProps(lineCount)}>
+              <td class="number">{formatDelta(hiddenDeltaNs)}</td>
               <th scope="row">
-                <button class="bare">{formatCount(rest.length)} others</button>
+                <button class="bare">{formatCount(hiddenLines.length)} others</button>
               </th>
               <td colSpan={3}>&nbsp;</td>
-              <DeltaBar deltaNs={restNs} maxDeltaNs={maxDeltaNs} color="var(--bar)" />
+              <DeltaBar deltaNs={hiddenDeltaNs} maxDeltaNs={maxDeltaNs} color="var(--bar)" />
             </tr>
           )}
         </tbody>
       </table>
-      {expanded === null ? (
+      {expandedLine === null ? (
         <p class="quiet">
           Choose a line to see both places on one time scale. <kbd>Enter</kbd>
         </p>
@@ -215,12 +215,12 @@ function BreakdownRow({
           </span>
         )}
       </th>
-      <td class="number">{a.calls === 0 ? '' : formatDuration(a.ns)}</td>
-      <td class="number">{b.calls === 0 ? '' : formatDuration(b.ns)}</td>
+      <td class="number">{a.callCount === 0 ? '' : formatDuration(a.selfNs)}</td>
+      <td class="number">{b.callCount === 0 ? '' : formatDuration(b.selfNs)}</td>
       <td class="number">
-        {a.calls === b.calls
-          ? formatCount(a.calls)
-          : `${a.calls === 0 ? 'none' : formatCount(a.calls)} instead of ${b.calls === 0 ? 'none' : formatCount(b.calls)}`}
+        {a.callCount === b.callCount
+          ? formatCount(a.callCount)
+          : `${a.callCount === 0 ? 'none' : formatCount(a.callCount)} instead of ${b.callCount === 0 ? 'none' : formatCount(b.callCount)}`}
       </td>
       <DeltaBar deltaNs={deltaNs} maxDeltaNs={maxDeltaNs} color={getServiceColor(service)} />
     </tr>

@@ -12,13 +12,13 @@ export const formatDelta = (ns: number): string =>
 /** `medianSampleSize` is the number of traces that B is the median of, or null if the user selected B. */
 export function describeDifference(a: ComparedTrace, b: ComparedTrace, medianSampleSize: number | null): string {
   const [aNs, bNs] = [getTraceDurationNs(a.trace), getTraceDurationNs(b.trace)];
-  const other =
+  const labelB =
     medianSampleSize === null
       ? 'B'
       : `B, the median of ${formatCount(medianSampleSize)} that succeeded around that time`;
-  if (aNs === bNs) return `A took as long as ${other}: ${formatDuration(aNs)}.`;
+  if (aNs === bNs) return `A took as long as ${labelB}: ${formatDuration(aNs)}.`;
   const comparative = aNs > bNs ? 'longer' : 'less';
-  return `A took ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${other}.`;
+  return `A took ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${labelB}.`;
 }
 
 type TraceOutcome = Pick<LoadedTrace, 'trace' | 'failure'>;

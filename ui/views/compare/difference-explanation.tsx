@@ -17,7 +17,7 @@ import { type AttributeDiff, diffAttributes, type Reason, findReasons } from './
 /** A loaded trace, with access to its span data. */
 interface TraceHandle {
   readonly loaded: LoadedTrace;
-  readonly reader: Pick<SpanDataSource, 'details' | 'find'>;
+  readonly reader: Pick<SpanDataSource, 'getDetails' | 'find'>;
 }
 
 interface DifferenceExplanationProps {
@@ -28,18 +28,18 @@ interface DifferenceExplanationProps {
 
 export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps) {
   const [failedA, failedB] = [a, b].map(({ loaded }) => loaded.failure?.isRootFailure === true);
-  const isFailure = failedA !== failedB;
-  const isOutlierA = isFailure
+  const isFailureComparison = failedA !== failedB;
+  const isOutlierA = isFailureComparison
     ? failedA === true
     : getTraceDurationNs(a.loaded.trace) >= getTraceDurationNs(b.loaded.trace);
   const [outlier, other] = isOutlierA ? [a, b] : [b, a];
   const key = ids.join(' ');
   const { value: reasonSet } = useRequest(`reasons ${key}`, (signal) =>
-    fetchReasons(outlier, other, { isFailure, signal }),
+    fetchReasons(outlier, other, { isFailure: isFailureComparison, signal }),
   );
   const { value: attributeDiffs } = useRequest(`attributes ${key}`, async () => {
     const [detailsA, detailsB] = await Promise.all(
-      [a, b].map(({ loaded, reader }) => reader.details(loaded.path.root)),
+      [a, b].map(({ loaded, reader }) => reader.getDetails(loaded.path.root)),
     );
     return detailsA === undefined || detailsB === undefined ? [] : diffAttributes(detailsA, detailsB);
   });
@@ -51,7 +51,7 @@ export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps)
           reason={reason}
           names={isOutlierA ? ['A', 'B'] : ['B', 'A']}
           totals={reasonSet}
-          category={isFailure ? 'failed' : 'slowest'}
+          category={isFailureComparison ? 'failed' : 'slowest'}
         />
       ))}
       {attributeDiffs === null || attributeDiffs.length === 0 ? null : <AttributeDiffTable diffs={attributeDiffs} />}
@@ -61,27 +61,27 @@ export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps)
 
 interface ReasonSet {
   readonly reasons: readonly Reason[];
-  /** Number of traces in each of the compared groups. */
-  readonly inside: number;
-  readonly outside: number;
+  /** Number of slow or failed traces, and number of other traces that they were compared with. */
+  readonly groupTotal: number;
+  readonly baselineTotal: number;
 }
 
 async function fetchReasons(
   outlier: TraceHandle,
   other: TraceHandle,
-  { isFailure, signal }: { readonly isFailure: boolean; readonly signal: AbortSignal },
+  { isFailure: isFailureComparison, signal }: { readonly isFailure: boolean; readonly signal: AbortSignal },
 ): Promise<ReasonSet | null> {
   const { trace, path } = outlier.loaded;
   if (isRootMissing(trace)) return null;
   const parameters = {
     ...getSurroundingHourParameters(getRootOperation(trace, path.root)),
-    [isFailure ? 'failed' : 'slow']: 'true',
+    [isFailureComparison ? 'failed' : 'slow']: 'true',
   };
   const response = await fetchUntilConclusive(() =>
     getJson<Differences>('/api/v1/traces/differences', parameters, signal),
   );
   const reasons = await findReasons(response, createAttributeLookup(outlier), createAttributeLookup(other));
-  return { reasons, inside: response.inside, outside: response.outside };
+  return { reasons, groupTotal: response.inside, baselineTotal: response.outside };
 }
 
 const createAttributeLookup =
@@ -102,7 +102,7 @@ interface ReasonLineProps {
 }
 
 function ReasonLine({
-  reason: { condition, query, inside, outside, service },
+  reason: { condition, query, groupCount, baselineCount, service },
   names,
   totals,
   category,
@@ -119,8 +119,8 @@ function ReasonLine({
           in <bdi>{service}</bdi>
         </>
       )}
-      , {names[1]} has not. Of the {category} traces of this operation, {inside} of {totals.inside} have it; of others,{' '}
-      {outside} of {totals.outside}.
+      , {names[1]} has not. Of the {category} traces of this operation, {groupCount} of {totals.groupTotal} have it; of
+      others, {baselineCount} of {totals.baselineTotal}.
     </p>
   );
 }

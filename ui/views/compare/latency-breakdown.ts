@@ -15,8 +15,8 @@ export interface ComparedTrace {
 /** The calls of one trace on one call path. */
 export interface CallStats {
   /** Total self time of these calls on the critical path. */
-  readonly ns: number;
-  readonly calls: number;
+  readonly selfNs: number;
+  readonly callCount: number;
   /**
    * The call with the most self time or, if the trace has no call on this path, a call on the nearest ancestor path.
    */
@@ -31,7 +31,7 @@ export interface BreakdownLine {
   readonly caller: string;
   readonly a: CallStats;
   readonly b: CallStats;
-  /** `a.ns - b.ns` */
+  /** `a.selfNs - b.selfNs` */
   readonly deltaNs: number;
 }
 
@@ -40,11 +40,11 @@ export function computeBreakdown(a: ComparedTrace, b: ComparedTrace): BreakdownL
   const callPaths = new CallPathTable();
   const [totalsA, totalsB] = [callPaths.accumulate(a), callPaths.accumulate(b)];
   const lines: BreakdownLine[] = [];
-  for (const [pathId, { service, name, parentPath }] of callPaths.all.entries()) {
+  for (const [pathId, { service, name, parentPath }] of callPaths.paths.entries()) {
     const [statsA, statsB] = [callPaths.getStats(totalsA, pathId), callPaths.getStats(totalsB, pathId)];
-    if (statsA.ns === 0 && statsB.ns === 0) continue;
-    const caller = callPaths.all[parentPath]?.name ?? '';
-    lines.push({ service, name, caller, a: statsA, b: statsB, deltaNs: statsA.ns - statsB.ns });
+    if (statsA.selfNs === 0 && statsB.selfNs === 0) continue;
+    const caller = callPaths.paths[parentPath]?.name ?? '';
+    lines.push({ service, name, caller, a: statsA, b: statsB, deltaNs: statsA.selfNs - statsB.selfNs });
   }
   return lines.sort((x, y) => Math.abs(y.deltaNs) - Math.abs(x.deltaNs));
 }
@@ -67,7 +67,7 @@ const twoTo32 = 2 ** 32;
 
 class CallPathTable {
   /** Each path follows its parent. */
-  readonly all: CallPath[] = [];
+  readonly paths: CallPath[] = [];
   readonly #operations = new Map<string, number>();
   /** Keyed by parent path and operation ID. */
   readonly #byKey = new Map<number, number>();
@@ -89,8 +89,8 @@ class CallPathTable {
       const pathId = this.#internPath(trace, span, parentPath, sharedOperationIds[operationId] as number);
       pathBySpan[span] = pathId;
       const ns = selfNs[span] as number;
-      const longest = totals.span[pathId];
-      if (longest === undefined || ns > (selfNs[longest] as number)) totals.span[pathId] = span;
+      const longestSpan = totals.span[pathId];
+      if (longestSpan === undefined || ns > (selfNs[longestSpan] as number)) totals.span[pathId] = span;
       totals.ns[pathId] = (totals.ns[pathId] ?? 0) + ns;
       totals.calls[pathId] = (totals.calls[pathId] ?? 0) + 1;
     }
@@ -98,9 +98,10 @@ class CallPathTable {
   }
 
   getStats({ ns, calls, span }: PathTotals, pathId: number): CallStats {
-    let nearest = pathId;
-    while (nearest !== none && span[nearest] === undefined) nearest = this.all[nearest]?.parentPath ?? none;
-    return { ns: ns[pathId] ?? 0, calls: calls[pathId] ?? 0, span: span[nearest] ?? none };
+    let nearestPath = pathId;
+    while (nearestPath !== none && span[nearestPath] === undefined)
+      nearestPath = this.paths[nearestPath]?.parentPath ?? none;
+    return { selfNs: ns[pathId] ?? 0, callCount: calls[pathId] ?? 0, span: span[nearestPath] ?? none };
   }
 
   #internOperation(trace: Trace, span: number): number {
@@ -115,7 +116,7 @@ class CallPathTable {
     const id = this.#byKey.get(key);
     if (id !== undefined) return id;
     const pathId =
-      this.all.push({ service: getServiceName(trace, span), name: formatCall(trace, span), parentPath }) - 1;
+      this.paths.push({ service: getServiceName(trace, span), name: formatCall(trace, span), parentPath }) - 1;
     this.#byKey.set(key, pathId);
     return pathId;
   }
@@ -123,11 +124,11 @@ class CallPathTable {
 
 const maxLines = 12;
 /** Lines below this fraction of the largest delta are insignificant. */
-const minDeltaShare = 0.02;
+const minDeltaFraction = 0.02;
 
 /** Returns the number of lines to show before the rest are collapsed into one row. */
 export function countSignificantLines(lines: readonly BreakdownLine[]): number {
-  const minDeltaNs = Math.abs(lines[0]?.deltaNs ?? 0) * minDeltaShare;
+  const minDeltaNs = Math.abs(lines[0]?.deltaNs ?? 0) * minDeltaFraction;
   const count = lines.findIndex(({ deltaNs }, index) => index >= maxLines || Math.abs(deltaNs) < minDeltaNs);
   // A single remaining line takes no more room than a row for "1 other".
   return count === none || count === lines.length - 1 ? lines.length : count;

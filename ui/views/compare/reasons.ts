@@ -11,9 +11,9 @@ export interface Reason {
   readonly condition: string;
   /** A query for the traces that have the attribute. */
   readonly query: string;
-  /** Number of traces with the attribute among the slow or failed ones (`inside`), and among the rest (`outside`). */
-  readonly inside: number;
-  readonly outside: number;
+  /** Number of traces with the attribute among the slow or failed traces, and among the other traces. */
+  readonly groupCount: number;
+  readonly baselineCount: number;
   /** The service whose spans have the attribute, or null if there are several. */
   readonly service: string | null;
 }
@@ -37,7 +37,13 @@ export async function findReasons(
       const [services, otherServices] = await Promise.all([lookup(attribute), otherLookup(attribute)]);
       if (services.size === 0 || otherServices.size > 0) continue;
       const [service = null] = services.size === 1 ? services : [];
-      reasons.push({ condition: candidate, query: only, inside: insideCount, outside: outsideCount, service });
+      reasons.push({
+        condition: candidate,
+        query: only,
+        groupCount: insideCount,
+        baselineCount: outsideCount,
+        service,
+      });
       break;
     }
     if (reasons.length === maxReasons) break;

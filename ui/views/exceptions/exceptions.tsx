@@ -37,10 +37,10 @@ export function ExceptionsView() {
   const { value, error, retry } = useRequest(
     JSON.stringify([service, period.key]),
     (signal) => fetchExceptions(service, period, signal),
-    { isIncomplete: ({ all }) => all.length === 0 && period.last !== null },
+    { isIncomplete: ({ groups }) => groups.length === 0 && period.last !== null },
   );
   const term = find.toLowerCase();
-  const rows = (value?.all ?? [])
+  const rows = (value?.groups ?? [])
     .filter((exception) =>
       [exception.service, exception.type, exception.message].some((text) => text?.toLowerCase().includes(term)),
     )
@@ -76,7 +76,7 @@ export function ExceptionsView() {
       <header class="head">
         <h1 class="sentence">
           {value !== null ? (
-            <Headline all={value.all} service={service} period={period} />
+            <Headline groups={value.groups} service={service} period={period} />
           ) : error === null ? (
             'Counting exceptions'
           ) : (
@@ -86,7 +86,7 @@ export function ExceptionsView() {
         <PeriodButtons />
       </header>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {value === null || value.all.length === 0 ? null : rows.length === 0 ? (
+      {value === null || value.groups.length === 0 ? null : rows.length === 0 ? (
         <p>
           No exception has “{find}” in its name or message.{' '}
           <button onClick={() => replaceParameters({ find: null })}>show all</button>
@@ -110,7 +110,7 @@ export function ExceptionsView() {
           </tbody>
         </table>
       )}
-      {value === null || value.all.length === 0 ? null : (
+      {value === null || value.groups.length === 0 ? null : (
         <p class="quiet">
           A span counts with the first exception that it has noted. First and last are right to{' '}
           {formatDuration(value.stepMs * 1e6)}.
@@ -122,7 +122,7 @@ export function ExceptionsView() {
 }
 
 function ExceptionRow({ row, isCurrent }: { readonly row: ExceptionGroup; readonly isCurrent: boolean }) {
-  const { service, type, message, otherMessages, total, counts, firstMs, lastMs } = row;
+  const { service, type, message, otherMessageCount, total, counts, firstMs, lastMs } = row;
   const { zone } = settings.value;
   return (
     <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
@@ -140,7 +140,7 @@ function ExceptionRow({ row, isCurrent }: { readonly row: ExceptionGroup; readon
               <bdi title={message}>{message}</bdi>
             </a>
           )}
-          {otherMessages === 0 ? null : `, and ${pluralize(otherMessages, 'other message')}`}
+          {otherMessageCount === 0 ? null : `, and ${pluralize(otherMessageCount, 'other message')}`}
         </small>
       </th>
       <td class="service" aria-label={service}>
@@ -159,15 +159,15 @@ function ExceptionRow({ row, isCurrent }: { readonly row: ExceptionGroup; readon
 }
 
 function Headline({
-  all,
+  groups,
   service,
   period,
 }: {
-  readonly all: readonly ExceptionGroup[];
+  readonly groups: readonly ExceptionGroup[];
   readonly service: string | null;
   readonly period: Period;
 }) {
-  const [mostFrequent] = all;
+  const [mostFrequent] = groups;
   const serviceSuffix =
     service === null ? null : (
       <>
@@ -195,7 +195,7 @@ function Headline({
     );
   return (
     <>
-      {pluralize(all.length, 'exception')}
+      {pluralize(groups.length, 'exception')}
       {serviceSuffix} {period.label}. <bdi>{mostFrequent.type ?? mostFrequent.message}</bdi> in{' '}
       <bdi>{mostFrequent.service}</bdi> comes most:{' '}
       <a class="plain" href={buildTracesLink(buildExceptionQuery(mostFrequent))}>

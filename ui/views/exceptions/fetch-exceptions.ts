@@ -22,9 +22,9 @@ export interface ExceptionGroup {
   readonly service: string;
   /** Null if the spans have no exception type. */
   readonly type: string | null;
-  /** The most frequent message. `otherMessages` is the number of other distinct ones. */
+  /** The most frequent message. `otherMessageCount` is the number of other distinct messages. */
   readonly message: string | null;
-  readonly otherMessages: number;
+  readonly otherMessageCount: number;
   readonly total: number;
   /** One count per time step. */
   readonly counts: readonly number[];
@@ -34,7 +34,7 @@ export interface ExceptionGroup {
 }
 
 export interface ExceptionReport {
-  readonly all: readonly ExceptionGroup[];
+  readonly groups: readonly ExceptionGroup[];
   readonly stepMs: number;
   /** Whether older exceptions may be missing. */
   readonly isPartial: boolean;
@@ -44,8 +44,11 @@ export interface ExceptionReport {
 export function buildMetricsQueries(service: string | null): { readonly counts: string; readonly messages: string } {
   const serviceFilter = service === null ? '' : `resource.service.name = ${JSON.stringify(service)} && `;
   const countQuery = `{ ${serviceFilter}(event.exception.type != nil || event.exception.message != nil) } | count_over_time()`;
-  const by = 'resource.service.name, event.exception.type';
-  return { counts: `${countQuery} by (${by})`, messages: `${countQuery} by (${by}, event.exception.message)` };
+  const groupKeys = 'resource.service.name, event.exception.type';
+  return {
+    counts: `${countQuery} by (${groupKeys})`,
+    messages: `${countQuery} by (${groupKeys}, event.exception.message)`,
+  };
 }
 
 const stepCount = 60;
@@ -58,18 +61,18 @@ export async function fetchExceptions(
 ): Promise<ExceptionReport> {
   const queries = buildMetricsQueries(service);
   const { from, to } = period.getParameters();
-  const time: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
+  const timeRange: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
   const stepMs = Math.max(minStepMs, Math.ceil(period.lengthMs / stepCount / 1_000) * 1_000);
   const [counts, messages] = await Promise.all([
     getJson<MetricsResponse>(
       '/tempo/api/metrics/query_range',
-      { q: queries.counts, ...time, step: `${stepMs / 1_000}s` },
+      { q: queries.counts, ...timeRange, step: `${stepMs / 1_000}s` },
       signal,
     ),
-    getJson<MetricsResponse>('/tempo/api/metrics/query', { q: queries.messages, ...time }, signal),
+    getJson<MetricsResponse>('/tempo/api/metrics/query', { q: queries.messages, ...timeRange }, signal),
   ]);
   return {
-    all: groupExceptions(counts, messages, stepMs),
+    groups: groupExceptions(counts, messages, stepMs),
     stepMs,
     isPartial: [counts, messages].some(({ metrics }) => metrics?.totalJobs !== undefined),
   };
@@ -86,24 +89,24 @@ function getLabels({ labels }: MetricSeries): readonly (string | null)[] {
 /** Returns the groups, most frequent first. */
 export function groupExceptions(counts: MetricsResponse, messages: MetricsResponse, stepMs: number): ExceptionGroup[] {
   const toKey = (labels: readonly (string | null)[]): string => JSON.stringify(labels.slice(0, 2));
-  const byException = Map.groupBy(messages.series, (series) => toKey(getLabels(series)));
+  const messagesByException = Map.groupBy(messages.series, (series) => toKey(getLabels(series)));
   return counts.series
     .flatMap((series): ExceptionGroup[] => {
       const [service, type = null] = getLabels(series);
       const samples = series.samples ?? [];
-      const nonzero = samples.filter(({ value = 0 }) => value > 0);
-      const [first, last] = [nonzero[0], nonzero.at(-1)];
+      const nonzeroSamples = samples.filter(({ value = 0 }) => value > 0);
+      const [first, last] = [nonzeroSamples[0], nonzeroSamples.at(-1)];
       if (first === undefined || last === undefined) return [];
-      const byFrequency = (byException.get(toKey([service ?? null, type])) ?? []).toSorted(
+      const messagesByFrequency = (messagesByException.get(toKey([service ?? null, type])) ?? []).toSorted(
         (a, b) => (b.value ?? 0) - (a.value ?? 0),
       );
       return [
         {
           service: service ?? '',
           type,
-          otherMessages: Math.max(0, byFrequency.length - 1),
-          message: byFrequency[0] === undefined ? null : (getLabels(byFrequency[0])[2] ?? null),
-          total: nonzero.reduce((sum, { value = 0 }) => sum + value, 0),
+          otherMessageCount: Math.max(0, messagesByFrequency.length - 1),
+          message: messagesByFrequency[0] === undefined ? null : (getLabels(messagesByFrequency[0])[2] ?? null),
+          total: nonzeroSamples.reduce((sum, { value = 0 }) => sum + value, 0),
           counts: samples.map(({ value = 0 }) => value),
           firstMs: Number(first.timestampMs) - stepMs,
           lastMs: Number(last.timestampMs),

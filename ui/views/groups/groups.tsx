@@ -30,7 +30,7 @@ const columnLabels: Readonly<Record<GroupOrder, string>> = {
 };
 
 /** The built-in fields that spans can be grouped by. */
-const fields = ['service', 'version', 'operation', 'to', 'kind', 'status'];
+const builtInFields = ['service', 'version', 'operation', 'to', 'kind', 'status'];
 
 interface AttributesResponse {
   readonly attributes: readonly { readonly name: string }[];
@@ -59,7 +59,7 @@ export function GroupsView() {
   );
   const rows = useMemo(() => (value === null ? [] : buildRows(value.response, order)), [value, order]);
   const attributeNames = useRequest('names', (signal) => getJson<AttributesResponse>('/api/v1/attributes', {}, signal));
-  const keys = [...fields, ...(attributeNames.value?.attributes.map(({ name }) => name) ?? [])];
+  const keys = [...builtInFields, ...(attributeNames.value?.attributes.map(({ name }) => name) ?? [])];
   const body = useRef<HTMLTableSectionElement>(null);
   const [selectedRow, select] = useRowSelection(body, rows.length);
   useSearchBox({
@@ -174,7 +174,7 @@ function GroupRow({
   readonly isCurrent: boolean;
 }) {
   const { query, calls, errors, p50Ns, p95Ns, longestNs } = group;
-  const [total, failed] = [sumCalls(group), sumErrors(group)];
+  const [total, errorCount] = [sumCalls(group), sumErrors(group)];
   const name =
     value === null || value === '' ? <span class="quiet">{fallbackLabel}</span> : <bdi title={value}>{value}</bdi>;
   return (
@@ -186,9 +186,9 @@ function GroupRow({
       <td class="line">
         <Sparkline values={calls} errors={errors} />
       </td>
-      <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'span')}`}>
+      <td class="number" title={`${formatCount(errorCount)} of ${pluralize(total, 'span')}`}>
         {query === null ? null : (
-          <ErrorRateLink failed={failed} total={total} href={buildTracesLink(addErrorCondition(query))} />
+          <ErrorRateLink failed={errorCount} total={total} href={buildTracesLink(addErrorCondition(query))} />
         )}
       </td>
       <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
@@ -209,12 +209,15 @@ const addErrorCondition = (query: string): string =>
 function Headline(props: { readonly by: string; readonly response: GroupsResponse; readonly periodLabel: string }) {
   const { by, response, periodLabel } = props;
   const { groups, others, without } = response;
-  const spans = [...groups, others, without].reduce((sum, group) => sum + (group === null ? 0 : sumCalls(group)), 0);
-  if (spans === 0) return <>No span matches {periodLabel}.</>;
+  const spanCount = [...groups, others, without].reduce(
+    (sum, group) => sum + (group === null ? 0 : sumCalls(group)),
+    0,
+  );
+  if (spanCount === 0) return <>No span matches {periodLabel}.</>;
   if (groups.length === 0 && others === null)
     return (
       <>
-        None of the {pluralize(spans, 'span')} {periodLabel} has {by}.{' '}
+        None of the {pluralize(spanCount, 'span')} {periodLabel} has {by}.{' '}
         <button onClick={() => pushParameters({ q: `${by}=*`, over: null, upTo: null })}>
           count all spans that have it
         </button>
@@ -252,11 +255,13 @@ function AccuracyNote({
 }: {
   readonly response: GroupsResponse;
 }) {
-  const share = typeof accuracy === 'object' && 'share' in accuracy ? accuracy.share : 1;
+  const sampledFraction = typeof accuracy === 'object' && 'share' in accuracy ? accuracy.share : 1;
   return (
     <p class="quiet">
       Each row leads to its traces. A span with several values is in several rows.
-      {share === 1 ? null : ` The numbers are estimates, from ${Math.max(0.1, 100 * share).toFixed(1)} % of the spans.`}
+      {sampledFraction === 1
+        ? null
+        : ` The numbers are estimates, from ${Math.max(0.1, 100 * sampledFraction).toFixed(1)} % of the spans.`}
       {typeof accuracy === 'object' && 'atMost' in accuracy ? ' Only a part of the traces was counted.' : null}
       {more === true ? ' There are so many values that some can have more spans than it says here.' : null}
       {summarisedFrom === null ? null : ' Older spans are not counted yet: choose a shorter time.'}

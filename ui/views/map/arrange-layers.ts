@@ -8,7 +8,8 @@ export interface LayoutVertex {
   readonly layer: number;
   /** Includes the surrounding margin. */
   readonly size: number;
-  readonly isLine: boolean;
+  /** True for edge labels and pass-through vertices, and false for services. */
+  readonly isDummy: boolean;
   /** The center coordinate. During crossing minimization, it holds the rank within the layer instead. */
   position: number;
   /** Neighbors in the previous and next layers. */
@@ -24,10 +25,10 @@ const swapsPerSweep = 4;
 const edgeWeights = { serviceToService: 1, serviceToLine: 2, lineToLine: 8 } as const;
 
 export function arrangeLayers(layers: Layers): void {
-  const ordered = minimizeCrossings(layers);
+  const orderedLayers = minimizeCrossings(layers);
   const getLayerSize = (layer: readonly LayoutVertex[]): number => layer.reduce((sum, { size }) => sum + size, 0);
-  const maxSize = Math.max(...ordered.map(getLayerSize));
-  for (const layer of ordered) {
+  const maxSize = Math.max(...orderedLayers.map(getLayerSize));
+  for (const layer of orderedLayers) {
     let end = (maxSize - getLayerSize(layer)) / 2;
     for (const vertex of layer) {
       vertex.position = end + vertex.size / 2;
@@ -35,14 +36,14 @@ export function arrangeLayers(layers: Layers): void {
     }
   }
   for (let sweep = 0; sweep < 2 * sweepCount; sweep += 1)
-    for (const layer of sweep % 2 === 0 ? ordered : ordered.toReversed()) straighten(layer, maxSize);
+    for (const layer of sweep % 2 === 0 ? orderedLayers : orderedLayers.toReversed()) straighten(layer, maxSize);
 }
 
 /** Sweeps the layers with the barycenter heuristic, and returns the ordering with the fewest crossings found. */
 function minimizeCrossings(layers: Layers): Layers {
-  let best = layers.map(assignRanks);
-  let fewestCrossings = countCrossings(best);
-  let current = best;
+  let bestLayers = layers.map(assignRanks);
+  let fewestCrossings = countCrossings(bestLayers);
+  let current = bestLayers;
   for (let sweep = 0; sweep < sweepCount && fewestCrossings > 0; sweep += 1) {
     const isDown = sweep % 2 === 0;
     const next = isDown ? [...current] : current.toReversed();
@@ -58,9 +59,9 @@ function minimizeCrossings(layers: Layers): Layers {
     current = isDown ? next : next.toReversed();
     for (let swaps = 0; swaps < swapsPerSweep; swaps += 1) current = current.map(swapAdjacent);
     const crossingCount = countCrossings(current);
-    if (crossingCount < fewestCrossings) [best, fewestCrossings] = [current, crossingCount];
+    if (crossingCount < fewestCrossings) [bestLayers, fewestCrossings] = [current, crossingCount];
   }
-  return best;
+  return bestLayers;
 }
 
 function assignRanks(layer: readonly LayoutVertex[]): readonly LayoutVertex[] {
@@ -97,34 +98,34 @@ function countCrossings(layers: Layers): number {
 }
 
 /** A run of touching vertices that move together. */
-interface Block {
+interface VertexRun {
   readonly vertices: readonly LayoutVertex[];
   readonly weight: number;
-  /** The ideal offset of the block. */
+  /** The ideal offset of the run. */
   readonly start: number;
 }
 
 /**
  * Moves the vertices of a layer as close as possible to their ideal positions without changing their order. This is
- * isotonic regression by pooling adjacent violators: blocks that would overlap are merged.
+ * isotonic regression by pooling adjacent violators: runs that would overlap are merged.
  */
 function straighten(layer: readonly LayoutVertex[], maxSize: number): void {
-  const blocks: Block[] = [];
+  const runs: VertexRun[] = [];
   let precedingSize = 0;
   for (const vertex of layer) {
     const [position, weight] = getIdealPosition(vertex);
-    let block: Block = { vertices: [vertex], weight, start: position - vertex.size / 2 - precedingSize };
-    for (let last = blocks.at(-1); last !== undefined && last.start >= block.start; last = blocks.at(-1)) {
-      blocks.pop();
-      const totalWeight = last.weight + block.weight;
-      const start = (last.weight * last.start + block.weight * block.start) / totalWeight;
-      block = { vertices: [...last.vertices, ...block.vertices], weight: totalWeight, start };
+    let run: VertexRun = { vertices: [vertex], weight, start: position - vertex.size / 2 - precedingSize };
+    for (let last = runs.at(-1); last !== undefined && last.start >= run.start; last = runs.at(-1)) {
+      runs.pop();
+      const totalWeight = last.weight + run.weight;
+      const start = (last.weight * last.start + run.weight * run.start) / totalWeight;
+      run = { vertices: [...last.vertices, ...run.vertices], weight: totalWeight, start };
     }
-    blocks.push(block);
+    runs.push(run);
     precedingSize += vertex.size;
   }
   let end = 0;
-  for (const { vertices, start } of blocks) {
+  for (const { vertices, start } of runs) {
     const offset = Math.min(Math.max(start, 0), maxSize - precedingSize);
     for (const vertex of vertices) {
       vertex.position = offset + end + vertex.size / 2;
@@ -136,16 +137,16 @@ function straighten(layer: readonly LayoutVertex[], maxSize: number): void {
 /** Returns the weighted mean position of the vertex's neighbors, and the total weight. */
 function getIdealPosition({
   position,
-  isLine,
+  isDummy,
   predecessors,
   successors,
 }: LayoutVertex): readonly [position: number, weight: number] {
   let [sum, weight] = [0, 0];
   for (const neighbor of [...predecessors, ...successors]) {
     const edgeWeight =
-      isLine && neighbor.isLine
+      isDummy && neighbor.isDummy
         ? edgeWeights.lineToLine
-        : isLine || neighbor.isLine
+        : isDummy || neighbor.isDummy
           ? edgeWeights.serviceToLine
           : edgeWeights.serviceToService;
     sum += edgeWeight * neighbor.position;

@@ -20,37 +20,37 @@ export interface WeightedCall {
 /**
  * Greedy feedback arc set heuristic (Eades, Lin and Smyth, 1993): returns an order in which few calls point backward.
  */
-function orderCallersFirst(members: readonly LayeredService[]): LayeredService[] {
-  const remaining = new Set(members);
-  const first: LayeredService[] = [];
-  const last: LayeredService[] = [];
-  const sumWeights = (member: LayeredService, end: 'from' | 'to'): number =>
-    member.calls.reduce(
+function orderCallersFirst(services: readonly LayeredService[]): LayeredService[] {
+  const remaining = new Set(services);
+  const head: LayeredService[] = [];
+  const tail: LayeredService[] = [];
+  const sumWeights = (service: LayeredService, end: 'from' | 'to'): number =>
+    service.calls.reduce(
       (sum, call) =>
-        call[end] === member && remaining.has(call.from) && remaining.has(call.to) ? sum + call.weight : sum,
+        call[end] === service && remaining.has(call.from) && remaining.has(call.to) ? sum + call.weight : sum,
       0,
     );
-  const moveTo = (member: LayeredService, target: LayeredService[]): void => {
-    target.push(member);
-    remaining.delete(member);
+  const moveTo = (service: LayeredService, target: LayeredService[]): void => {
+    target.push(service);
+    remaining.delete(service);
   };
   while (remaining.size > 0) {
     const sizeBefore = remaining.size;
-    for (const member of remaining)
-      if (sumWeights(member, 'from') === 0) moveTo(member, last);
-      else if (sumWeights(member, 'to') === 0) moveTo(member, first);
+    for (const service of remaining)
+      if (sumWeights(service, 'from') === 0) moveTo(service, tail);
+      else if (sumWeights(service, 'to') === 0) moveTo(service, head);
     if (remaining.size < sizeBefore) continue;
     const netWeights = new Map(
-      Array.from(remaining, (member) => [member, sumWeights(member, 'from') - sumWeights(member, 'to')]),
+      Array.from(remaining, (service) => [service, sumWeights(service, 'from') - sumWeights(service, 'to')]),
     );
     const [source] = [...netWeights].reduce((best, entry) => (entry[1] > best[1] ? entry : best));
-    moveTo(source, first);
+    moveTo(source, head);
   }
-  return [...first, ...last.toReversed()];
+  return [...head, ...tail.toReversed()];
 }
 
 interface DagNode {
-  readonly member: LayeredService;
+  readonly service: LayeredService;
   readonly predecessors: DagNode[];
   readonly successors: DagNode[];
   /** Length of the longest path to a sink. */
@@ -59,18 +59,18 @@ interface DagNode {
   pendingCount: number;
 }
 
-/** Sets the `layer` of each member, starting at 0. */
-export function assignLayers(members: readonly LayeredService[], maxLayerSize: number): void {
-  const dag = orderCallersFirst(members).map((member): DagNode => ({
-    member,
+/** Sets the `layer` of each service, starting at 0. */
+export function assignLayers(services: readonly LayeredService[], maxLayerSize: number): void {
+  const dag = orderCallersFirst(services).map((service): DagNode => ({
+    service,
     predecessors: [],
     successors: [],
     depth: 0,
     pendingCount: 0,
   }));
-  const rankByMember = new Map(dag.map(({ member }, rank) => [member, rank]));
-  for (const { from, to } of members.flatMap((member) => member.calls.filter((call) => call.from === member))) {
-    const ends = [rankByMember.get(from) ?? 0, rankByMember.get(to) ?? 0].toSorted((a, b) => a - b);
+  const rankByService = new Map(dag.map(({ service }, rank) => [service, rank]));
+  for (const { from, to } of services.flatMap((service) => service.calls.filter((call) => call.from === service))) {
+    const ends = [rankByService.get(from) ?? 0, rankByService.get(to) ?? 0].toSorted((a, b) => a - b);
     const [upper, lower] = ends.map((rank) => dag[rank]) as [DagNode, DagNode];
     upper.successors.push(lower);
     lower.predecessors.push(upper);
@@ -81,31 +81,35 @@ export function assignLayers(members: readonly LayeredService[], maxLayerSize: n
       (depth, { depth: successorDepth }) => Math.max(depth, successorDepth + 1),
       0,
     );
-  const sizes: number[] = [];
-  const ready = dag.filter(({ pendingCount }) => pendingCount === 0);
-  for (let layer = 0; ready.length > 0; layer += 1) {
-    const batch = ready.sort((a, b) => b.depth - a.depth).splice(0, maxLayerSize);
-    sizes.push(batch.length);
-    for (const { member, successors } of batch) {
-      member.layer = layer;
+  const layerSizes: number[] = [];
+  const readyNodes = dag.filter(({ pendingCount }) => pendingCount === 0);
+  for (let layer = 0; readyNodes.length > 0; layer += 1) {
+    const batch = readyNodes.sort((a, b) => b.depth - a.depth).splice(0, maxLayerSize);
+    layerSizes.push(batch.length);
+    for (const { service, successors } of batch) {
+      service.layer = layer;
       for (const lower of successors) {
         lower.pendingCount -= 1;
-        if (lower.pendingCount === 0) ready.push(lower);
+        if (lower.pendingCount === 0) readyNodes.push(lower);
       }
     }
   }
-  for (const dagNode of dag.toReversed()) moveTowardCallees(dagNode, sizes, maxLayerSize);
-  const usedLayers = [...sizes.keys()].filter((layer) => sizes[layer] !== 0);
-  for (const { member } of dag) member.layer = usedLayers.indexOf(member.layer);
+  for (const dagNode of dag.toReversed()) moveTowardCallees(dagNode, layerSizes, maxLayerSize);
+  const usedLayers = [...layerSizes.keys()].filter((layer) => layerSizes[layer] !== 0);
+  for (const { service } of dag) service.layer = usedLayers.indexOf(service.layer);
 }
 
 /** Moves a service with more callees than callers next to its callees, which shortens the edges overall. */
-function moveTowardCallees({ member, predecessors, successors }: DagNode, sizes: number[], maxLayerSize: number): void {
+function moveTowardCallees(
+  { service, predecessors, successors }: DagNode,
+  layerSizes: number[],
+  maxLayerSize: number,
+): void {
   if (successors.length <= predecessors.length) return;
-  const isFull = (layer: number): boolean => (sizes[layer] ?? 0) >= maxLayerSize;
-  let layer = Math.min(...successors.map((lower) => lower.member.layer)) - 1;
-  while (layer > member.layer && isFull(layer)) layer -= 1;
-  sizes[member.layer] = (sizes[member.layer] ?? 0) - 1;
-  sizes[layer] = (sizes[layer] ?? 0) + 1;
-  member.layer = layer;
+  const isFull = (layer: number): boolean => (layerSizes[layer] ?? 0) >= maxLayerSize;
+  let layer = Math.min(...successors.map((lower) => lower.service.layer)) - 1;
+  while (layer > service.layer && isFull(layer)) layer -= 1;
+  layerSizes[service.layer] = (layerSizes[service.layer] ?? 0) - 1;
+  layerSizes[layer] = (layerSizes[layer] ?? 0) + 1;
+  service.layer = layer;
 }

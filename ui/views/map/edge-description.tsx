@@ -2,7 +2,7 @@
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { formatDuration } from '../../format.ts';
-import { formatRate, formatShare } from '../services/rates.ts';
+import { formatRate, formatPercent } from '../services/rates.ts';
 
 export const formatNodeName = (name: string): string => name || 'a service without a name';
 
@@ -14,17 +14,23 @@ export const NodeName = ({ name }: { readonly name: string }) => (
 
 export const getEstimatePrefix = ({ about }: MapEdge): string => (about === true ? 'about ' : '');
 
-export function describeEdgeStats(edge: MapEdge, seconds: number): string {
+export function describeEdgeStats(edge: MapEdge, periodSeconds: number): string {
   const { calls, errors, fineDurations } = edge;
   const p50 = computeQuantileNs(fineDurations, 0.5);
-  const failures = errors === 0 ? 'none failed' : `${formatShare(errors, calls)} failed`;
-  return `${getEstimatePrefix(edge)}${formatRate(calls / seconds)}/s, ${failures}${p50 === null ? '' : `, half took up to ${formatDuration(p50)}`}.`;
+  const failures = errors === 0 ? 'none failed' : `${formatPercent(errors, calls)} failed`;
+  return `${getEstimatePrefix(edge)}${formatRate(calls / periodSeconds)}/s, ${failures}${p50 === null ? '' : `, half took up to ${formatDuration(p50)}`}.`;
 }
 
-export function EdgeDescription({ edge, seconds }: { readonly edge: MapEdge; readonly seconds: number }) {
+export function EdgeDescription({
+  edge,
+  seconds: periodSeconds,
+}: {
+  readonly edge: MapEdge;
+  readonly seconds: number;
+}) {
   return (
     <>
-      <NodeName name={edge.from} /> calls <NodeName name={edge.to} />: {describeEdgeStats(edge, seconds)}
+      <NodeName name={edge.from} /> calls <NodeName name={edge.to} />: {describeEdgeStats(edge, periodSeconds)}
     </>
   );
 }

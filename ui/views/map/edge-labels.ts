@@ -9,8 +9,8 @@ export interface EdgeLabel extends Point {
 }
 
 /**
- * On a detailed map, all edges are labeled. Otherwise, only the selected edge or the edges of the selected service are,
- * near their far end. Without a selection, the worst failing edge into each service is labeled.
+ * On a detailed map, all edges are labeled. Otherwise, only the selected edge or the edges of the selected service are
+ * labeled, near their far end. Without a selection, the worst failing edge into each service is labeled.
  */
 export function placeEdgeLabels(
   { edges, isDetailed, isTall }: PlacedMap,
@@ -24,10 +24,10 @@ export function placeEdgeLabels(
   };
   if (selection === null) {
     const getLowerBound = ({ errors, calls }: PlacedEdge): number => getErrorRateLowerBound(errors, calls);
-    const failing = edges
+    const failingEdges = edges
       .filter((edge) => getEdgeSeverity(edge) > 0)
       .toSorted((a, b) => getLowerBound(a) - getLowerBound(b));
-    return Array.from(new Map(failing.map((edge) => [edge.to, edge])).values(), (edge) => placeNear(edge, 'to'));
+    return Array.from(new Map(failingEdges.map((edge) => [edge.to, edge])).values(), (edge) => placeNear(edge, 'to'));
   }
   if ('name' in selection)
     return edges

@@ -5,8 +5,8 @@
 import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
 
-const serviceCondition = (name: string): string => `service:${formatQueryValue(name)}`;
-const systemCondition = (keys: readonly string[], name: string): string =>
+const formatServiceCondition = (name: string): string => `service:${formatQueryValue(name)}`;
+const formatSystemCondition = (keys: readonly string[], name: string): string =>
   keys.map((key) => `${formatQueryKey(key)}=${formatQueryValue(name)}`).join(' or ');
 
 export function buildEdgeQuery(
@@ -17,10 +17,10 @@ export function buildEdgeQuery(
   const errorSuffix = isFailed ? ' error' : '';
   if (query !== undefined) return query + errorSuffix;
   if (getKind(to) === 'database')
-    return `${serviceCondition(from)} kind:client (${systemCondition(['db.system.name', 'db.system'], to)})${errorSuffix}`;
+    return `${formatServiceCondition(from)} kind:client (${formatSystemCondition(['db.system.name', 'db.system'], to)})${errorSuffix}`;
   if (getKind(to) === 'messaging')
-    return `${serviceCondition(from)} kind:producer ${systemCondition(['messaging.system'], to)}${errorSuffix}`;
+    return `${formatServiceCondition(from)} kind:producer ${formatSystemCondition(['messaging.system'], to)}${errorSuffix}`;
   if (getKind(from) === 'messaging')
-    return `${serviceCondition(to)} kind:consumer ${systemCondition(['messaging.system'], from)}${errorSuffix}`;
-  return `{${serviceCondition(from)}} {${serviceCondition(to)}${errorSuffix}}`;
+    return `${formatServiceCondition(to)} kind:consumer ${formatSystemCondition(['messaging.system'], from)}${errorSuffix}`;
+  return `{${formatServiceCondition(from)}} {${formatServiceCondition(to)}${errorSuffix}}`;
 }

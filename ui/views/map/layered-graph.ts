@@ -32,56 +32,56 @@ export function buildLayeredGraph(
   { node, line, label }: VertexSizes,
   maxLayerSize: number,
 ): LayeredGraph {
-  const members = new Map(nodes.map(({ name }): [string, LayeredService] => [name, { calls: [], layer: 0 }]));
+  const services = new Map(nodes.map(({ name }): [string, LayeredService] => [name, { calls: [], layer: 0 }]));
   const calls = edges.flatMap((edge) => {
-    const [from, to] = [members.get(edge.from), members.get(edge.to)];
+    const [from, to] = [services.get(edge.from), services.get(edge.to)];
     if (from === undefined || to === undefined || from === to) return [];
     const call = { from, to, weight: 1 + Math.floor(Math.log10(1 + edge.calls)) };
     from.calls.push(call);
     to.calls.push(call);
     return [{ edge, ...call }];
   });
-  assignLayers([...members.values()], maxLayerSize);
+  assignLayers([...services.values()], maxLayerSize);
 
   // Labels get their own layers, between those of the services.
   const layerStride = label === null ? 1 : 2;
-  const last = Math.max(0, ...Array.from(members.values(), ({ layer }) => layerStride * layer));
-  const layers = Array.from({ length: last + 1 }, (): LayoutVertex[] => []);
-  const addVertex = (layer: number, size: number, isLine: boolean): LayoutVertex => {
-    const vertex: LayoutVertex = { layer, size, isLine, position: 0, predecessors: [], successors: [] };
+  const lastLayer = Math.max(0, ...Array.from(services.values(), ({ layer }) => layerStride * layer));
+  const layers = Array.from({ length: lastLayer + 1 }, (): LayoutVertex[] => []);
+  const addVertex = (layer: number, size: number, isDummy: boolean): LayoutVertex => {
+    const vertex: LayoutVertex = { layer, size, isDummy, position: 0, predecessors: [], successors: [] };
     const layerVertices = layers[layer] as LayoutVertex[];
     // Insert dummy vertices in the middle, so that half of a service's callees end up on each side of its edges.
-    layerVertices.splice(isLine ? layerVertices.length >> 1 : layerVertices.length, 0, vertex);
+    layerVertices.splice(isDummy ? layerVertices.length >> 1 : layerVertices.length, 0, vertex);
     return vertex;
   };
-  const vertexByMember = new Map(
-    Array.from(members.values(), (member) => [member, addVertex(layerStride * member.layer, node, false)]),
+  const vertexByService = new Map(
+    Array.from(services.values(), (service) => [service, addVertex(layerStride * service.layer, node, false)]),
   );
-  const dummiesByMember = new Map<LayeredService, Map<string, LayoutVertex>>();
+  const dummiesByService = new Map<LayeredService, Map<string, LayoutVertex>>();
   const routes = calls.map(({ edge, from, to }): EdgeRoute => {
     const isBackEdge = from.layer > to.layer;
     const [upper, lower] = isBackEdge ? [to, from] : [from, to];
-    const dummies = dummiesByMember.get(upper) ?? new Map<string, LayoutVertex>();
-    dummiesByMember.set(upper, dummies);
+    const dummies = dummiesByService.get(upper) ?? new Map<string, LayoutVertex>();
+    dummiesByService.set(upper, dummies);
     const end = layerStride * lower.layer;
-    const vertices = [vertexByMember.get(upper) as LayoutVertex];
+    const vertices = [vertexByService.get(upper) as LayoutVertex];
     for (let layer = layerStride * upper.layer + 1; layer < end; layer += 1) {
       const key = `${layer} ${isBackEdge}`;
       if (label !== null && layer === end - 1) vertices.push(addVertex(layer, label, true));
       else {
-        const shared = dummies.get(key) ?? addVertex(layer, line, true);
-        dummies.set(key, shared);
-        vertices.push(shared);
+        const sharedDummy = dummies.get(key) ?? addVertex(layer, line, true);
+        dummies.set(key, sharedDummy);
+        vertices.push(sharedDummy);
       }
     }
-    vertices.push(vertexByMember.get(lower) as LayoutVertex);
+    vertices.push(vertexByService.get(lower) as LayoutVertex);
     for (const [index, next] of vertices.slice(1).entries()) connect(vertices[index] as LayoutVertex, next);
     return { edge, vertices: isBackEdge ? vertices.toReversed() : vertices };
   });
   return {
     layers,
     routes,
-    nodes: new Map(Array.from(members, ([name, member]) => [name, vertexByMember.get(member) as LayoutVertex])),
+    nodes: new Map(Array.from(services, ([name, service]) => [name, vertexByService.get(service) as LayoutVertex])),
   };
 }
 

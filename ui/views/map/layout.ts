@@ -107,33 +107,33 @@ interface LayerExtent {
 const maxLabeledEdges = { wide: 60, tall: 16 } as const;
 
 /** Limits the services per layer so that the map has roughly the aspect ratio of the screen. */
-const getMaxLayerSize = (services: number, isTall: boolean): number =>
-  Math.ceil(isTall ? Math.max(3, Math.sqrt(services / 8)) : Math.max(14, Math.sqrt(4 * services)));
+const getMaxLayerSize = (serviceCount: number, isTall: boolean): number =>
+  Math.ceil(isTall ? Math.max(3, Math.sqrt(serviceCount / 8)) : Math.max(14, Math.sqrt(4 * serviceCount)));
 
 export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], isTall = false): PlacedMap {
   const orientation = isTall ? 'tall' : 'wide';
   const isDetailed = edges.length <= maxLabeledEdges[orientation];
   const style: LayoutStyle = layoutStyles[orientation][isDetailed ? 'detailed' : 'dense'];
   const { nodeHeight, label, layerGap, line } = style;
-  const longest = nodes.reduce((max, { name }) => Math.max(max, name.length), 0);
+  const maxNameLength = nodes.reduce((max, { name }) => Math.max(max, name.length), 0);
   const nodeWidth = Math.round(
-    Math.min(style.maxWidth, Math.max(minWidth, style.namePadding + style.charWidth * longest)),
+    Math.min(style.maxWidth, Math.max(minWidth, style.namePadding + style.charWidth * maxNameLength)),
   );
-  const node = { width: nodeWidth, height: nodeHeight };
-  const across = isTall ? 'width' : 'height';
-  const sizes = { node: node[across] + style.nodeGap, line, label: label?.[across] ?? null };
+  const nodeSize = { width: nodeWidth, height: nodeHeight };
+  const crossAxis = isTall ? 'width' : 'height';
+  const sizes = { node: nodeSize[crossAxis] + style.nodeGap, line, label: label?.[crossAxis] ?? null };
   const graph = buildLayeredGraph(nodes, edges, sizes, getMaxLayerSize(nodes.length, isTall));
   arrangeLayers(graph.layers);
 
-  const along = isTall ? 'height' : 'width';
+  const mainAxis = isTall ? 'height' : 'width';
   let end = margin - layerGap;
   const extents = graph.layers.map((_, layer) => {
     const start = end + layerGap;
-    end = start + (layer % 2 === 1 && label !== null ? label : node)[along];
+    end = start + (layer % 2 === 1 && label !== null ? label : nodeSize)[mainAxis];
     return { start, middle: (start + end) / 2, end };
   });
-  const toPoint = ({ layer, position }: LayoutVertex, part: keyof LayerExtent): Point => {
-    const [x, y] = [extents[layer]?.[part] ?? 0, margin + position];
+  const toPoint = ({ layer, position }: LayoutVertex, side: keyof LayerExtent): Point => {
+    const [x, y] = [extents[layer]?.[side] ?? 0, margin + position];
     return isTall ? { x: y, y: x } : { x, y };
   };
   const breadth = 2 * margin + Math.max(0, ...graph.layers.flat().map(({ position, size }) => position + size / 2));
@@ -152,11 +152,11 @@ export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], 
       const [first, ...middle] = vertices as [LayoutVertex, ...LayoutVertex[]];
       const last = middle.pop() as LayoutVertex;
       const isBackEdge = first.layer > last.layer;
-      const [near, far] = isBackEdge ? (['start', 'end'] as const) : (['end', 'start'] as const);
+      const [exitSide, entrySide] = isBackEdge ? (['start', 'end'] as const) : (['end', 'start'] as const);
       const points = [
-        toPoint(first, near),
-        ...middle.flatMap((vertex) => [toPoint(vertex, far), toPoint(vertex, near)]),
-        toPoint(last, far),
+        toPoint(first, exitSide),
+        ...middle.flatMap((vertex) => [toPoint(vertex, entrySide), toPoint(vertex, exitSide)]),
+        toPoint(last, entrySide),
       ];
       return { ...edge, points, ...toPoint((isBackEdge ? middle[0] : middle.at(-1)) ?? last, 'middle') };
     }),
@@ -170,8 +170,8 @@ export function buildEdgePath(points: readonly Point[], isTall: boolean): string
   let last = first;
   const curves = rest.map((point) => {
     const [x, y] = [(last.x + point.x) / 2, (last.y + point.y) / 2];
-    const bend = isTall ? `${last.x} ${y} ${point.x} ${y}` : `${x} ${last.y} ${x} ${point.y}`;
-    const curve = `C${bend} ${point.x} ${point.y}`;
+    const controlPoints = isTall ? `${last.x} ${y} ${point.x} ${y}` : `${x} ${last.y} ${x} ${point.y}`;
+    const curve = `C${controlPoints} ${point.x} ${point.y}`;
     last = point;
     return curve;
   });

@@ -5,7 +5,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { getServiceColor } from '../../colors.ts';
 import { useShortcuts } from '../../shortcuts.ts';
-import { formatRate, formatShare } from '../services/rates.ts';
+import { formatRate, formatPercent } from '../services/rates.ts';
 import { getEdgeSeverity, getEdgeColor } from './edge-severity.ts';
 import { buildEdgePath, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
 import { getEdgeKey } from './service-map.ts';
@@ -54,7 +54,7 @@ export function MapGraph({
     viewport.current.listen(controller.signal);
     return () => controller.abort();
   }, [map]);
-  const key = JSON.stringify(selection);
+  const selectionKey = JSON.stringify(selection);
   useEffect(() => {
     setHovered(null);
     const isNew = previousMap.current !== map;
@@ -64,15 +64,15 @@ export function MapGraph({
     // For a new map, scroll only the map itself, so that the headline stays visible.
     if (isNew) viewport.current?.reveal(current);
     else current.scrollIntoView({ block: 'nearest', inline: 'nearest' });
-  }, [key, map]);
+  }, [selectionKey, map]);
   useShortcuts({
     zoomMapIn: () => viewport.current?.zoomIn(),
     zoomMapOut: () => viewport.current?.zoomOut(),
     fitMap: () => viewport.current?.zoomToFit(),
-    moveMap: (press) =>
+    moveMap: (keyChord) =>
       viewport.current?.pan(
-        Number(press.endsWith('Right')) - Number(press.endsWith('Left')),
-        Number(press.endsWith('Down')) - Number(press.endsWith('Up')),
+        Number(keyChord.endsWith('Right')) - Number(keyChord.endsWith('Left')),
+        Number(keyChord.endsWith('Down')) - Number(keyChord.endsWith('Up')),
       ),
   });
   const highlighted: MapSelection | null =
@@ -85,7 +85,7 @@ export function MapGraph({
   const neighbors = new Set(map.edges.filter(isHighlighted).flatMap(({ from, to }) => [from, to]));
   const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));
   const [minWidth, maxWidth] = lineWidths[map.isDetailed ? 'detailed' : 'dense'];
-  const ariaCurrent = (isSelected: boolean) => (isSelected ? { 'aria-current': 'true' as const } : {});
+  const getAriaCurrentProps = (isSelected: boolean) => (isSelected ? { 'aria-current': 'true' as const } : {});
   return (
     <div
       ref={view}
@@ -119,7 +119,7 @@ export function MapGraph({
             style={toBoxStyle(node, map)}
             onPointerEnter={({ pointerType }) => pointerType === 'mouse' && setHovered(node.name)}
             onFocus={() => setHovered(node.name)}
-            {...ariaCurrent(selection !== null && 'name' in selection && selection.name === node.name)}
+            {...getAriaCurrentProps(selection !== null && 'name' in selection && selection.name === node.name)}
           >
             <i {...(node.kind === 'service' ? { style: { background: getServiceColor(node.name) } } : {})} />
             <span>
@@ -136,11 +136,13 @@ export function MapGraph({
             aria-label={`${formatNodeName(edge.from)} calls ${formatNodeName(edge.to)}: ${describeEdgeStats(edge, seconds)}`}
             title={describeEdgeStats(edge, seconds)}
             style={{ left: `${x}px`, top: `${y}px`, color: getEdgeColor(edge, 'quiet') }}
-            {...ariaCurrent(selection !== null && 'from' in selection && getEdgeKey(selection) === getEdgeKey(edge))}
+            {...getAriaCurrentProps(
+              selection !== null && 'from' in selection && getEdgeKey(selection) === getEdgeKey(edge),
+            )}
           >
             {getEdgeSeverity(edge) === 0
               ? `${getEstimatePrefix(edge)}${formatRate(edge.calls / seconds)}/s`
-              : `✕ ${formatShare(edge.errors, edge.calls)}`}
+              : `✕ ${formatPercent(edge.errors, edge.calls)}`}
           </a>
         ))}
       </div>

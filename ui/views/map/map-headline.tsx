@@ -36,27 +36,27 @@ export function MapHeadline(props: {
         .
       </>
     );
-  const services = map.nodes.filter(({ kind }) => kind === 'service').length;
-  const callers = map.edges.filter(({ to }) => to === subgraph.center).length;
-  const callees = map.edges.filter(({ from }) => from === subgraph.center).length;
-  const worst = findWorstEdge(subgraph.edges);
+  const serviceCount = map.nodes.filter(({ kind }) => kind === 'service').length;
+  const callerCount = map.edges.filter(({ to }) => to === subgraph.center).length;
+  const calleeCount = map.edges.filter(({ from }) => from === subgraph.center).length;
+  const worstEdge = findWorstEdge(subgraph.edges);
   return (
     <>
       {subgraph.center === null ? (
-        `${pluralize(services, 'service')} ${periodLabel}.`
+        `${pluralize(serviceCount, 'service')} ${periodLabel}.`
       ) : (
         <>
-          <NodeName name={subgraph.center} /> had {pluralize(callers, 'caller')} and called{' '}
-          {callees === 0 ? 'none of the others' : pluralize(callees, 'other')} {periodLabel}.
+          <NodeName name={subgraph.center} /> had {pluralize(callerCount, 'caller')} and called{' '}
+          {calleeCount === 0 ? 'none of the others' : pluralize(calleeCount, 'other')} {periodLabel}.
         </>
       )}{' '}
-      {worst === null ? (
+      {worstEdge === null ? (
         'No call failed.'
       ) : (
         <>
-          Calls from <NodeName name={worst.from} /> to <NodeName name={worst.to} /> fail most:{' '}
-          <a class="plain" href={buildEdgeLink(worst)}>
-            {formatFailures(worst.errors, worst.calls)}
+          Calls from <NodeName name={worstEdge.from} /> to <NodeName name={worstEdge.to} /> fail most:{' '}
+          <a class="plain" href={buildEdgeLink(worstEdge)}>
+            {formatFailures(worstEdge.errors, worstEdge.calls)}
           </a>
           .
         </>

@@ -94,17 +94,18 @@ export function MapView() {
     else if (getKind(name) === 'service') navigate(buildServiceLink(name));
   };
 
-  const matching = findServices(fullMap.value?.nodes ?? [], find);
+  const matchingNodes = findServices(fullMap.value?.nodes ?? [], find);
   const isOnMap = (candidate: MapSelection | null): candidate is MapSelection =>
     candidate !== null &&
     (subgraph?.nodes.some(({ name }) => 'name' in candidate && name === candidate.name) === true ||
       subgraph?.edges.some(({ from, to }) => 'from' in candidate && from === candidate.from && to === candidate.to) ===
         true);
-  const explicitSelection = [selectionSignal.value, ...matching].find(isOnMap) ?? null;
-  const first =
+  const explicitSelection = [selectionSignal.value, ...matchingNodes].find(isOnMap) ?? null;
+  const defaultNodeName =
     subgraph === null ? undefined : (subgraph.center ?? findBusiestService(subgraph) ?? subgraph.nodes[0]?.name);
   const selection: MapSelection | null =
-    explicitSelection ?? (first === undefined || subgraph?.nodes.length === 0 ? null : { name: first });
+    explicitSelection ??
+    (defaultNodeName === undefined || subgraph?.nodes.length === 0 ? null : { name: defaultNodeName });
   const edge = layout?.edges.find(
     (candidate) => selection !== null && 'from' in selection && getEdgeKey(candidate) === getEdgeKey(selection),
   );
@@ -120,9 +121,9 @@ export function MapView() {
       replaceParameters({ find: text === '' ? null : text });
     },
     onEnter: (text) => {
-      const [best] = findServices(fullMap.value?.nodes ?? [], text);
+      const [bestMatch] = findServices(fullMap.value?.nodes ?? [], text);
       // A truncated map may be missing the service.
-      if (best !== undefined) centerOn(best.name);
+      if (bestMatch !== undefined) centerOn(bestMatch.name);
       else if (text !== '' && fullMap.value?.more === true) navigate(buildCenterLink(text));
     },
   });
@@ -153,10 +154,11 @@ export function MapView() {
           },
         }),
   });
-  const time = getEffectivePeriod(period, value?.firstMs ?? null);
-  const seconds = time.ms / 1_000;
-  const names = new Set(matching.map(({ name }) => name));
-  const tableEdges = subgraph?.edges.filter(({ from, to }) => find === '' || names.has(from) || names.has(to)) ?? [];
+  const effectivePeriod = getEffectivePeriod(period, value?.firstMs ?? null);
+  const seconds = effectivePeriod.lengthMs / 1_000;
+  const matchingNames = new Set(matchingNodes.map(({ name }) => name));
+  const tableEdges =
+    subgraph?.edges.filter(({ from, to }) => find === '' || matchingNames.has(from) || matchingNames.has(to)) ?? [];
   return (
     <div class="page">
       <header class="head">
@@ -171,7 +173,7 @@ export function MapView() {
             <MapHeadline
               map={value}
               subgraph={subgraph}
-              periodLabel={time.label}
+              periodLabel={effectivePeriod.label}
               buildEdgeLink={(worst) => buildEdgeLink(worst, true)}
             />
           )}
@@ -184,7 +186,7 @@ export function MapView() {
           <div class="head">
             <p role="status">
               {find !== '' ? (
-                <MatchSummary names={matching.map(({ name }) => name)} find={find} />
+                <MatchSummary names={matchingNodes.map(({ name }) => name)} find={find} />
               ) : isTable ? null : (
                 <SelectionSummary {...{ node, edge, center: subgraph.center, seconds, buildEdgeLink }} />
               )}
@@ -199,7 +201,7 @@ export function MapView() {
               center={subgraph.center}
               selection={selection}
               isExplicitSelection={subgraph.center !== null || explicitSelection !== null}
-              matches={names}
+              matches={matchingNames}
               seconds={seconds}
               buildEdgeLink={buildEdgeLink}
               buildNodeLink={(name) =>
@@ -222,17 +224,17 @@ export function MapView() {
 
 /** Summarizes the services that match the search text. */
 function MatchSummary({
-  names: [best, ...others],
+  names: [bestMatch, ...others],
   find,
 }: {
   readonly names: readonly string[];
   readonly find: string;
 }) {
-  if (best === undefined) return <>No service has “{find}” in its name.</>;
+  if (bestMatch === undefined) return <>No service has “{find}” in its name.</>;
   return (
     <>
       {others.length === 0 ? null : `${pluralize(others.length + 1, 'name')} have “${find}”. `}
-      <kbd>Enter</kbd> puts <NodeName name={best} /> in the middle
+      <kbd>Enter</kbd> puts <NodeName name={bestMatch} /> in the middle
     </>
   );
 }
@@ -305,12 +307,14 @@ interface SelectionSummaryProps {
 function SelectionSummary({ node, edge, center, seconds, buildEdgeLink }: SelectionSummaryProps) {
   if (edge !== undefined) {
     const isFailed = getEdgeSeverity(edge) > 0;
-    const [first, second] = isFailed ? ['the failed traces', 'all'] : ['the traces', 'those that failed'];
+    const [primaryLabel, secondaryLabel] = isFailed
+      ? ['the failed traces', 'all']
+      : ['the traces', 'those that failed'];
     return (
       <>
         <EdgeDescription edge={edge} seconds={seconds} />{' '}
         <a class="plain" href={buildEdgeLink(edge, isFailed)}>
-          Show {first}
+          Show {primaryLabel}
         </a>{' '}
         <kbd>Enter</kbd>
         {edge.errors === 0 ? null : (
@@ -318,7 +322,7 @@ function SelectionSummary({ node, edge, center, seconds, buildEdgeLink }: Select
             {' '}
             or{' '}
             <a class="plain" href={buildEdgeLink(edge, !isFailed)}>
-              {second}
+              {secondaryLabel}
             </a>
           </>
         )}

@@ -8,6 +8,7 @@ import { trimRates } from '../services/rates.ts';
 export interface ServiceMap {
   readonly nodes: readonly MapNode[];
   readonly edges: readonly MapEdge[];
+  /** Whether the map is incomplete. */
   readonly more?: boolean;
 }
 
@@ -16,8 +17,8 @@ const maxAttempts = 4;
 
 /**
  * Repeats the request while the map is incomplete. The node resolves addresses to services by reading traces, which a
- * busy node cannot finish in one request. It caches its findings, so each response is more complete. `onPartial`
- * receives the incomplete ones.
+ * busy node cannot finish in one request. It caches its results, so each response is more complete. `onPartial`
+ * receives each incomplete response.
  */
 export async function fetchUntilComplete<Result extends ServiceMap>(
   load: () => Promise<Result>,

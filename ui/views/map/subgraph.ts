@@ -16,8 +16,8 @@ export interface Subgraph extends Graph {
 export function findBusiestService({ nodes, edges }: Graph): string | null {
   const services = nodes.filter(({ kind }) => kind === 'service');
   const calls = new Map(services.map(({ name, otherCalls = 0 }) => [name, { received: otherCalls, made: 0 }]));
-  const exact = edges.filter(({ about }) => about !== true);
-  for (const { from, to, calls: count } of exact.length === 0 ? edges : exact) {
+  const exactEdges = edges.filter(({ about }) => about !== true);
+  for (const { from, to, calls: count } of exactEdges.length === 0 ? edges : exactEdges) {
     const [caller, callee] = [calls.get(from), calls.get(to)];
     if (callee === undefined) continue;
     callee.received += count;

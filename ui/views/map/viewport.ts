@@ -20,9 +20,9 @@ const dragThresholdPx = 4;
 
 /** Fits the whole map if it stays readable. A tall map is fitted by width only. */
 export function getInitialScale({ width, height, isTall }: Size & Pick<PlacedMap, 'isTall'>, view: Size): number {
-  const fitting = isTall ? view.width / width : Math.min(view.width / width, view.height / height);
-  const largest = Math.min(scales.start, Math.max(1, view.width / referenceWidthPx));
-  return Math.min(largest, Math.max(scales.readable, fitting));
+  const fitScale = isTall ? view.width / width : Math.min(view.width / width, view.height / height);
+  const maxScale = Math.min(scales.start, Math.max(1, view.width / referenceWidthPx));
+  return Math.min(maxScale, Math.max(scales.readable, fitScale));
 }
 
 /** Returns the scroll offset that keeps the point at `anchor` px fixed when the content is scaled by `factor`. */
@@ -110,7 +110,7 @@ export class Viewport {
       { signal, passive: false },
     );
     let lastDistance = 0;
-    const pinch = (event: TouchEvent): void => {
+    const handlePinch = (event: TouchEvent): void => {
       const [firstTouch, secondTouch] = event.touches;
       if (firstTouch === undefined || secondTouch === undefined) return;
       event.preventDefault();
@@ -122,8 +122,8 @@ export class Viewport {
       if (event.type === 'touchmove') this.zoom(distance / Math.max(1, lastDistance), middle);
       lastDistance = distance;
     };
-    view.addEventListener('touchstart', pinch, { signal, passive: false });
-    view.addEventListener('touchmove', pinch, { signal, passive: false });
+    view.addEventListener('touchstart', handlePinch, { signal, passive: false });
+    view.addEventListener('touchmove', handlePinch, { signal, passive: false });
     listenToDrags(view, signal);
   }
 }

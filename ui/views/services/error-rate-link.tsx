@@ -1,6 +1,6 @@
 /** Shows an error rate as a link to the failed traces. */
 import { isHighErrorRate } from '../../shared/error-rate.ts';
-import { formatShare } from './rates.ts';
+import { formatPercent } from './rates.ts';
 
 export function ErrorRateLink(props: { readonly failed: number; readonly total: number; readonly href: string }) {
   const { failed, total, href } = props;
@@ -10,7 +10,7 @@ export function ErrorRateLink(props: { readonly failed: number; readonly total: 
       href={href}
       title="Show the failed traces"
     >
-      ✕ {formatShare(failed, total)}
+      ✕ {formatPercent(failed, total)}
     </a>
   );
 }

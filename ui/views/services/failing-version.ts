@@ -24,12 +24,12 @@ export function findFailingVersion(series: readonly Series[]): FailingVersion | 
     failed: sumValues(errors),
     total: sumValues(calls),
   }));
-  const [allFailed, allCalls] = [
+  const [totalErrors, totalCalls] = [
     sumValues(counts.map(({ failed }) => failed)),
     sumValues(counts.map(({ total }) => total)),
   ];
   const candidates = counts
-    .map((entry) => ({ ...entry, othersFailed: allFailed - entry.failed, othersTotal: allCalls - entry.total }))
+    .map((entry) => ({ ...entry, othersFailed: totalErrors - entry.failed, othersTotal: totalCalls - entry.total }))
     .filter(
       ({ version, failed, total, othersFailed, othersTotal }) =>
         version !== '' &&

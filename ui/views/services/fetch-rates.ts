@@ -10,8 +10,8 @@ import { minuteMs } from '../../../src/common/units.ts';
 export async function fetchRates(path: string, parameters: QueryParameters, signal: AbortSignal): Promise<CallRates> {
   const rates = await getJson<CallRates>(path, parameters, signal);
   const { fromMs, stepMs, series } = rates;
-  const first = findFirstActiveStep(rates);
-  const steps = series[0]?.calls.length ?? 0;
-  if (first === null || first < steps / 2 || stepMs === minuteMs) return rates;
-  return getJson<CallRates>(path, { ...parameters, from: toNs(fromMs + first * stepMs) }, signal);
+  const firstStep = findFirstActiveStep(rates);
+  const stepCount = series[0]?.calls.length ?? 0;
+  if (firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs) return rates;
+  return getJson<CallRates>(path, { ...parameters, from: toNs(fromMs + firstStep * stepMs) }, signal);
 }

@@ -15,10 +15,11 @@ const buildMapLink = (name: string): string =>
   formatUrl({ path: '/ui/map', parameters: { ...getPeriodParameters(), at: name } });
 
 /**
- * Explains why neighbors that must exist are not on the map. A truncated map does not prove that they send no spans.
+ * Explains why the callers or callees of a service are not on the map. If the map is truncated, their absence does not
+ * prove that they send no spans.
  */
-export const describeMissingNeighbors = (services: string, isTruncated: boolean): string =>
-  isTruncated ? `${services} are not known yet. ` : `${services} send no spans. `;
+export const describeMissingNeighbors = (subject: string, isTruncated: boolean): string =>
+  isTruncated ? `${subject} are not known yet. ` : `${subject} send no spans. `;
 
 interface NeighborsProps {
   readonly name: string;
@@ -57,25 +58,25 @@ export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
   const callees = map.edges.filter(({ from }) => from === name);
   const { otherCalls = 0 } = map.nodes.find((node) => node.name === name) ?? {};
   const isTruncated = map.more === true;
-  const noCallers = isCalled ? describeMissingNeighbors('Its callers', isTruncated) : 'Nothing calls it. ';
-  const noCallees = isCalling
+  const noCallersMessage = isCalled ? describeMissingNeighbors('Its callers', isTruncated) : 'Nothing calls it. ';
+  const noCalleesMessage = isCalling
     ? describeMissingNeighbors('The services that it calls', isTruncated)
     : 'It calls nothing. ';
   if (callers.length + callees.length === 0)
     return (
       <p class="quiet">
-        {noCallers}
-        {noCallees}
+        {noCallersMessage}
+        {noCalleesMessage}
         <a href={buildExceptionsLink(name)}>Show its exceptions</a>
       </p>
     );
   return (
     <p class="leads">
-      {callers.length === 0 ? noCallers : <>Called by{renderList(callers, 'from')}</>}
+      {callers.length === 0 ? noCallersMessage : <>Called by{renderList(callers, 'from')}</>}
       {callers.length === 0 || otherCalls === 0
         ? ''
         : `And ${pluralize(otherCalls, 'call')} from callers that send no spans. `}
-      {callees.length === 0 ? noCallees : <>Calls{renderList(callees, 'to')}</>}
+      {callees.length === 0 ? noCalleesMessage : <>Calls{renderList(callees, 'to')}</>}
       <a href={buildMapLink(name)}>Show the map</a> <a href={buildExceptionsLink(name)}>and its exceptions</a>
     </p>
   );

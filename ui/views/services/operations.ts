@@ -24,16 +24,16 @@ export interface ServiceRates {
 
 export async function fetchServiceRates(name: string, period: Period, signal: AbortSignal): Promise<ServiceRates> {
   const path = `/api/v1/services/${encodeURIComponent(name)}/red`;
-  const operations = await fetchRates(path, { ...period.getParameters(), by: 'call' }, signal);
-  const { fromMs, stepMs, series } = operations;
-  const steps = series[0]?.calls.length ?? 1;
+  const operationRates = await fetchRates(path, { ...period.getParameters(), by: 'call' }, signal);
+  const { fromMs, stepMs, series } = operationRates;
+  const stepCount = series[0]?.calls.length ?? 1;
   // Pin the steps, in case a minute boundary passes between the two requests.
-  const sameSteps = { from: `${fromMs}000000`, to: `${fromMs + steps * stepMs}000000`, step: stepMs };
-  const service = await getJson<CallRates>(path, { ...sameSteps, by: 'service' }, signal);
-  const [incoming] = service.series;
+  const stepParameters = { from: `${fromMs}000000`, to: `${fromMs + stepCount * stepMs}000000`, step: stepMs };
+  const serviceRates = await getJson<CallRates>(path, { ...stepParameters, by: 'service' }, signal);
+  const [incoming] = serviceRates.series;
   const isCalled = incoming?.calls.some((count) => count > 0) === true;
   const combined = isCalled ? incoming : mergeSeries(name, series);
-  const { series: trimmed, ...rates } = trimRates({ ...operations, series: [combined, ...series] }, Date.now());
+  const { series: trimmed, ...rates } = trimRates({ ...operationRates, series: [combined, ...series] }, Date.now());
   const [overall = combined, ...operationSeries] = trimmed;
   return { rates: { ...rates, series: operationSeries }, overall, isCalled };
 }
@@ -45,7 +45,7 @@ const sections: readonly { readonly heading: string; readonly includesKind: (kin
 ];
 
 export interface OperationRow {
-  readonly rate: SeriesSummary;
+  readonly summary: SeriesSummary;
   /** Set on the first row of each section. */
   readonly heading: string | null;
 }
@@ -57,13 +57,13 @@ export function buildOperationRows(
   { find, order }: { readonly find: string; readonly order: SeriesOrder },
 ): OperationRow[] {
   const term = find.toLowerCase();
-  const matching = rates.series
+  const matchingSummaries = rates.series
     .filter((series) => formatOperation(series).toLowerCase().includes(term))
     .map((series) => summarizeSeries(series, periodMs))
     .toSorted(seriesComparators[order]);
   const getSection = ({ kind = '' }: SeriesSummary) => sections.find(({ includesKind }) => includesKind(kind));
   return sections.flatMap((section) =>
-    matching
+    matchingSummaries
       .filter((rate) => getSection(rate) === section)
       .map((rate, index) => ({ rate, heading: index === 0 ? section.heading : null })),
   );
@@ -79,10 +79,10 @@ export interface OperationParameters {
 /** Returns the first row that matches the parameters, or -1. */
 export const findSelectedRow = (rows: readonly OperationRow[], { op, kind, callee }: OperationParameters): number =>
   rows.findIndex(
-    ({ rate }) =>
-      rate.name === op &&
-      (kind === undefined || rate.kind === kind) &&
-      (callee === undefined || (rate.to ?? '') === callee),
+    ({ summary }) =>
+      summary.name === op &&
+      (kind === undefined || summary.kind === kind) &&
+      (callee === undefined || (summary.to ?? '') === callee),
   );
 
 /** Returns the fewest URL parameters that identify the row. Null values clear a parameter. */
@@ -90,7 +90,7 @@ export function toOperationParameters(
   rows: readonly OperationRow[],
   row: number,
 ): Readonly<Record<keyof OperationParameters, string | null>> {
-  const { name: op, kind, to: callee = '' } = rows[row]?.rate ?? {};
+  const { name: op, kind, to: callee = '' } = rows[row]?.summary ?? {};
   if (op === undefined) return { op: null, kind: null, callee: null };
   const isFirst = findSelectedRow(rows, { op }) === row;
   const isFirstOfKind = findSelectedRow(rows, { op, kind }) === row;

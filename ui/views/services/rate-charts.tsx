@@ -9,7 +9,7 @@ import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { formatClock, formatCount, formatDuration } from '../../format.ts';
 import { settings } from '../../settings.ts';
-import { toRatesPerSecond, formatRate, type TrimmedRates, type Series, formatShare, sumValues } from './rates.ts';
+import { toRatesPerSecond, formatRate, type TrimmedRates, type Series, formatPercent, sumValues } from './rates.ts';
 import { type CallScope, buildStepTracesLink } from './call-query.ts';
 
 export interface RateChartsProps {
@@ -21,7 +21,7 @@ export interface RateChartsProps {
 }
 
 /** The error axis extends to at least this fraction of the peak call rate. */
-const minErrorAxisShare = 0.1;
+const minErrorAxisFraction = 0.1;
 
 export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsProps) {
   const { fromMs, stepMs } = rates;
@@ -31,7 +31,7 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
   const errors = toRatesPerSecond(series.errors, rates);
   const maxCalls = Math.max(...calls, 1e-9);
   // Keep the bars low if only a few calls fail.
-  const maxErrors = Math.max(...errors, minErrorAxisShare * maxCalls);
+  const maxErrors = Math.max(...errors, minErrorAxisFraction * maxCalls);
   const grid = buildHeatmapGrid({ durations: series.durations, errorDurations: [] });
   const formatStep = (step: number): string => formatClock(fromMs + step * stepMs, zone);
   /** Formats the time range, with any deployment in it. */
@@ -40,16 +40,19 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
     const time = to - from === 1 ? formatStep(from) : `${formatStep(from)} to ${formatStep(to)}`;
     return mark === undefined ? time : `${time}, ${mark.text}`;
   };
-  /** Builds a caption function from one that describes a slice of the series. */
-  const createCaption =
+  /**
+   * Returns a function that formats the caption for a range of steps. `describeSeries` describes that slice of the
+   * series.
+   */
+  const createCaptionFormatter =
     (describeSeries: (part: Series) => string) =>
     (range: Range | null): string =>
       range === null
         ? describeSeries(series)
         : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range))}`;
   const sharedProps = { fromMs, stepMs, steps, marks, cursor };
-  const openTraces = (overrides: Partial<CallScope>, selected: Range, durations?: DurationRange): void =>
-    navigate(buildStepTracesLink({ ...scope, ...overrides }, { fromMs, stepMs }, selected, durations));
+  const openTraces = (overrides: Partial<CallScope>, selectedSteps: Range, durations?: DurationRange): void =>
+    navigate(buildStepTracesLink({ ...scope, ...overrides }, { fromMs, stepMs }, selectedSteps, durations));
   return (
     <div class="charts">
       <TimeChart
@@ -62,22 +65,22 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
             : `${describeRange(range)}: ${formatRate(mean(calls.slice(range.from, range.to)))}/s`
         }
         draw={(area) => drawBars(area, calls, maxCalls, area.colors.bar)}
-        onSelect={(selected) => openTraces({}, selected)}
+        onSelect={(selectedSteps) => openTraces({}, selectedSteps)}
       />
       <TimeChart
         {...sharedProps}
         title="Errors"
         label="Errors over time"
-        describe={createCaption(describeErrors)}
+        describe={createCaptionFormatter(describeErrors)}
         draw={(area) => drawBars(area, errors, maxErrors, area.colors.error)}
-        onSelect={(selected) => openTraces({ isFailed: true }, selected)}
+        onSelect={(selectedSteps) => openTraces({ isFailed: true }, selectedSteps)}
       />
       <TimeChart
         {...sharedProps}
         selectsHeight
         title="Duration"
         label="Durations over time"
-        describe={createCaption(describeDurations)}
+        describe={createCaptionFormatter(describeDurations)}
         draw={(area) => {
           drawCells(area, grid);
           const lines = [
@@ -93,9 +96,9 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
             );
           drawDurationLabels(area, grid);
         }}
-        onSelect={(selected, heights) => {
+        onSelect={(selectedSteps, heights) => {
           const [first, end] = [Math.floor(heights.from * grid.rows), Math.ceil(heights.to * grid.rows)];
-          openTraces({}, selected, {
+          openTraces({}, selectedSteps, {
             over: first === 0 ? null : getRowStartNs(grid, first),
             upTo: end === grid.rows ? null : getRowStartNs(grid, end),
           });
@@ -116,8 +119,10 @@ const sliceSeries = ({ name, calls, errors, durations, fineDurations }: Series, 
 const mean = (values: readonly number[]): number => sumValues(values) / Math.max(1, values.length);
 
 function describeErrors({ calls, errors }: Series): string {
-  const failed = sumValues(errors);
-  return failed === 0 ? 'none' : `${formatCount(failed)}, ${formatShare(failed, sumValues(calls))} of the calls`;
+  const errorCount = sumValues(errors);
+  return errorCount === 0
+    ? 'none'
+    : `${formatCount(errorCount)}, ${formatPercent(errorCount, sumValues(calls))} of the calls`;
 }
 
 function describeDurations({ fineDurations }: Series): string {

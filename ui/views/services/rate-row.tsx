@@ -59,7 +59,7 @@ export function RateTableHead(props: {
 }
 
 export interface RateRowProps {
-  readonly rate: SeriesSummary;
+  readonly summary: SeriesSummary;
   readonly rates: TrimmedRates;
   readonly href: string;
   /** Link to the traces with failed calls. */
@@ -70,16 +70,16 @@ export interface RateRowProps {
   readonly onSelect?: (event: MouseEvent) => void;
 }
 
-export function RateRow({ rate, rates, href, failedHref, isService = false, isCurrent, onSelect }: RateRowProps) {
-  const { name } = rate;
+export function RateRow({ summary, rates, href, failedHref, isService = false, isCurrent, onSelect }: RateRowProps) {
+  const { name } = summary;
   // Memoized, because rendering hundreds of rows on each key press would be slow.
-  const cells = useMemo(() => renderCells(rate, rates, failedHref), [rate, rates, failedHref]);
+  const cells = useMemo(() => renderCells(summary, rates, failedHref), [summary, rates, failedHref]);
   return (
     <tr class={isService ? 'service' : 'operation'} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
         {isService ? <i style={{ background: getServiceColor(name) }} /> : null}
         <a href={href} onClick={onSelect}>
-          <bdi>{formatOperation({ ...rate, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
+          <bdi>{formatOperation({ ...summary, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
         </a>
       </th>
       {cells}
@@ -87,16 +87,16 @@ export function RateRow({ rate, rates, href, failedHref, isService = false, isCu
   );
 }
 
-function renderCells(rate: SeriesSummary, rates: TrimmedRates, failedHref: string) {
-  const { total, failed, p50Ns, p95Ns } = rate;
-  const calls = toRatesPerSecond(rate.calls, rates);
+function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: string) {
+  const { total, failed, p50Ns, p95Ns } = summary;
+  const calls = toRatesPerSecond(summary.calls, rates);
   return (
     <>
       <td class="number" title={pluralize(total, 'call')}>
-        {total === 0 ? <span class="quiet">none</span> : formatRate(rate.perSecond)}
+        {total === 0 ? <span class="quiet">none</span> : formatRate(summary.perSecond)}
       </td>
       <td class="line">
-        <Sparkline values={calls} errors={toRatesPerSecond(rate.errors, rates)} />
+        <Sparkline values={calls} errors={toRatesPerSecond(summary.errors, rates)} />
       </td>
       <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'call')}`}>
         <ErrorRateLink failed={failed} total={total} href={failedHref} />
@@ -105,7 +105,7 @@ function renderCells(rate: SeriesSummary, rates: TrimmedRates, failedHref: strin
       <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
       <td class="line">
         <Sparkline
-          values={rate.fineDurations.slice(0, calls.length).map((step) => step && computeQuantileNs(step, 0.95))}
+          values={summary.fineDurations.slice(0, calls.length).map((step) => step && computeQuantileNs(step, 0.95))}
         />
       </td>
     </>

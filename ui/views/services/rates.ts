@@ -26,6 +26,7 @@ export interface CallRates {
   readonly counted?: CountAccuracy;
   /** The time in ms from which the counts are complete, or null if all of them are. */
   readonly summarisedFrom: number | null;
+  /** Whether some series are missing, because their names are too long or too numerous. */
   readonly more?: boolean;
 }
 
@@ -73,17 +74,17 @@ export function findFirstActiveStep({ series }: CallRates): number | null {
 
 export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
   const { fromMs, stepMs, series } = rates;
-  const steps = series[0]?.calls.length ?? 0;
-  const elapsedMs = Math.max(1_000, Math.min(nowMs - fromMs, steps * stepMs));
+  const stepCount = series[0]?.calls.length ?? 0;
+  const elapsedMs = Math.max(1_000, Math.min(nowMs - fromMs, stepCount * stepMs));
   const end = Math.ceil(elapsedMs / stepMs);
-  const first = findFirstActiveStep(rates);
-  const start = Math.max(0, Math.min(first ?? end, end - minSteps));
+  const firstActiveStep = findFirstActiveStep(rates);
+  const start = Math.max(0, Math.min(firstActiveStep ?? end, end - minSteps));
   const trim = <Value>(values: readonly Value[]): readonly Value[] => values.slice(start, end);
   return {
     ...rates,
     fromMs: fromMs + start * stepMs,
     lengthMs: elapsedMs - start * stepMs,
-    firstMs: first === null ? null : fromMs + first * stepMs,
+    firstMs: firstActiveStep === null ? null : fromMs + firstActiveStep * stepMs,
     series: series.map((entry) => ({
       ...entry,
       calls: trim(entry.calls),
@@ -95,13 +96,13 @@ export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
 }
 
 /** The current step is omitted until this fraction of it has elapsed. */
-const minLastStepShare = 1 / 4;
+const minLastStepFraction = 1 / 4;
 
 /** Converts counts to rates. The last step is divided by its elapsed time, so that it does not look like a drop. */
 export function toRatesPerSecond(counts: readonly number[], { stepMs, lengthMs }: TrimmedRates): number[] {
   const lastMs = lengthMs - (counts.length - 1) * stepMs;
-  const usable = lastMs < minLastStepShare * stepMs && counts.length > 1 ? counts.slice(0, -1) : counts;
-  return usable.map((count, step) => (1_000 * count) / (step === counts.length - 1 ? lastMs : stepMs));
+  const usableCounts = lastMs < minLastStepFraction * stepMs && counts.length > 1 ? counts.slice(0, -1) : counts;
+  return usableCounts.map((count, step) => (1_000 * count) / (step === counts.length - 1 ? lastMs : stepMs));
 }
 
 /** `periodMs` is the time over which the calls arrived. */
@@ -141,20 +142,20 @@ export type SeriesOrder = keyof typeof seriesComparators;
 
 const getErrorRate = ({ total, failed }: SeriesSummary): number => (total === 0 ? 0 : failed / total);
 
-/** Returns `8.3 %`. Never rounds a nonzero share to 0%, or a partial one to 100%. */
-export function formatShare(part: number, total: number): string {
+/** Returns `8.3 %`. Never rounds a nonzero fraction down to 0%, or a fraction below 1 up to 100%. */
+export function formatPercent(part: number, total: number): string {
   const percent = (100 * part) / total;
   if (percent > 0 && percent < 0.1) return '<0.1 %';
   if (part < total && percent > 99.9) return '>99.9 %';
   return `${Number(percent.toFixed(percent < 10 ? 1 : 0))} %`;
 }
 
-/** Below this, counts are shown instead of rates and percentages, which would be misleading. */
+/** Below this number of calls, counts are shown instead of rates and percentages, which would be misleading. */
 export const minCallsForRate = 20;
 
 /** Returns `8.3 %`, or `1 of 3 calls` if there are few calls. */
 export const formatFailures = (failed: number, total: number): string =>
-  total < minCallsForRate ? `${failed} of ${pluralize(total, 'call')}` : formatShare(failed, total);
+  total < minCallsForRate ? `${failed} of ${pluralize(total, 'call')}` : formatPercent(failed, total);
 
 /** Returns `0.02`, `1.40`, `36.2` or `812`. */
 export function formatRate(rate: number): string {

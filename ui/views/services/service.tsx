@@ -34,7 +34,7 @@ import {
   type SeriesSummary,
   summarizeSeries,
   type Series,
-  formatShare,
+  formatPercent,
   mergeSeries,
 } from './rates.ts';
 import { buildServicesLink, buildServiceLink } from './service-link.ts';
@@ -53,9 +53,9 @@ export function ServiceView({ path }: ViewProps) {
   const order = Object.hasOwn(seriesComparators, parameters['sort'] ?? '')
     ? (parameters['sort'] as SeriesOrder)
     : 'calls';
-  const polling = { pollIntervalMs: period.last === null ? 0 : pollIntervalMs };
+  const pollOptions = { pollIntervalMs: period.last === null ? 0 : pollIntervalMs };
   const { value, error, retry } = useRequest(period.key, (signal) => fetchServiceRates(name, period, signal), {
-    ...polling,
+    ...pollOptions,
     isIncomplete: ({ rates: latestRates }) => latestRates.series.length === 0 && period.last !== null,
   });
   // The map and the versions are optional: their errors are not shown, and a later poll may succeed.
@@ -67,7 +67,7 @@ export function ServiceView({ path }: ViewProps) {
         () => getJson('/api/v1/map', { ...period.getParameters(), at: name, hops: 1 }, signal),
         onPartial,
       ),
-    hasMap ? polling : { pollIntervalMs: mapRetryMs },
+    hasMap ? pollOptions : { pollIntervalMs: mapRetryMs },
   );
   useEffect(() => setHasMap(map.value !== null), [map.value]);
   const versions = useRequest(
@@ -78,30 +78,30 @@ export function ServiceView({ path }: ViewProps) {
         { ...period.getParameters(), by: 'version' },
         signal,
       ),
-    polling,
+    pollOptions,
   );
   const cursor = useSignal<ChartCursor | null>(null);
   const body = useRef<HTMLTableElement>(null);
 
   const { rates = null, overall = mergeSeries(name, []), isCalled = false } = value ?? {};
   const { find = '' } = parameters;
-  const { time, rows, overallSummary } = useMemo(() => {
-    const effective = getEffectivePeriod(period, rates?.firstMs ?? null);
+  const { periodLabel, rows, overallSummary } = useMemo(() => {
+    const effectivePeriod = getEffectivePeriod(period, rates?.firstMs ?? null);
     return {
-      time: effective,
-      rows: rates === null ? [] : buildOperationRows(rates, effective.ms, { find, order }),
+      periodLabel: effectivePeriod.label,
+      rows: rates === null ? [] : buildOperationRows(rates, effectivePeriod.lengthMs, { find, order }),
       overallSummary: {
-        ...summarizeSeries(overall, effective.ms),
+        ...summarizeSeries(overall, effectivePeriod.lengthMs),
         name: isCalled ? 'All calls that came in' : 'All calls',
       },
     };
   }, [value, find, order]);
   const isCalling = rates?.series.some((series) => series.kind === 'client' || series.kind === 'producer') === true;
   const selectedRow = findSelectedRow(rows, parameters);
-  const displayed: Series = rows[selectedRow]?.rate ?? overall;
+  const displayedSeries: Series = rows[selectedRow]?.summary ?? overall;
   const scope: CallScope = {
     service: name,
-    operation: selectedRow === -1 ? null : toOperation(displayed),
+    operation: selectedRow === -1 ? null : toOperation(displayedSeries),
     isCalled,
   };
   const select = (row: number): void => {
@@ -109,10 +109,10 @@ export function ServiceView({ path }: ViewProps) {
     replaceParameters(toOperationParameters(rows, next));
     body.current?.querySelectorAll('tbody tr.operation')[next + 1]?.scrollIntoView({ block: 'nearest' });
   };
-  const steps = displayed.calls.length;
+  const stepCount = displayedSeries.calls.length;
   /** Moves the chart cursor, or only its end if `isExtending` is set. */
   const moveCursor = (delta: number, isExtending = false): void => {
-    const to = Math.min(steps - 1, Math.max(0, (cursor.value?.to ?? steps) + delta));
+    const to = Math.min(stepCount - 1, Math.max(0, (cursor.value?.to ?? stepCount) + delta));
     cursor.value = { anchor: isExtending ? (cursor.value?.anchor ?? to) : to, to };
   };
   const { fromMs = 0, stepMs = 1, lengthMs = 1 } = rates ?? {};
@@ -131,7 +131,7 @@ export function ServiceView({ path }: ViewProps) {
   useRowShortcuts(selectedRow + 1, (row) => select(row - 1), {
     earlier: () => moveCursor(-1),
     later: () => moveCursor(1),
-    widen: (press) => moveCursor(press === 'Shift+ArrowLeft' ? -1 : 1, true),
+    widen: (keyChord) => moveCursor(keyChord === 'Shift+ArrowLeft' ? -1 : 1, true),
     ...(rates === null ? {} : { open: () => navigate(tracesHref) }),
     back: () => {
       if (cursor.value !== null) cursor.value = null;
@@ -156,9 +156,9 @@ export function ServiceView({ path }: ViewProps) {
   const marks =
     versions.value === null ? [] : findDeployments(getVersionLifetimes(versions.value), versions.value.stepMs);
   const latestDeployment = marks.at(-1);
-  const failing = versions.value === null ? null : findFailingVersion(versions.value.series);
+  const failingVersion = versions.value === null ? null : findFailingVersion(versions.value.series);
   const isAlreadyReported = reportedChanges.value.some(
-    ({ service, attribute }) => service === name && attribute?.value === failing?.version,
+    ({ service, attribute }) => service === name && attribute?.value === failingVersion?.version,
   );
   const formatMinute = (ms: number): string => formatClock(ms, zone);
   return (
@@ -169,21 +169,21 @@ export function ServiceView({ path }: ViewProps) {
           <b>
             <bdi>{name || 'Without a name'}</bdi>
           </b>
-          {rates === null ? null : ` ${describeService(overallSummary, time.label, isCalled)}`}
+          {rates === null ? null : ` ${describeService(overallSummary, periodLabel, isCalled)}`}
           {latestDeployment === undefined ? null : (
             <>
               {' '}
               At {formatMinute(latestDeployment.atMs)} <bdi>{latestDeployment.text}</bdi>.
             </>
           )}
-          {failing === null || isAlreadyReported ? null : (
+          {failingVersion === null || isAlreadyReported ? null : (
             <>
               {' '}
-              Version <bdi>{failing.version}</bdi> fails most:{' '}
-              <a class="plain" href={buildTracesLink(buildVersionErrorQuery(name, failing.version))}>
-                {formatShare(failing.failed, failing.total)} of its spans
+              Version <bdi>{failingVersion.version}</bdi> fails most:{' '}
+              <a class="plain" href={buildTracesLink(buildVersionErrorQuery(name, failingVersion.version))}>
+                {formatPercent(failingVersion.failed, failingVersion.total)} of its spans
               </a>
-              , and {formatShare(failing.othersFailed, failing.othersTotal)} of the others.
+              , and {formatPercent(failingVersion.othersFailed, failingVersion.othersTotal)} of the others.
             </>
           )}
         </h1>
@@ -195,10 +195,10 @@ export function ServiceView({ path }: ViewProps) {
         <div class="charts" />
       ) : (
         <>
-          <RateCharts series={displayed} rates={rates} marks={marks} cursor={cursor} scope={scope} />
+          <RateCharts series={displayedSeries} rates={rates} marks={marks} cursor={cursor} scope={scope} />
           <p>
             <a class="button" href={tracesHref}>
-              Show the traces of <bdi>{selectedRow === -1 ? name : formatOperation(displayed)}</bdi>
+              Show the traces of <bdi>{selectedRow === -1 ? name : formatOperation(displayedSeries)}</bdi>
               {cursorSteps === null
                 ? ` ${period.label}`
                 : ` from ${formatMinute(fromMs + cursorSteps.from * stepMs)} to ${formatMinute(fromMs + cursorSteps.to * stepMs)}`}
@@ -213,7 +213,7 @@ export function ServiceView({ path }: ViewProps) {
             />
             <tbody>
               <RateRow
-                rate={overallSummary}
+                summary={overallSummary}
                 rates={rates}
                 href={buildServiceLink(name)}
                 failedHref={buildTracesLink(buildCallQuery({ ...scope, operation: null, isFailed: true }))}
@@ -223,19 +223,19 @@ export function ServiceView({ path }: ViewProps) {
                   select(-1);
                 }}
               />
-              {rows.flatMap(({ rate, heading }, row) => [
+              {rows.flatMap(({ summary, heading }, row) => [
                 heading === null ? null : (
                   <tr key={heading} class="heading">
                     <th scope="rowgroup">{heading}</th>
                   </tr>
                 ),
                 <RateRow
-                  key={`${rate.kind} ${formatOperation(rate)}`}
-                  rate={rate}
+                  key={`${summary.kind} ${formatOperation(summary)}`}
+                  summary={summary}
                   rates={rates}
-                  href={buildTracesLink(buildCallQuery({ ...scope, operation: toOperation(rate) }))}
+                  href={buildTracesLink(buildCallQuery({ ...scope, operation: toOperation(summary) }))}
                   failedHref={buildTracesLink(
-                    buildCallQuery({ ...scope, operation: toOperation(rate), isFailed: true }),
+                    buildCallQuery({ ...scope, operation: toOperation(summary), isFailed: true }),
                   )}
                   isCurrent={row === selectedRow}
                   onSelect={(event) => {
@@ -267,7 +267,7 @@ function describeService(
   const verb = isCalled ? 'had' : 'made';
   const calls = total < minCallsForRate ? pluralize(total, 'call') : `${formatRate(perSecond)} calls/s`;
   const failures =
-    failed === 0 ? 'none failed' : `${total < minCallsForRate ? failed : formatShare(failed, total)} failed`;
+    failed === 0 ? 'none failed' : `${total < minCallsForRate ? failed : formatPercent(failed, total)} failed`;
   const latency =
     p50Ns === null || p95Ns === null
       ? ''

@@ -49,7 +49,7 @@ export function ServicesView() {
   const { summaries, periodLabel } = useMemo(() => {
     const time = getEffectivePeriod(period, value?.firstMs ?? null);
     return {
-      summaries: value?.series.map((series) => summarizeSeries(series, time.ms)) ?? [],
+      summaries: value?.series.map((series) => summarizeSeries(series, time.lengthMs)) ?? [],
       periodLabel: time.label,
     };
   }, [value]);
@@ -106,7 +106,7 @@ export function ServicesView() {
             {rows.map((rate, row) => (
               <RateRow
                 key={rate.name}
-                rate={rate}
+                summary={rate}
                 rates={value}
                 href={buildServiceLink(rate.name)}
                 failedHref={buildFailedTracesLink(rate.name)}
@@ -164,8 +164,8 @@ function Headline({
       {slowed === null ? null : (
         <>
           <ServiceName name={slowed.name} /> got slower: {slowed.quantile === 0.5 ? 'half' : '95 %'} of its calls took
-          up to {formatDuration(slowed.beforeNs)}, and in the last {formatDuration(slowed.steps * rates.stepMs * 1e6)}{' '}
-          up to {formatDuration(slowed.recentNs)}.
+          up to {formatDuration(slowed.beforeNs)}, and in the last{' '}
+          {formatDuration(slowed.recentStepCount * rates.stepMs * 1e6)} up to {formatDuration(slowed.recentNs)}.
         </>
       )}
     </>

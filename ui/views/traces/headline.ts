@@ -122,5 +122,5 @@ export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: Time
     return `from ${formatClock(toMs(from), zone)} to ${formatClock(toMs(to) + 1, zone)}`;
   const last = parseLastCondition(q);
   if (last === null && to !== null && /^\d+$/.test(to)) return `in the hour before ${formatClock(toMs(to), zone)}`;
-  return `in the last ${last === null ? 'hour' : (periodPresets[last as keyof typeof periodPresets]?.words ?? last)}`;
+  return `in the last ${last === null ? 'hour' : (periodPresets[last as keyof typeof periodPresets]?.label ?? last)}`;
 }

@@ -5,7 +5,7 @@ import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatCompact, pluralize, formatCount, formatDollars, formatDuration } from '../../format.ts';
 import { buildTracesLink } from '../../shared/period.ts';
 import { ErrorRateLink } from '../services/error-rate-link.tsx';
-import { formatShare } from '../services/rates.ts';
+import { formatPercent } from '../services/rates.ts';
 import { type UsageGrouping, buildUsageQuery, type UsageRow } from './usage-rows.ts';
 
 interface Column {
@@ -36,7 +36,7 @@ const columns: Readonly<Record<ColumnId, Column>> = {
     label: 'Cached',
     title: 'The part of these that the provider had in its cache',
     getSortValue: ({ cached, read }) => cached / Math.max(1, read),
-    renderCell: ({ cached, read }) => (cached === 0 ? null : formatShare(cached, read)),
+    renderCell: ({ cached, read }) => (cached === 0 ? null : formatPercent(cached, read)),
   },
   written: {
     label: 'Written',
