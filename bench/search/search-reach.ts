@@ -92,8 +92,8 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
       const searchedLog: PinnedLog = {
         name: '',
         windows: copied.windows,
-        above: asIndex(0),
-        upTo: copied.last,
+        afterIndex: asIndex(0),
+        lastIndex: copied.last,
         read: (logIndex) => {
           opened += 1;
           return log.read(copied.toSourceIndex(logIndex));

@@ -1,9 +1,9 @@
 /**
- * The data that one read can access: a set of pinned logs, as one client may see them, until a deadline. src/service
- * opens a view once the node is as fresh as the request requires, and releases the logs afterward.
+ * The data that one read can access: a set of pinned logs, restricted to what one client may see, with a deadline.
+ * src/service opens a view once the node meets the requested consistency level, and releases the logs afterward.
  *
  * Tombstones: blocks are read without deleted traces. The index still describes those traces until their blocks are
- * purged, so `windows` is for pruning, and `rollupWindows` rebuilds the affected summaries and rollups.
+ * purged, so `windows` is only for pruning, and `rollupWindows` rebuilds the affected summaries and rollups.
  *
  * Permissions: windows and blocks hold the spans of all clients. Only the functions in scan/ read their contents, and
  * they apply `visibility`.
@@ -47,7 +47,7 @@ export interface ReadView extends ScanPlatform {
   readonly rollupWindows: (time: TimeRangeNs) => Promise<readonly RollupWindow[]>;
   /** Returns the blocks that may hold spans of a trace, in log order. */
   readonly findBlocks: (traceId: Uint8Array) => Promise<BlockAddress[]>;
-  /** Also true for a trace that was deleted after the view was opened. */
+  /** Whether the trace has been deleted, even if that happened after the view was opened. */
   readonly isDeleted: (traceId: string) => boolean;
 }
 
@@ -125,9 +125,9 @@ export interface HourlyRollups {
 export interface PinnedLog {
   readonly name: string;
   readonly windows: readonly SearchableWindow[];
-  /** The view covers the entries in (above, upTo]. */
-  readonly above: LogIndex;
-  readonly upTo: LogIndex;
+  /** The view covers the entries in (afterIndex, lastIndex]. */
+  readonly afterIndex: LogIndex;
+  readonly lastIndex: LogIndex;
   /** Reads an entry without its deleted traces. Resolves with null if it has expired. */
   readonly read: (index: LogIndex) => Promise<Entry | null>;
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
@@ -168,10 +168,10 @@ export function createReadView(options: ReadViewOptions): ReadView {
     async findBlocks(traceId) {
       const fingerprint = computeFingerprint(traceId);
       const blocks: BlockAddress[] = [];
-      for (const { name, read, lookup, above, upTo } of logs) {
+      for (const { name, read, lookup, afterIndex, lastIndex } of logs) {
         const source = { log: name, read };
         for (const index of await lookup(fingerprint))
-          if (index > above && index <= upTo) blocks.push({ source, index });
+          if (index > afterIndex && index <= lastIndex) blocks.push({ source, index });
       }
       return blocks;
     },
@@ -180,7 +180,8 @@ export function createReadView(options: ReadViewOptions): ReadView {
 
 type EntryRange = Pick<ViewWindow, 'first' | 'last'>;
 
-const isCovered = ({ first, last }: EntryRange, { above, upTo }: PinnedLog): boolean => first <= upTo && last > above;
+const isCovered = ({ first, last }: EntryRange, { afterIndex, lastIndex }: PinnedLog): boolean =>
+  first <= lastIndex && last > afterIndex;
 
 const includesAny = ({ first, last }: EntryRange, blocks: readonly LogIndex[]): boolean =>
   blocks.some((block) => block >= first && block <= last);
@@ -195,20 +196,20 @@ class PruningWindow implements ScanWindow {
   readonly times: SpanTimes;
   readonly resentSpans: readonly ResentSpans[];
   readonly boundNs: bigint;
-  readonly #pinned: PinnedLog;
+  readonly #pinnedLog: PinnedLog;
   readonly #window: SearchableWindow;
   readonly #limiter: Limiter;
 
   constructor(log: PinnedLog, window: SearchableWindow, boundNs: bigint, limiter: Limiter) {
     this.log = log.name;
     this.read = log.read;
-    this.first = asIndex(Math.max(window.first, log.above + 1));
-    this.last = asIndex(Math.min(window.last, log.upTo));
+    this.first = asIndex(Math.max(window.first, log.afterIndex + 1));
+    this.last = asIndex(Math.min(window.last, log.lastIndex));
     this.bytes = window.stats.bytes;
     this.times = window.times;
     this.resentSpans = window.resentSpans;
     this.boundNs = boundNs;
-    this.#pinned = log;
+    this.#pinnedLog = log;
     this.#window = window;
     this.#limiter = limiter;
   }
@@ -222,48 +223,49 @@ class PruningWindow implements ScanWindow {
   }
 
   async hasDeletedSpans(): Promise<boolean> {
-    return includesAny(this.#window, (await this.#pinned.unpurged?.()) ?? []);
+    return includesAny(this.#window, (await this.#pinnedLog.unpurged?.()) ?? []);
   }
 }
 
 async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
   const { clock, deadlineMs, limiter = unlimited, rebuiltWindows = new RebuiltWindowCache(options) } = options;
-  const unpurged = (await log.unpurged?.()) ?? [];
+  const unpurgedBlocks = (await log.unpurged?.()) ?? [];
   // After the deadline the client has already received an error, so further reads would only waste work.
-  const beforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {
+  const readBeforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {
     if (clock.monotonicMs() < deadlineMs) return read();
     throw new QuorateError('unavailable', 'this node could not count so many spans in time: ask for a shorter time');
   };
-  const hours = new Map<object, HourlyRollups | null>();
+  const hourlyRollupsByRef = new Map<object, HourlyRollups | null>();
   // Hourly rollups that include deleted traces are unusable for all windows of the hour.
-  if (unpurged.length > 0)
+  if (unpurgedBlocks.length > 0)
     for (const window of log.windows)
-      if (window.hour !== null && includesAny(window, unpurged)) hours.set(window.hour.ref, null);
+      if (window.hour !== null && includesAny(window, unpurgedBlocks)) hourlyRollupsByRef.set(window.hour.ref, null);
   const findHour = ({ hour }: SearchableWindow): HourlyRollups | null => {
     if (hour === null) return null;
-    if (!hours.has(hour.ref)) hours.set(hour.ref, { readRollups: () => beforeDeadline(() => hour.rollups(limiter)) });
-    return hours.get(hour.ref) ?? null;
+    if (!hourlyRollupsByRef.has(hour.ref))
+      hourlyRollupsByRef.set(hour.ref, { readRollups: () => readBeforeDeadline(() => hour.rollups(limiter)) });
+    return hourlyRollupsByRef.get(hour.ref) ?? null;
   };
   // Windows are selected by span time, not by entry time: a late span can be in any later window.
   return log.windows
     .filter(({ times }) => getStartUpperBound(times, time) !== null)
-    .filter(({ last }) => last > log.above)
-    .map((stored) => {
+    .filter(({ last }) => last > log.afterIndex)
+    .map((indexWindow) => {
       const window: RollupWindow = {
         log: log.name,
         read: log.read,
-        first: asIndex(Math.max(stored.first, log.above + 1)),
-        last: stored.last,
-        bytes: stored.stats.bytes,
-        timeMs: stored.stats.timeMs,
-        times: stored.times,
-        resentSpans: stored.resentSpans,
-        hour: findHour(stored),
-        readRollups: () => beforeDeadline(() => stored.rollups(limiter)),
-        summary: () => beforeDeadline(() => stored.summary(limiter)),
-        filterShard: (shard) => stored.filterShard(shard, limiter),
+        first: asIndex(Math.max(indexWindow.first, log.afterIndex + 1)),
+        last: indexWindow.last,
+        bytes: indexWindow.stats.bytes,
+        timeMs: indexWindow.stats.timeMs,
+        times: indexWindow.times,
+        resentSpans: indexWindow.resentSpans,
+        hour: findHour(indexWindow),
+        readRollups: () => readBeforeDeadline(() => indexWindow.rollups(limiter)),
+        summary: () => readBeforeDeadline(() => indexWindow.summary(limiter)),
+        filterShard: (shard) => indexWindow.filterShard(shard, limiter),
       };
-      return includesAny(window, unpurged) ? rebuiltWindows.replace(window) : window;
+      return includesAny(window, unpurgedBlocks) ? rebuiltWindows.replace(window) : window;
     })
     .toReversed();
 }
@@ -273,7 +275,7 @@ interface RebuiltWindow {
   readonly rollups: WindowRollups;
 }
 
-/** A window has about 8,000 traces. */
+/** Each window holds about 8,000 traces. */
 const maxCachedWindows = 64;
 
 /**

@@ -51,7 +51,7 @@ export class ReadResources {
     });
     this.throttle = new QueryThrottle({
       ...platform,
-      otherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
+      countOtherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
     });
     this.caches = filteredLog.memoizeUntilDeletion(() => ({
       calleeResolver: new CalleeResolver(clock),
@@ -73,7 +73,7 @@ export interface ViewRequest {
 export interface OpenView {
   readonly view: ReadView;
   /** The entries of the Raft log that the view covers. */
-  readonly covered: Pick<PinnedLog, 'above' | 'upTo'>;
+  readonly covered: Pick<PinnedLog, 'afterIndex' | 'lastIndex'>;
   readonly limiter: Limiter;
   readonly release: () => void;
 }
@@ -128,8 +128,8 @@ export class ReadViews {
       // List these before pinning. Otherwise a purge in between would make a stale window appear to be purged.
       const unpurged = isAggregation ? await listUnpurged(context.group) : null;
       const { local, raftLog } = pinLogs(nodeContext, context, { limiter, unpurged, releases });
-      if (upTo !== undefined && upTo > raftLog.upTo) throw createNodeBehindError();
-      const covered = { ...raftLog, upTo: upTo ?? raftLog.upTo };
+      if (upTo !== undefined && upTo > raftLog.lastIndex) throw createNodeBehindError();
+      const covered = { ...raftLog, lastIndex: upTo ?? raftLog.lastIndex };
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
@@ -192,8 +192,8 @@ function pinRaftLog(
   return {
     name: '',
     windows: group.index.searchableAbove(pin.base),
-    above: pin.base,
-    upTo: group.index.applied,
+    afterIndex: pin.base,
+    lastIndex: group.index.applied,
     read: async (index) => {
       try {
         return await filteredLog.read(index, deadlineMs, limiter);
@@ -231,8 +231,8 @@ function pinLocalLog(
     {
       name: origin,
       windows,
-      above: replicatedTo,
-      upTo: localLog.end.index,
+      afterIndex: replicatedTo,
+      lastIndex: localLog.end.index,
       // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.
       read: async (index) => {
         const entry = await limiter(() => localLog.read(index));

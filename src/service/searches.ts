@@ -259,7 +259,7 @@ export class Searches {
     });
     try {
       const { deadlineMs } = context;
-      const { upTo } = covered;
+      const { lastIndex } = covered;
       const time = after?.time ?? request.time;
       const startMs = view.clock.monotonicMs();
       const files = request.archive === undefined ? [] : await this.#listExpiredFiles();
@@ -269,7 +269,7 @@ export class Searches {
         {
           ...view,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
-          ...this.#createArchiveSource(request, files, archiveState, upTo),
+          ...this.#createArchiveSource(request, files, archiveState, lastIndex),
           emptyPageDeadlineMs:
             request.archive === undefined ? Math.min(startMs + limits.searchStreamMs, deadlineMs) : deadlineMs,
         },
@@ -279,10 +279,10 @@ export class Searches {
       if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
       const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
       const hasTrimmed =
-        covered.above > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
+        covered.afterIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
       return {
         ...end,
-        next: next === null ? null : encodePageToken(request.query, { upTo, time, position: next }),
+        next: next === null ? null : encodePageToken(request.query, { upTo: lastIndex, time, position: next }),
         hasExpired: next === null && hasTrimmed,
         ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };

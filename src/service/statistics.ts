@@ -41,14 +41,14 @@ export class Statistics {
     grouping: Grouping,
   ): Promise<AggregationResult<CallRatesResult>> {
     return this.#read(consistency, async (view) => {
-      const { series, hasMore, counted, uncounted } = await countCalls(view, steps, grouping);
+      const { series, hasMore, counted, uncountedWindows } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
       return {
         fromMs,
         stepMs,
         series,
         counted,
-        summarisedFrom: computeCompleteFromMs(uncounted),
+        summarisedFrom: computeCompleteFromMs(uncountedWindows),
         ...toMoreFlag(hasMore),
       };
     });
@@ -65,13 +65,13 @@ export class Statistics {
   > {
     return this.#read(consistency, async (view) => {
       // Only names are needed, so the range can be rounded to whole minutes.
-      const { series, hasMore, uncounted } = await countCalls(
+      const { series, hasMore, uncountedWindows } = await countCalls(
         view,
         createSingleStep(time.fromMs, time.toMs),
         byOperation(service),
       );
       const operations = series.map(({ name, kind }) => ({ name, kind }));
-      return { operations, summarisedFrom: computeCompleteFromMs(uncounted), ...toMoreFlag(hasMore) };
+      return { operations, summarisedFrom: computeCompleteFromMs(uncountedWindows), ...toMoreFlag(hasMore) };
     });
   }
 
@@ -147,8 +147,8 @@ export class Statistics {
     query: TraceCondition,
     onProgress?: (partial: HistogramResult) => void,
   ): Promise<AggregationResult<HistogramResult>> {
-    const toResponse = ({ sample, uncounted, ...counts }: SpanHistogram): HistogramResult => {
-      const completeMs = computeCompleteFromMs(uncounted);
+    const toResponse = ({ sample, uncountedWindows, ...counts }: SpanHistogram): HistogramResult => {
+      const completeMs = computeCompleteFromMs(uncountedWindows);
       const searchedTo = completeMs === null ? null : `${completeMs}000000`;
       return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
@@ -165,7 +165,7 @@ export class Statistics {
     query: TraceCondition,
   ): Promise<AggregationResult<SpanGroupsResult>> {
     return this.#read(consistency, async (view) => {
-      const { counted, uncounted, groups, others, without, hasMore } = await groupSpans(
+      const { counted, uncountedWindows, groups, others, without, hasMore } = await groupSpans(
         this.#throttle(view),
         query,
         request,
@@ -175,7 +175,7 @@ export class Statistics {
         others,
         without,
         counted,
-        summarisedFrom: computeCompleteFromMs(uncounted),
+        summarisedFrom: computeCompleteFromMs(uncountedWindows),
         ...toMoreFlag(hasMore),
       };
     });

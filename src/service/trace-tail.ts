@@ -64,10 +64,10 @@ export class TraceTail {
       const workDeadlineMs = clock.monotonicMs() + limits.tailWorkMs;
       const ids = new Set<string>();
       let lastIndex = after;
-      while (lastIndex < covered.upTo && clock.monotonicMs() < workDeadlineMs) {
+      while (lastIndex < covered.lastIndex && clock.monotonicMs() < workDeadlineMs) {
         const first = asIndex(lastIndex + 1);
         const entries = await limiter(() =>
-          nodeContext.filteredLog.readRange(first, covered.upTo, limits.appendBytesMax, deadlineMs),
+          nodeContext.filteredLog.readRange(first, covered.lastIndex, limits.appendBytesMax, deadlineMs),
         );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')
@@ -82,8 +82,8 @@ export class TraceTail {
       return {
         traces,
         skipped: Math.round(unsampledCount * (traces.length / Math.max(1, sampledIds.length))),
-        isTruncated: lastIndex < covered.upTo,
-        upTo: covered.upTo,
+        isTruncated: lastIndex < covered.lastIndex,
+        upTo: covered.lastIndex,
       };
     } finally {
       release();

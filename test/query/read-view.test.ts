@@ -29,8 +29,8 @@ test('counts each span once while a window of an hour with hourly rollups awaits
     const pinned: PinnedLog = {
       name: '',
       windows,
-      above: base,
-      upTo: indexer.applied,
+      afterIndex: base,
+      lastIndex: indexer.applied,
       read: (index) => log.read(index),
       lookup: async () => [],
       unpurged: async () => unpurged,

@@ -47,7 +47,7 @@ class RecordingCluster {
     const addRollup = (seriesLabels: RollupLabels | null, { minute, longestUs, buckets, counts }: Rollup): boolean =>
       rows.push({ minute, longestUs, buckets, counts, series: labels.push(seriesLabels) - 1 }) > 0;
     const aggregator = {
-      spans: 0,
+      spanCount: 0,
       addRollup,
       addUnlabeled: (row: Rollup) => addRollup(null, row),
       result: () => null,

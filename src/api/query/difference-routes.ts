@@ -53,7 +53,7 @@ export async function findDifferences(
   const { traces, lastMs } = query.q;
   const time = resolveRange(query, nowMs, lastMs);
   const { slow: isSlow, failed: isFailed } = query;
-  const durationCondition = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
+  const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   const slowCondition = isSlow ? await buildSlowCondition(statistics, traces, time, consistency) : null;
   const selection = conjoin(
     [durationCondition, slowCondition, isFailed ? failedCondition : null].filter((condition) => condition !== null),

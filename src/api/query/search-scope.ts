@@ -18,7 +18,7 @@ export function resolveSearchScope(
   { q, over = null, upTo = null, to, from }: SearchParameters,
   nowMs: number,
 ): Pick<SearchRequest, 'query' | 'time'> {
-  const duration = buildDurationCondition({ overNs: over, upToNs: upTo });
+  const duration = buildDurationCondition({ exclusiveMinNs: over, inclusiveMaxNs: upTo });
   const query = duration === null ? q : { ...q, traces: narrowQuery(q.traces, duration) };
   // There is no default upper bound, so that spans from a clock that is ahead are found too.
   const range = resolveRange({ from: from ?? 0n, to: to ?? latestNs }, nowMs, query.lastMs);

@@ -45,7 +45,7 @@ export async function findGroups(
 ): Promise<AggregationResult<GroupsResponse>> {
   const key = parseGroupKey(query.by);
   const parsedQuery = query.q;
-  const durationCondition = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
+  const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   const traces = durationCondition === null ? parsedQuery.traces : narrowQuery(parsedQuery.traces, durationCondition);
   const steps = resolveSteps(query, resolveRange(query, nowMs, parsedQuery.lastMs));
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };

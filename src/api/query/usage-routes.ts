@@ -30,7 +30,7 @@ export async function usageRoutes(
       steps,
       by,
       estimateCost: prices.computeCost.bind(prices),
-      defersTotals: query.deferTotals,
+      shouldDeferTotals: query.deferTotals,
     };
     const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.usage(
       request,

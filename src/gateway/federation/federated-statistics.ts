@@ -144,8 +144,8 @@ export function createFederatedStatistics(
       );
       // Spans can arrive long after they started, in which case the sample covers different traces than the cells
       // counted.
-      if (isComplete && 2 * map.spans >= countSpans(responses))
-        return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs };
+      if (isComplete && 2 * map.spanCount >= countSpans(responses))
+        return { ...map.result(), sample: { spans: map.spanCount, of: map.spanCount }, firstMs };
     }
     const steps = createDefaultSteps(time);
     const rates = await fetchForSteps<CallRatesResult>(cells, '/api/v1/services', steps);

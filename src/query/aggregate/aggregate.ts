@@ -5,8 +5,8 @@
  * - A full scan, if the candidate blocks have at most `countedSpansMax` spans.
  * - A sample otherwise.
  *
- * A span counts in the minute of its start (rule S5), so a chart has as many spans as the search below it. Scans drop
- * resent spans. Rollups cannot, so `counted` then gives bounds.
+ * A span counts in the minute of its start (rule S5 in docs/protocol.md), so a chart and a search of the same range
+ * cover the same spans. Scans drop resent spans. Rollups cannot, so `counted` then gives lower and upper bounds.
  */
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -35,12 +35,12 @@ import { ScannedRollups } from './scanned-rollups.ts';
 /** Accumulates one kind of result. It receives only spans that the client may see. */
 export interface Aggregator<Result> {
   /** The number of spans added so far. */
-  readonly spans: number;
+  readonly spanCount: number;
   /** Whether the result omits details. If a result from rollups does, it is replaced by a full scan where possible. */
   hasMore?: boolean;
   /**
-   * Defined by an aggregator that selects spans by their labels alone. It then receives all rollups, and the condition
-   * only narrows scans. Returns whether spans with these labels count.
+   * Implemented by an aggregator that selects spans by their labels alone. Such an aggregator receives all rollups, and
+   * the request's condition only narrows scans. Returns whether spans with these labels count.
    */
   selects?(labels: RollupLabels | null): boolean;
   /** Returns a job that runs before the rows of each batch are added. `row.series` indexes the labels of that batch. */
@@ -63,11 +63,12 @@ export interface AggregateRequest extends SpanSelection {
 }
 
 export type Aggregated<Result> = Result & {
+  /** Whether the counts are exact, bounded or estimated. */
   readonly counted: CountAccuracy;
   /** Null unless the result is estimated from a sample. */
   readonly sample: Sample | null;
-  /** The result lacks spans with these start times. See `computeCompleteFromMs`. */
-  readonly uncounted: readonly Pick<ViewWindow, 'times'>[];
+  /** The time ranges whose spans are missing from the result. See `computeCompleteFromMs`. */
+  readonly uncountedWindows: readonly Pick<ViewWindow, 'times'>[];
 };
 
 /**
@@ -82,20 +83,20 @@ export async function aggregate<Result extends object>(
 ): Promise<Aggregated<Result>> {
   const windows = await view.rollupWindows(request.time);
   const aggregator = createAggregator();
-  const uncounted = request.needsSpans === true ? null : await addRollups(view, windows, request, aggregator);
+  const uncountedWindows = request.needsSpans === true ? null : await addRollups(view, windows, request, aggregator);
   let fromRollups: Aggregated<Result> | null = null;
-  if (uncounted !== null) {
-    const counted = toCountBounds(aggregator.spans, await countResentInRollups(view, windows, request, aggregator));
-    fromRollups = { ...aggregator.result(1), counted, sample: null, uncounted };
+  if (uncountedWindows !== null) {
+    const counted = toCountBounds(aggregator.spanCount, await countResentInRollups(view, windows, request, aggregator));
+    fromRollups = { ...aggregator.result(1), counted, sample: null, uncountedWindows };
     if (aggregator.hasMore !== true || aggregator.addSpan === undefined) return fromRollups;
   }
   const scan = new SpanScan(view, request.condition, request.time);
-  const { blocks, spans } = await scan.plan(windows);
-  const isSmall = spans <= limits.countedSpansMax;
+  const { blocks, estimatedSpanCount } = await scan.plan(windows);
+  const canScanAll = estimatedSpanCount <= limits.countedSpansMax;
   // Rollups that lack some names are still more accurate than a sample.
-  if (!isSmall) return fromRollups ?? scanSample(view, scan, blocks, spans, createAggregator());
-  const scanned = await scanAll(view, scan, blocks, createAggregator(), onProgress);
-  return scanned.counted === 'all' ? scanned : (fromRollups ?? scanned);
+  if (!canScanAll) return fromRollups ?? scanSample(view, scan, blocks, estimatedSpanCount, createAggregator());
+  const fromScan = await scanAll(view, scan, blocks, createAggregator(), onProgress);
+  return fromScan.counted === 'all' ? fromScan : (fromRollups ?? fromScan);
 }
 
 const rowsPerYield = 128;
@@ -111,63 +112,65 @@ export async function addRollups(
   aggregator: Aggregator<unknown>,
 ): Promise<readonly RollupWindow[] | null> {
   const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
-  const minutes = new MinuteCoverage(time);
+  const coverage = new MinuteCoverage(time);
   const windowsAtEdges = new Set<RollupWindow>();
   const sourcesWithUnlabeled = new Set<object>();
-  let isDecided = true;
+  let areRollupsSufficient = true;
   /** `window` is null for rollups that were built from scanned spans, all of which count. */
   const addBatch = function* (rollups: Rollups, window: RollupWindow | null): Generator<void, boolean, void> {
-    const isCounted = (minute: number): boolean => window === null || minutes.isWhole(minute);
+    const isCounted = (minute: number): boolean => window === null || coverage.isWhole(minute);
     const { labels, rows } = rollups;
     const filter = pruner && new RollupFilter(pruner, rollups);
     yield* aggregator.beginRollups?.({ labels, rows }, isCounted) ?? [];
-    let visited = 0;
+    let visitedRows = 0;
     for (const row of rows) {
-      visited += 1;
-      if (visited % rowsPerYield === 0) yield;
-      const isWhole = isCounted(row.minute);
-      if (!isWhole && !minutes.isEdge(row.minute)) continue;
+      visitedRows += 1;
+      if (visitedRows % rowsPerYield === 0) yield;
+      const isWholeMinute = isCounted(row.minute);
+      if (!isWholeMinute && !coverage.isEdge(row.minute)) continue;
       const match = filter?.match(row);
       if (match === null) continue;
       const series = labels[row.series] ?? null;
-      if (window !== null && !isWhole) windowsAtEdges.add(window);
+      if (window !== null && !isWholeMinute) windowsAtEdges.add(window);
       else if (series !== null)
-        isDecided = match?.isDecided !== false && aggregator.addRollup(series, match?.row ?? row) !== false;
+        areRollupsSufficient = match?.isDecided !== false && aggregator.addRollup(series, match?.row ?? row) !== false;
       else if (aggregator.addUnlabeled === undefined) sourcesWithUnlabeled.add(getRollupSource(window as RollupWindow));
-      else if (view.visibility.allowsLabels(null)) isDecided = aggregator.addUnlabeled(row) !== false;
-      if (!isDecided) return false;
+      else if (view.visibility.allowsLabels(null)) areRollupsSufficient = aggregator.addUnlabeled(row) !== false;
+      if (!areRollupsSufficient) return false;
     }
     return true;
   };
   const addSpans = async (scan: SpanScan, blocks: readonly CandidateBlock[]): Promise<void> => {
-    const scanned = aggregator.addSpan === undefined ? new ScannedRollups(Infinity) : null;
-    await scan.visit(blocks, (...span) => (scanned === null ? aggregator.addSpan?.(...span) : scanned.add(...span)));
-    if (scanned !== null) await view.executor.run(addBatch(scanned, null));
+    const scannedRollups = aggregator.addSpan === undefined ? new ScannedRollups(Infinity) : null;
+    await scan.visit(blocks, (...span) =>
+      scannedRollups === null ? aggregator.addSpan?.(...span) : scannedRollups.add(...span),
+    );
+    if (scannedRollups !== null) await view.executor.run(addBatch(scannedRollups, null));
   };
 
-  const uncounted = await visitRollups(
+  const uncountedWindows = await visitRollups(
     view,
     windows,
     steps === undefined ? null : WholeHours.forSteps(steps),
     addBatch,
   );
-  if (!isDecided) return null;
+  if (!areRollupsSufficient) return null;
   if (sourcesWithUnlabeled.size > 0) {
-    const scan = new SpanScan(view, { kind: 'and', of: [condition, longServiceCondition] }, minutes.whole);
-    const { blocks, spans } = await scan.plan(
+    const scan = new SpanScan(view, { kind: 'and', of: [condition, longServiceCondition] }, coverage.wholeRange);
+    const { blocks, estimatedSpanCount } = await scan.plan(
       windows.filter((window) => sourcesWithUnlabeled.has(getRollupSource(window))),
     );
-    if (spans <= limits.countedSpansMax) await addSpans(scan, blocks);
+    if (estimatedSpanCount <= limits.countedSpansMax) await addSpans(scan, blocks);
     else if (aggregator.addSpan === undefined) aggregator.hasMore = true;
     else return null;
   }
-  for (const edge of minutes.edges) {
+  for (const edge of coverage.edges) {
     const scan = new SpanScan(view, condition, edge);
     const blocks: CandidateBlock[] = [];
     for (const window of windowsAtEdges) blocks.push(...(await scan.findCandidates(window)));
     await addSpans(scan, blocks);
   }
-  return uncounted;
+  return uncountedWindows;
 }
 
 function countResentInRollups(
@@ -177,19 +180,19 @@ function countResentInRollups(
   aggregator: Aggregator<unknown>,
 ): Promise<number> {
   const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
-  const minutes = new MinuteCoverage(time);
+  const coverage = new MinuteCoverage(time);
   const countMatches = function* (rollups: Rollups): Generator<void, number, void> {
     const filter = pruner && new RollupFilter(pruner, rollups);
-    let spans = 0;
+    let spanCount = 0;
     for (const row of rollups.rows) {
-      if (!minutes.isWhole(row.minute) && !minutes.isEdge(row.minute)) continue;
+      if (!coverage.isWhole(row.minute) && !coverage.isEdge(row.minute)) continue;
       const labels = rollups.labels[row.series] ?? null;
-      if (filter !== null) spans += sumCounts(filter.match(row)?.row.counts ?? []);
+      if (filter !== null) spanCount += sumCounts(filter.match(row)?.row.counts ?? []);
       else if (view.visibility.allowsLabels(labels) && aggregator.selects?.(labels) === true)
-        spans += sumCounts(row.counts);
+        spanCount += sumCounts(row.counts);
       yield;
     }
-    return spans;
+    return spanCount;
   };
   const summarizer = new Summarizer();
   return countResent(windows, async (source, index) => {
@@ -199,9 +202,9 @@ function countResentInRollups(
 }
 
 const createDeduplicatingVisitor =
-  (seen: SpanDeduplicator, aggregator: Aggregator<unknown>): SpanVisitor =>
+  (deduplicator: SpanDeduplicator, aggregator: Aggregator<unknown>): SpanVisitor =>
   (scope, bytes, fields) => {
-    if (seen.isNew(scope, bytes, fields)) aggregator.addSpan?.(scope, bytes, fields);
+    if (deduplicator.isNew(scope, bytes, fields)) aggregator.addSpan?.(scope, bytes, fields);
   };
 
 /** Scans the newest blocks first, so that the newest steps are complete if the scan times out. */
@@ -213,29 +216,32 @@ async function scanAll<Result extends object>(
   onProgress?: (partial: Aggregated<Result>) => void,
 ): Promise<Aggregated<Result>> {
   const blocks = candidates.toSorted((a, b) => Number(b.boundNs - a.boundNs));
-  const seen = new SpanDeduplicator(limits.countedSpansToldApart);
+  const deduplicator = new SpanDeduplicator(limits.countedSpansToldApart);
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
   let nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
-  let scanned = 0;
-  const snapshot = (): Aggregated<Result> => {
-    const next = blocks[scanned];
-    const uncounted =
+  let scannedBlockCount = 0;
+  const buildPartialResult = (): Aggregated<Result> => {
+    const next = blocks[scannedBlockCount];
+    const uncountedWindows =
       next === undefined
         ? []
         : [{ times: { near: { min: 0, max: Number(next.boundNs / nsPerMs) }, far: emptyTimeRange } }];
-    return { ...aggregator.result(1), counted: 'all', sample: null, uncounted };
+    return { ...aggregator.result(1), counted: 'all', sample: null, uncountedWindows };
   };
-  while (scanned < blocks.length && (scanned === 0 || clock.monotonicMs() < deadlineMs)) {
-    await scan.visit(blocks.slice(scanned, scanned + scanConcurrency), createDeduplicatingVisitor(seen, aggregator));
-    scanned = Math.min(scanned + scanConcurrency, blocks.length);
-    if (scanned === blocks.length || clock.monotonicMs() < nextProgressMs) continue;
-    onProgress?.(snapshot());
+  while (scannedBlockCount < blocks.length && (scannedBlockCount === 0 || clock.monotonicMs() < deadlineMs)) {
+    await scan.visit(
+      blocks.slice(scannedBlockCount, scannedBlockCount + scanConcurrency),
+      createDeduplicatingVisitor(deduplicator, aggregator),
+    );
+    scannedBlockCount = Math.min(scannedBlockCount + scanConcurrency, blocks.length);
+    if (scannedBlockCount === blocks.length || clock.monotonicMs() < nextProgressMs) continue;
+    onProgress?.(buildPartialResult());
     nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
   }
-  // `seen` has dropped the resent spans, unless it overflowed or their first copy is in another cell.
-  const mayCountTwice = ({ block, original }: ResentSpans): boolean => seen.isFull || block === original;
-  const resent = await countResentByScan(scan, blocks.slice(0, scanned), { filter: mayCountTwice });
-  return { ...snapshot(), counted: toCountBounds(aggregator.spans, resent) };
+  // The deduplicator has dropped the resent spans, unless it overflowed or their first copy is in another cell.
+  const mayCountTwice = ({ block, original }: ResentSpans): boolean => deduplicator.isFull || block === original;
+  const resentCount = await countResentByScan(scan, blocks.slice(0, scannedBlockCount), { filter: mayCountTwice });
+  return { ...buildPartialResult(), counted: toCountBounds(aggregator.spanCount, resentCount) };
 }
 
 /** Always finishes the first round. After a timeout, the estimate is that of the last complete round. */
@@ -243,19 +249,19 @@ async function scanSample<Result extends object>(
   { clock }: ReadView,
   scan: SpanScan,
   blocks: readonly CandidateBlock[],
-  spans: number,
+  estimatedSpanCount: number,
   aggregator: Aggregator<Result>,
 ): Promise<Aggregated<Result>> {
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
   const visit = createDeduplicatingVisitor(new SpanDeduplicator(limits.countedSpansToldApart), aggregator);
-  let share = 0;
+  let sampledFraction = 0;
   let estimate = aggregator.result(1);
-  const isPastDeadline = (): boolean => share > 0 && clock.monotonicMs() >= deadlineMs;
-  for (const round of planSample(blocks, spans)) {
+  const isPastDeadline = (): boolean => sampledFraction > 0 && clock.monotonicMs() >= deadlineMs;
+  for (const round of planSample(blocks, estimatedSpanCount)) {
     if (!(await scan.visit(round.blocks, visit, isPastDeadline))) break;
-    ({ share } = round);
-    estimate = aggregator.result(1 / share);
+    ({ sampledFraction } = round);
+    estimate = aggregator.result(1 / sampledFraction);
   }
-  const sample = { blocks: Math.round(share * blocks.length), of: blocks.length };
-  return { ...estimate, counted: { share }, sample, uncounted: [] };
+  const sample = { blocks: Math.round(sampledFraction * blocks.length), of: blocks.length };
+  return { ...estimate, counted: { share: sampledFraction }, sample, uncountedWindows: [] };
 }

@@ -17,7 +17,7 @@ import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import {
   compareStrings,
   mergeByKey,
-  mergeMore,
+  mergeMoreFlags,
   mergeSamples,
   mergeSummarisedFrom,
   toMoreFlag,
@@ -38,10 +38,13 @@ export interface ValueCount {
   readonly lastMs: number;
 }
 
-/** The values that a resource and scope give to all of their spans, and the number of those spans. */
+/**
+ * The values of the attribute on a resource and scope, which apply to all of their spans, and the number of those
+ * spans.
+ */
 interface ScopeValues {
   readonly values: ReadonlySet<string>;
-  spans: number;
+  spanCount: number;
 }
 
 const noValues: readonly string[] = [];
@@ -85,7 +88,7 @@ export function mergeAttributeValues(results: readonly AttributeValueList[], lim
   return {
     values: values.slice(0, limit),
     sample: mergeSamples(results),
-    ...mergeMore(results, values.length > limit),
+    ...mergeMoreFlags(results, values.length > limit),
   };
 }
 
@@ -107,15 +110,16 @@ class AttributeValueCounter {
   *add(blockSpans: BlockSpans, timeMs: number): Generator<void, void, void> {
     const scopes = new Map<Scope, ScopeValues>();
     const visit = ({ bytes, fields, scope }: StoredSpan): void => {
-      let shared = scopes.get(scope);
-      if (shared === undefined) scopes.set(scope, (shared = this.#readScopeValues(scope)));
-      shared.spans += 1;
+      let scopeValues = scopes.get(scope);
+      if (scopeValues === undefined) scopes.set(scope, (scopeValues = this.#readScopeValues(scope)));
+      scopeValues.spanCount += 1;
       const spanValues = this.#readValues(bytes, fields.attributes);
       for (const value of spanValues.length < 2 ? spanValues : new Set(spanValues))
-        if (!shared.values.has(value)) this.#count(value, 1, timeMs);
+        if (!scopeValues.values.has(value)) this.#addValue(value, 1, timeMs);
     };
     yield* blockSpans(visit);
-    for (const { values, spans } of scopes.values()) for (const value of values) this.#count(value, spans, timeMs);
+    for (const { values, spanCount } of scopes.values())
+      for (const value of values) this.#addValue(value, spanCount, timeMs);
   }
 
   #readScopeValues({ resourceBytes, scopeBytes }: Scope): ScopeValues {
@@ -123,23 +127,23 @@ class AttributeValueCounter {
       ...this.#readValues(resourceBytes, getResourceAttributes(resourceBytes)),
       ...this.#readValues(scopeBytes, getScopeAttributes(scopeBytes)),
     ]);
-    return { values, spans: 0 };
+    return { values, spanCount: 0 };
   }
 
   #readValues(bytes: Uint8Array, { length, start, end }: AttributeRanges): readonly string[] {
     let values: string[] | null = null;
     const key = this.#key;
     for (let index = 0; index < length; index += 1) {
-      const [from, to] = [start[index] as number, end[index] as number];
+      const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
       // The key length alone rules out nearly all other attributes.
-      if (bytes[from] === keyTag && bytes[from + 1] !== key.length && key.length < 0x80) continue;
-      const type = getCanonicalType(bytes, from, to);
+      if (bytes[attributeStart] === keyTag && bytes[attributeStart + 1] !== key.length && key.length < 0x80) continue;
+      const type = getCanonicalType(bytes, attributeStart, attributeEnd);
       if (type !== 0) {
-        if (bytes[from + 1] === key.length && hasBytesAt(key, bytes, from + 2))
-          (values ??= []).push(formatCanonicalValue(type, bytes.subarray(from, to)));
+        if (bytes[attributeStart + 1] === key.length && hasBytesAt(key, bytes, attributeStart + 2))
+          (values ??= []).push(formatCanonicalValue(type, bytes.subarray(attributeStart, attributeEnd)));
         continue;
       }
-      const { key: decodedKey, messages, types } = canonicalizeAttribute(bytes, from, to);
+      const { key: decodedKey, messages, types } = canonicalizeAttribute(bytes, attributeStart, attributeEnd);
       if (Buffer.compare(decodedKey, key) !== 0) continue;
       this.#hasUnlistedValues ||= (types & valueTypes.other) !== 0;
       for (const { type: valueType, message } of messages)
@@ -152,14 +156,14 @@ class AttributeValueCounter {
     return values ?? noValues;
   }
 
-  #count(value: string, spans: number, timeMs: number): void {
+  #addValue(value: string, spanCount: number, timeMs: number): void {
     const existing = this.#counts.get(value);
     if (existing !== undefined) {
-      existing.count += spans;
+      existing.count += spanCount;
       existing.firstMs = Math.min(existing.firstMs, timeMs);
       existing.lastMs = Math.max(existing.lastMs, timeMs);
     } else if (value.startsWith(this.#prefix) && this.#counts.size < maxDistinctValues)
-      this.#counts.set(value, { count: spans, firstMs: timeMs, lastMs: timeMs });
+      this.#counts.set(value, { count: spanCount, firstMs: timeMs, lastMs: timeMs });
   }
 
   /** Returns the most frequent values in descending order. */
@@ -190,11 +194,11 @@ class AttributeNameCollector {
     for (const block of blocks) {
       yield;
       if (getStartUpperBound(block, time) === null) continue;
-      for (const [index, name] of block.names.entries())
-        flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[index] as number));
+      for (const [index, nameId] of block.names.entries())
+        flags.set(nameId, (flags.get(nameId) ?? 0) | (block.nameFlags[index] as number));
       if (isComplete && block.hasMoreNames) this.hasMore = true;
     }
-    for (const [name, types] of flags) this.add(names[name] as string, types & ~highCardinalityFlag);
+    for (const [nameId, types] of flags) this.add(names[nameId] as string, types & ~highCardinalityFlag);
   }
 
   /** `types` is a bitmask of `valueTypes`. */
@@ -224,25 +228,25 @@ export async function listAttributeNames(
   time: TimeRangeNs,
   service: string | null,
 ): Promise<AttributeNameList> {
-  const names = new AttributeNameCollector();
+  const collector = new AttributeNameCollector();
   const readNames = service === null ? createAttributeNameReader(view) : null;
   if (readNames === null) {
     const sample = await sampleListing(view, { time, service }, (spans) =>
-      visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, names)),
+      visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, collector)),
     );
-    return { attributes: names.attributes, sample, ...toMoreFlag(names.hasMore) };
+    return { attributes: collector.attributes, sample, ...toMoreFlag(collector.hasMore) };
   }
   const incompleteWindows: RollupWindow[] = [];
   for (const window of await view.rollupWindows(time)) {
     const summary = await readNames(window);
     if (summary === null) continue;
     if (!summary.isComplete) incompleteWindows.push(window);
-    await view.executor.run(names.addSummary(summary, time));
+    await view.executor.run(collector.addSummary(summary, time));
   }
   return {
-    attributes: names.attributes,
+    attributes: collector.attributes,
     summarisedFrom: computeCompleteFromMs(incompleteWindows),
-    ...toMoreFlag(names.hasMore),
+    ...toMoreFlag(collector.hasMore),
   };
 }
 
@@ -258,8 +262,8 @@ export function mergeAttributeNames(results: readonly AttributeNameList[]): Attr
   const sampled = results.filter((result) => 'sample' in result);
   const summarized = results.filter((result) => 'summarisedFrom' in result);
   return sampled.length > 0
-    ? { attributes, sample: mergeSamples(sampled), ...mergeMore(results) }
-    : { attributes, summarisedFrom: mergeSummarisedFrom(summarized), ...mergeMore(results) };
+    ? { attributes, sample: mergeSamples(sampled), ...mergeMoreFlags(results) }
+    : { attributes, summarisedFrom: mergeSummarisedFrom(summarized), ...mergeMoreFlags(results) };
 }
 
 const byName = (a: AttributeInfo, b: AttributeInfo): number => compareStrings(a.name, b.name);
@@ -279,14 +283,22 @@ export function visitAttributes(
   });
 }
 
-function collectNames(bytes: Uint8Array, { length, start, end }: AttributeRanges, names: AttributeNameCollector): void {
+function collectNames(
+  bytes: Uint8Array,
+  { length, start, end }: AttributeRanges,
+  collector: AttributeNameCollector,
+): void {
   for (let index = 0; index < length; index += 1) {
-    const [from, to] = [start[index] as number, end[index] as number];
-    const type = getCanonicalType(bytes, from, to);
+    const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
+    const type = getCanonicalType(bytes, attributeStart, attributeEnd);
     if (type === 0) {
-      const { key, types } = canonicalizeAttribute(bytes, from, to);
-      names.add(decodeUtf8Range(key, 0, key.length), types);
-    } else names.add(decodeUtf8Range(bytes, from + 2, from + 2 + (bytes[from + 1] as number)), type);
+      const { key, types } = canonicalizeAttribute(bytes, attributeStart, attributeEnd);
+      collector.add(decodeUtf8Range(key, 0, key.length), types);
+    } else
+      collector.add(
+        decodeUtf8Range(bytes, attributeStart + 2, attributeStart + 2 + (bytes[attributeStart + 1] as number)),
+        type,
+      );
   }
 }
 

@@ -23,7 +23,7 @@ import type { ReadView } from '../read-view.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregator } from './aggregate.ts';
-import { mergeByKey, mergeMore, mergeSummarisedFrom, toMoreFlag, type RollupCoverage } from './merge.ts';
+import { mergeByKey, mergeMoreFlags, mergeSummarisedFrom, toMoreFlag, type RollupCoverage } from './merge.ts';
 import { toCountBounds, getMaxDuplicates } from './resent-spans.ts';
 
 const maxListedOperations = 200;
@@ -55,7 +55,7 @@ export async function computeBaselines(
     toMs: Math.ceil(time.toMs / minuteMs) * minuteMs,
   };
   const request = { condition: everySpan, time: toTimeRangeNs(range) };
-  const { operations, all, hasMore, counted, uncounted } = await aggregate(
+  const { operations, all, hasMore, counted, uncountedWindows } = await aggregate(
     view,
     request,
     () => new BaselineAggregator(query),
@@ -65,12 +65,12 @@ export async function computeBaselines(
     operations,
     all,
     counted,
-    summarisedFrom: computeCompleteFromMs(uncounted),
+    summarisedFrom: computeCompleteFromMs(uncountedWindows),
     ...toMoreFlag(hasMore),
   };
 }
 
-/** All results must cover the same time range. */
+/** Merges the baselines of several cells. All results must cover the same time range. */
 export function mergeBaselines(results: readonly BaselinesResult[]): Omit<BaselinesResult, 'fromMs' | 'toMs'> {
   const merged = mergeByKey(
     results.flatMap(({ operations }) => operations),
@@ -88,24 +88,24 @@ export function mergeBaselines(results: readonly BaselinesResult[]): Omit<Baseli
     all,
     counted: toCountBounds(sumCounts(all.counts), sumCounts(results.map(getMaxDuplicates))),
     summarisedFrom: mergeSummarisedFrom(results),
-    ...mergeMore(results, operations.length < merged.length),
+    ...mergeMoreFlags(results, operations.length < merged.length),
   };
 }
 
 class BaselineAggregator implements Aggregator<Baselines> {
   readonly #pruner: Pruner;
   readonly #operations = new Map<string, BaselineAccumulator>();
-  readonly #all = new HistogramAccumulator();
+  readonly #allDurations = new HistogramAccumulator();
   /** Indexed by series number in the current batch. See `#getAccumulator`. */
-  #batch: (BaselineAccumulator | null | undefined)[] = [];
+  #batchAccumulators: (BaselineAccumulator | null | undefined)[] = [];
   #hasUnlisted = false;
 
   constructor(query: TraceCondition) {
     this.#pruner = compilePruner(getPrimarySpanCondition(query));
   }
 
-  get spans(): number {
-    return sumCounts(this.#all.counts);
+  get spanCount(): number {
+    return sumCounts(this.#allDurations.counts);
   }
 
   selects(labels: RollupLabels | null): boolean {
@@ -115,15 +115,15 @@ class BaselineAggregator implements Aggregator<Baselines> {
   }
 
   beginRollups({ labels }: Rollups): Iterable<void> {
-    this.#batch = labels.map((series) => this.#getAccumulator(series));
+    this.#batchAccumulators = labels.map((series) => this.#getAccumulator(series));
     return [];
   }
 
   addRollup(_: RollupLabels | null, row: Rollup): void {
-    const accumulator = this.#batch[row.series];
+    const accumulator = this.#batchAccumulators[row.series];
     if (accumulator === undefined) return;
     const durations = toDurationHistogram(row);
-    this.#all.add(durations);
+    this.#allDurations.add(durations);
     if (accumulator === null) this.#hasUnlisted = true;
     else {
       accumulator.calls += sumCounts(row.counts);
@@ -137,7 +137,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
 
   result(): Baselines {
     const hasMore = this.#hasUnlisted || this.#operations.size > maxListedOperations;
-    return { operations: selectBusiest([...this.#operations.values()]), all: this.#all, hasMore };
+    return { operations: selectBusiest([...this.#operations.values()]), all: this.#allDurations, hasMore };
   }
 
   /** Returns undefined if spans with these labels do not count, and null if their operation cannot be listed. */
@@ -163,7 +163,7 @@ const toOperationKey = ({
   to,
 }: Pick<OperationBaseline, 'service' | 'name' | 'kind' | 'to'>): string => [service, name, kind, to].join('\0');
 
-/** Returns the operations to list, in descending order of calls. */
+/** Returns the operations to list, in descending order of call count. */
 const selectBusiest = (operations: readonly OperationBaseline[]): OperationBaseline[] =>
   operations
     .filter(({ calls }) => calls > 0)
@@ -175,19 +175,19 @@ const minCalls = 20;
 const slowQuantile = 0.95;
 
 /**
- * Matches calls above the p95 of their operation and called address. Addresses are separate because all requests to a
- * slow server are slow. `operations` must list the busiest first: the rest are dropped at a length limit, because a
- * gateway sends the condition to its cells as a query string.
+ * Builds a condition that matches calls slower than the p95 of their operation and called address. Each address gets
+ * its own threshold, because all requests to a slow server are slow. `operations` must list the busiest first: the rest
+ * are dropped at a length limit, because a gateway sends the condition to its cells as a query string.
  */
 export function buildSlowCallCondition(operations: readonly OperationBaseline[]): SpanCondition {
   const withKnownKind = operations.filter(({ kind }) => spanKinds.some((kindName) => kindName === kind));
   const byName = Map.groupBy(withKnownKind, ({ service, name, kind }) =>
     toOperationKey({ service, name, kind, to: '' }),
   );
-  const slow: SpanCondition[] = [];
-  let characters = 0;
-  const groups = [...byName.values()].flatMap((calls) => {
-    const byAddress = Map.groupBy(calls, ({ name, to }) => getDistinguishingAddress(name, to));
+  const slowCallConditions: SpanCondition[] = [];
+  let queryLength = 0;
+  const groups = [...byName.values()].flatMap((operationBaselines) => {
+    const byAddress = Map.groupBy(operationBaselines, ({ name, to }) => getDistinguishingAddress(name, to));
     return Array.from(byAddress, ([address, baselines]) => ({
       baselines,
       addressConditions: buildAddressConditions(address, [...byAddress.keys()]),
@@ -209,11 +209,11 @@ export function buildSlowCallCondition(operations: readonly OperationBaseline[])
         { kind: 'duration', compare: '>', ns: BigInt(thresholdNs) },
       ],
     };
-    characters += formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }).length;
-    if (characters > limits.suggestedQueryCharactersMax) break;
-    slow.push(condition);
+    queryLength += formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }).length;
+    if (queryLength > limits.suggestedQueryCharactersMax) break;
+    slowCallConditions.push(condition);
   }
-  return { kind: 'or', of: slow };
+  return { kind: 'or', of: slowCallConditions };
 }
 
 /**

@@ -26,7 +26,7 @@ import {
   addCounts,
   compareStrings,
   mergeByKey,
-  mergeMore,
+  mergeMoreFlags,
   mergeSummarisedFrom,
   type RollupCoverage,
 } from './merge.ts';
@@ -38,7 +38,7 @@ const rowsPerYield = 256;
 
 const formatKind = (kind: number): string => spanKinds[kind] ?? 'unknown';
 
-/** The number of spans of a series in each step, and their durations. */
+/** The call counts, error counts and durations of one series in each time step. */
 export interface CallSeries {
   readonly name: string;
   /** The span kind. Present when grouping by operation, call or address. */
@@ -136,8 +136,8 @@ interface SeriesAccumulator extends Omit<CallSeries, 'durations'> {
 
 /** A series within the current batch of rollups. */
 interface BatchSeries {
-  readonly series: SeriesIdentity;
-  calls: number;
+  readonly identity: SeriesIdentity;
+  callCount: number;
   /** Null if the series limit was reached. */
   accumulator: SeriesAccumulator | null;
 }
@@ -169,8 +169,8 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
   readonly #maxSeries: number;
   readonly #series = new Map<string, SeriesAccumulator>();
   /** Indexed by series number in the current batch. Null for spans that do not count. */
-  #batch: (BatchSeries | null | undefined)[] = [];
-  spans = 0;
+  #batchSeries: (BatchSeries | null | undefined)[] = [];
+  spanCount = 0;
   hasMore = false;
   readonly addUnlabeled?: () => void;
 
@@ -182,7 +182,8 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
       steps.count === 1
         ? limits.listedSeriesMax
         : Math.min(statisticsSeriesMax, Math.ceil(statisticsCellsMax / steps.count));
-    // Unlabeled spans cannot belong to a service with a short name, so they need no scan.
+    // Spans are unlabeled only if their service name is too long for the index. They cannot belong to this service, so
+    // no scan is needed.
     if (grouping.service !== null && !isLongService(grouping.service)) this.addUnlabeled = () => undefined;
   }
 
@@ -194,30 +195,30 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
   *beginRollups({ labels, rows }: Rollups, isCounted: (minute: number) => boolean): Generator<void, void, void> {
     const byName = new Map<string, BatchSeries>();
     const batch: (BatchSeries | null | undefined)[] = [];
-    let visited = 0;
+    let visitedRows = 0;
     for (const row of rows) {
-      visited += 1;
-      if (visited % rowsPerYield === 0) yield;
+      visitedRows += 1;
+      if (visitedRows % rowsPerYield === 0) yield;
       const rowLabels = labels[row.series] ?? null;
       if (rowLabels === null || !isCounted(row.minute)) continue;
       let entry = batch[row.series];
       if (entry === undefined) batch[row.series] = entry = this.#getBatchSeries(rowLabels, byName);
-      if (entry !== null) entry.calls += countRollupSpans(row);
+      if (entry !== null) entry.callCount += countRollupSpans(row);
     }
-    for (const [key, entry] of [...byName].toSorted(([, a], [, b]) => b.calls - a.calls))
-      entry.accumulator = this.#getAccumulator(key, entry.series);
-    this.#batch = batch;
+    for (const [key, entry] of [...byName].toSorted(([, a], [, b]) => b.callCount - a.callCount))
+      entry.accumulator = this.#getAccumulator(key, entry.identity);
+    this.#batchSeries = batch;
   }
 
   addRollup({ status }: RollupLabels, row: Rollup): void {
-    const series = this.#batch[row.series]?.accumulator ?? null;
+    const series = this.#batchSeries[row.series]?.accumulator ?? null;
     if (series === null) return;
     const { calls, errors, fineDurations } = series;
     const step = findStepIndex(this.#steps, row.minute * minuteMs);
-    const spans = countRollupSpans(row);
-    this.spans += spans;
-    calls[step] = (calls[step] as number) + spans;
-    if (status === statusCode.error) errors[step] = (errors[step] as number) + spans;
+    const spanCount = countRollupSpans(row);
+    this.spanCount += spanCount;
+    calls[step] = (calls[step] as number) + spanCount;
+    if (status === statusCode.error) errors[step] = (errors[step] as number) + spanCount;
     (fineDurations[step] ??= new HistogramAccumulator()).add(toDurationHistogram(row));
   }
 
@@ -232,13 +233,13 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
 
   /** Returns null if spans with these labels do not count. */
   #getBatchSeries(labels: RollupLabels, byName: Map<string, BatchSeries>): BatchSeries | null {
-    const series = this.#grouping.getSeries(labels);
-    if (series !== null && this.#hasUnknownName(labels)) this.hasMore = true;
-    else if (series !== null) {
-      const key = `${series.kind}\0${series.to}\0${series.name}`;
-      const entry = byName.get(key) ?? { series, calls: 0, accumulator: null };
+    const identity = this.#grouping.getSeries(labels);
+    if (identity !== null && this.#hasUnknownName(labels)) this.hasMore = true;
+    else if (identity !== null) {
+      const key = `${identity.kind}\0${identity.to}\0${identity.name}`;
+      const entry = byName.get(key) ?? { identity, callCount: 0, accumulator: null };
       byName.set(key, entry);
-      return series.isCall ? entry : null;
+      return identity.isCall ? entry : null;
     }
     return null;
   }
@@ -311,7 +312,7 @@ export function mergeRates(results: readonly CellRates[]): CellRates {
       sumCounts(results.map(getMaxDuplicates)),
     ),
     summarisedFrom: mergeSummarisedFrom(results),
-    ...mergeMore(results),
+    ...mergeMoreFlags(results),
   };
 }
 

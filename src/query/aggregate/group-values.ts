@@ -63,46 +63,48 @@ class FieldValueReader implements GroupValueReader {
 }
 
 class AttributeValueReader implements GroupValueReader {
-  readonly #collected = new Set<string>();
-  readonly #collector: AttributeMatcher;
-  readonly #exists: AttributeMatcher;
+  readonly #collectedValues = new Set<string>();
+  readonly #collectingMatcher: AttributeMatcher;
+  readonly #existenceMatcher: AttributeMatcher;
   readonly #valuesByScope = new WeakMap<Scope, SpanGroupValues>();
 
   constructor(key: string) {
     const collect = (text: string): boolean => {
-      if (text.length <= maxGroupValueCharacters && !text.includes(replacementCharacter)) this.#collected.add(text);
+      if (text.length <= maxGroupValueCharacters && !text.includes(replacementCharacter))
+        this.#collectedValues.add(text);
       // Report a mismatch, so that the matcher continues with the next value.
       return false;
     };
-    this.#collector = new AttributeMatcher(key, {
+    this.#collectingMatcher = new AttributeMatcher(key, {
       string: (bytes, start, end) => collect(decodeUtf8Range(bytes, start, end)),
       bool: (value) => collect(String(value)),
       integer: (high, low) => collect(String(joinInt64(high, low))),
       // Adding zero turns negative zero into zero. No query can match NaN or an infinity.
       double: (value) => Number.isFinite(value) && collect(String(value + 0)),
     });
-    this.#exists = new AttributeMatcher(key, null);
+    this.#existenceMatcher = new AttributeMatcher(key, null);
   }
 
   read(scope: Scope, bytes: Buffer, { attributes }: SpanFields): SpanGroupValues {
     let scopeValues = this.#valuesByScope.get(scope);
     if (scopeValues === undefined) this.#valuesByScope.set(scope, (scopeValues = this.#readScope(scope)));
-    this.#collected.clear();
-    this.#collector.matches(bytes, attributes);
-    const spanValues = [...this.#collected];
+    this.#collectedValues.clear();
+    this.#collectingMatcher.matches(bytes, attributes);
+    const spanValues = [...this.#collectedValues];
     if (spanValues.length > 0)
       return (scopeValues ?? noValues).length === 0
         ? spanValues
         : [...new Set([...spanValues, ...(scopeValues ?? noValues)])];
-    return scopeValues ?? (this.#exists.matches(bytes, attributes) ? noValues : null);
+    return scopeValues ?? (this.#existenceMatcher.matches(bytes, attributes) ? noValues : null);
   }
 
   #readScope({ resourceBytes, scopeBytes }: Scope): SpanGroupValues {
     const [resource, scope] = [getResourceAttributes(resourceBytes), getScopeAttributes(scopeBytes)];
-    this.#collected.clear();
-    this.#collector.matches(resourceBytes, resource);
-    this.#collector.matches(scopeBytes, scope);
-    const exists = this.#exists.matches(resourceBytes, resource) || this.#exists.matches(scopeBytes, scope);
-    return exists ? [...this.#collected] : null;
+    this.#collectedValues.clear();
+    this.#collectingMatcher.matches(resourceBytes, resource);
+    this.#collectingMatcher.matches(scopeBytes, scope);
+    const exists =
+      this.#existenceMatcher.matches(resourceBytes, resource) || this.#existenceMatcher.matches(scopeBytes, scope);
+    return exists ? [...this.#collectedValues] : null;
   }
 }

@@ -35,7 +35,7 @@ import {
   compareStrings,
   mergeByKey,
   mergeCountAccuracy,
-  mergeMore,
+  mergeMoreFlags,
   mergeSummarisedFrom,
   type RollupCoverage,
 } from './merge.ts';
@@ -74,8 +74,8 @@ export interface GroupRequest {
 const maxDistinctValues = 20_000;
 
 /** Returns the maximum number of groups in a response with the given number of steps. */
-export const computeMaxGroups = (steps: number): number =>
-  Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / steps));
+export const computeMaxGroups = (stepCount: number): number =>
+  Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / stepCount));
 
 export interface SpanGroupsResult extends RollupCoverage, Omit<SpanGroups, 'hasMore'> {
   readonly counted: CountAccuracy;
@@ -95,41 +95,41 @@ interface SpanBatch {
   readonly step: number;
   readonly durations: DurationHistogram;
   readonly isError: boolean;
-  readonly spans: number;
+  readonly spanCount: number;
 }
 
-/** Sparse, because most values have few spans. */
+/** Accumulates the counts of one group. The steps are stored sparsely, because most groups have few spans. */
 class SeriesAccumulator {
-  spans = 0;
+  spanCount = 0;
   readonly #calls = new Map<number, number>();
   readonly #errors = new Map<number, number>();
   readonly #durations = new HistogramAccumulator();
 
-  add({ step, durations, isError, spans }: SpanBatch): void {
-    this.spans += spans;
-    increment(this.#calls, step, spans);
-    if (isError) increment(this.#errors, step, spans);
+  add({ step, durations, isError, spanCount }: SpanBatch): void {
+    this.spanCount += spanCount;
+    increment(this.#calls, step, spanCount);
+    if (isError) increment(this.#errors, step, spanCount);
     this.#durations.add(durations);
   }
 
   merge(other: SeriesAccumulator): void {
-    this.spans += other.spans;
+    this.spanCount += other.spanCount;
     this.#durations.add(other.#durations);
-    for (const [step, spans] of other.#calls) increment(this.#calls, step, spans);
-    for (const [step, spans] of other.#errors) increment(this.#errors, step, spans);
+    for (const [step, spanCount] of other.#calls) increment(this.#calls, step, spanCount);
+    for (const [step, spanCount] of other.#errors) increment(this.#errors, step, spanCount);
   }
 
-  toSeries(steps: number, scale: number): SpanSeries {
-    const applyScale = (spans = 0): number => Math.round(spans * scale);
+  toSeries(stepCount: number, scale: number): SpanSeries {
+    const applyScale = (spanCount = 0): number => Math.round(spanCount * scale);
     const toStepCounts = (counts: ReadonlyMap<number, number>): number[] =>
-      Array.from({ length: steps }, (_, step) => applyScale(counts.get(step)));
+      Array.from({ length: stepCount }, (_, step) => applyScale(counts.get(step)));
     const fineDurations = scaleHistogram(this.#durations, scale);
     return { calls: toStepCounts(this.#calls), errors: toStepCounts(this.#errors), fineDurations };
   }
 }
 
-function increment(counts: Map<number, number>, step: number, spans: number): void {
-  counts.set(step, (counts.get(step) ?? 0) + spans);
+function increment(counts: Map<number, number>, step: number, spanCount: number): void {
+  counts.set(step, (counts.get(step) ?? 0) + spanCount);
 }
 
 export class GroupAggregator implements Aggregator<SpanGroups> {
@@ -140,9 +140,9 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   /** Spans with several values, by the set of values. */
   readonly #multiValued = new Map<string, { readonly values: readonly string[]; readonly sum: SeriesAccumulator }>();
   readonly #others = new SeriesAccumulator();
-  readonly #without = new SeriesAccumulator();
+  readonly #missingAttribute = new SeriesAccumulator();
   hasMore = false;
-  spans = 0;
+  spanCount = 0;
 
   constructor(request: GroupRequest) {
     this.#request = request;
@@ -158,7 +158,7 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
       step: findStepIndex(steps, row.minute * minuteMs),
       durations: toDurationHistogram(row),
       isError: labels.status === statusCodes.error,
-      spans: countRollupSpans(row),
+      spanCount: countRollupSpans(row),
     });
   }
 
@@ -168,31 +168,32 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
       step: findStepIndex(this.#request.steps, Number(startNs / nsPerMs)),
       durations: toSingleValueHistogram(durationNs),
       isError: statusCode === statusCodes.error,
-      spans: 1,
+      spanCount: 1,
     });
   }
 
   #add(values: SpanGroupValues, batch: SpanBatch): void {
     if (batch.step < 0) return;
-    this.spans += batch.spans;
+    this.spanCount += batch.spanCount;
     this.#getAccumulator(values).add(batch);
   }
 
   #getAccumulator(values: SpanGroupValues): SeriesAccumulator {
-    if (values === null) return this.#without;
+    if (values === null) return this.#missingAttribute;
     const [value] = values;
     if (value === undefined) return this.#others;
     if (this.#singleValued.size + this.#multiValued.size >= maxDistinctValues) this.#evictSmallGroups();
     if (values.length === 1) {
-      let single = this.#singleValued.get(value);
-      if (single === undefined) this.#singleValued.set(value, (single = new SeriesAccumulator()));
-      return single;
+      let singleValued = this.#singleValued.get(value);
+      if (singleValued === undefined) this.#singleValued.set(value, (singleValued = new SeriesAccumulator()));
+      return singleValued;
     }
     const sorted = values.toSorted();
     const id = JSON.stringify(sorted);
-    let multi = this.#multiValued.get(id);
-    if (multi === undefined) this.#multiValued.set(id, (multi = { values: sorted, sum: new SeriesAccumulator() }));
-    return multi.sum;
+    let multiValued = this.#multiValued.get(id);
+    if (multiValued === undefined)
+      this.#multiValued.set(id, (multiValued = { values: sorted, sum: new SeriesAccumulator() }));
+    return multiValued.sum;
   }
 
   /** Folds the smaller half of the groups into `others`. */
@@ -201,7 +202,7 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
     const groups = [
       ...Array.from(this.#singleValued, ([id, sum]) => ({ sum, evict: () => this.#singleValued.delete(id) })),
       ...Array.from(this.#multiValued, ([id, { sum }]) => ({ sum, evict: () => this.#multiValued.delete(id) })),
-    ].toSorted((a, b) => a.sum.spans - b.sum.spans);
+    ].toSorted((a, b) => a.sum.spanCount - b.sum.spanCount);
     for (const { sum, evict } of groups.slice(0, maxDistinctValues / 2)) {
       this.#others.merge(sum);
       evict();
@@ -211,14 +212,14 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   /** Returns the totals per value. A span with several values counts toward each of them. */
   #sumByValue(): ReadonlyMap<string, SeriesAccumulator> {
     const sums = new Map(this.#singleValued);
-    const copied = new Set<string>();
+    const clonedValues = new Set<string>();
     for (const { values, sum } of this.#multiValued.values())
       for (const value of values) {
-        if (!copied.has(value)) {
-          const single = sums.get(value);
+        if (!clonedValues.has(value)) {
+          const singleValued = sums.get(value);
           sums.set(value, new SeriesAccumulator());
-          if (single !== undefined) sums.get(value)?.merge(single);
-          copied.add(value);
+          if (singleValued !== undefined) sums.get(value)?.merge(singleValued);
+          clonedValues.add(value);
         }
         sums.get(value)?.merge(sum);
       }
@@ -230,21 +231,22 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
     const sums = this.#sumByValue();
     const listed = [...sums]
       .toSorted(
-        ([valueA, { spans: spansA }], [valueB, { spans: spansB }]) => spansB - spansA || (valueA < valueB ? -1 : 1),
+        ([valueA, { spanCount: spansA }], [valueB, { spanCount: spansB }]) =>
+          spansB - spansA || (valueA < valueB ? -1 : 1),
       )
       .slice(0, limit);
-    const names = new Set(listed.map(([value]) => value));
+    const listedValues = new Set(listed.map(([value]) => value));
     const others = new SeriesAccumulator();
     others.merge(this.#others);
-    for (const [value, sum] of this.#singleValued) if (!names.has(value)) others.merge(sum);
+    for (const [value, sum] of this.#singleValued) if (!listedValues.has(value)) others.merge(sum);
     for (const { values, sum } of this.#multiValued.values())
-      if (!values.some((value) => names.has(value))) others.merge(sum);
+      if (!values.some((value) => listedValues.has(value))) others.merge(sum);
     const toOptionalSeries = (sum: SeriesAccumulator): SpanSeries | null =>
-      sum.spans === 0 ? null : sum.toSeries(steps.count, scale);
+      sum.spanCount === 0 ? null : sum.toSeries(steps.count, scale);
     return {
       groups: listed.map(([value, sum]) => ({ value, ...sum.toSeries(steps.count, scale) })),
       others: toOptionalSeries(others),
-      without: toOptionalSeries(this.#without),
+      without: toOptionalSeries(this.#missingAttribute),
       hasMore: this.hasMore,
     };
   }
@@ -264,8 +266,8 @@ const sumSeries = (list: readonly SpanSeries[]): SpanSeries | null =>
   list.length === 0 ? null : list.map(pickCounts).reduce((a, b) => addSeries(a, b));
 
 /**
- * Each result should list as many groups as its cell allows. A span with several values counts in `others` once for each
- * value that `limit` cuts off.
+ * Merges the groups of several cells. Each result should list as many groups as its cell allows. A span with several
+ * values counts in `others` once for each value that `limit` cuts off.
  */
 export function mergeGroups(results: readonly SpanGroupsResult[], limit: number): SpanGroupsResult {
   const cellGroups = results.flatMap(({ groups }) =>
@@ -285,6 +287,6 @@ export function mergeGroups(results: readonly SpanGroupsResult[], limit: number)
       results.map(({ groups, counted }) => ({ counts: groups.map(({ calls }) => sumCounts(calls)), counted })),
     ),
     summarisedFrom: mergeSummarisedFrom(results),
-    ...mergeMore(results, isTruncated),
+    ...mergeMoreFlags(results, isTruncated),
   };
 }

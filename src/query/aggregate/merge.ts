@@ -12,7 +12,7 @@ export interface MoreFlag {
 }
 
 export interface RollupCoverage extends MoreFlag {
-  /** The time in ms from which the result is complete, or null if all of it is. */
+  /** The time in ms from which the result is complete, or null if it is complete for the whole range. */
   readonly summarisedFrom: number | null;
 }
 
@@ -22,15 +22,15 @@ export interface SampleCoverage extends MoreFlag {
 
 export const toMoreFlag = (hasMore: boolean): MoreFlag => (hasMore ? { more: true } : {});
 
-export const mergeMore = (results: readonly MoreFlag[], isTruncated = false): MoreFlag =>
+export const mergeMoreFlags = (results: readonly MoreFlag[], isTruncated = false): MoreFlag =>
   toMoreFlag(isTruncated || results.some(({ more }) => more === true));
 
 export function mergeSummarisedFrom(results: readonly RollupCoverage[]): number | null {
-  const times = results.flatMap(({ summarisedFrom }) => summarisedFrom ?? []);
-  return times.length === 0 ? null : Math.max(...times);
+  const completeFromTimesMs = results.flatMap(({ summarisedFrom }) => summarisedFrom ?? []);
+  return completeFromTimesMs.length === 0 ? null : Math.max(...completeFromTimesMs);
 }
 
-/** Returns the progress that several newest-first reads have all reached, or null if all are complete. */
+/** Returns the time back to which all of several newest-first reads have searched, or null if all are complete. */
 export const mergeProgress = (searchedToNs: readonly (bigint | null)[]): bigint | null =>
   searchedToNs.reduce((a, b) => (a === null || (b !== null && b > a) ? b : a), null);
 
@@ -39,7 +39,7 @@ export const mergeSamples = (results: readonly SampleCoverage[]): Sample => ({
   of: sumCounts(results.map(({ sample }) => sample.of)),
 });
 
-/** A cell that needed no sample does not report its number of blocks. */
+/** Merges the sample sizes of the cells that sampled. The other cells do not report their number of blocks. */
 export function mergeOptionalSamples(results: readonly Partial<SampleCoverage>[]): { readonly sample?: Sample } {
   const sampled = results.flatMap(({ sample }) => (sample === undefined ? [] : [{ sample }]));
   return sampled.length === 0 ? {} : { sample: mergeSamples(sampled) };
@@ -73,18 +73,29 @@ interface CellCount {
   readonly sample?: Sample;
 }
 
-/** Bounds add up. Sampled shares are averaged, weighted by each cell's spans. */
+/**
+ * Merges the accuracy of the cells' counts. Bounds are summed. Sampled fractions (`share`) are averaged, weighted by
+ * each cell's span count.
+ */
 export function mergeCountAccuracy(results: readonly CellCount[]): CountAccuracy {
   const cells = results.map(({ counts, sample, counted = toCountAccuracy(sample) }) => {
-    const spans = sumCounts(counts);
-    const bounds = typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spans, atMost: spans };
-    return { spans, share: typeof counted === 'object' && 'share' in counted ? counted.share : 1, ...bounds };
-  });
-  const spans = sumCounts(cells.map((cell) => cell.spans));
-  const shares = cells.map(({ share }) => share);
-  if (shares.some((share) => share < 1))
+    const spanCount = sumCounts(counts);
+    const bounds =
+      typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spanCount, atMost: spanCount };
     return {
-      share: spans === 0 ? Math.min(...shares) : sumCounts(cells.map((cell) => cell.spans * cell.share)) / spans,
+      spans: spanCount,
+      share: typeof counted === 'object' && 'share' in counted ? counted.share : 1,
+      ...bounds,
+    };
+  });
+  const spanCount = sumCounts(cells.map((cell) => cell.spans));
+  const sampledFractions = cells.map(({ share }) => share);
+  if (sampledFractions.some((share) => share < 1))
+    return {
+      share:
+        spanCount === 0
+          ? Math.min(...sampledFractions)
+          : sumCounts(cells.map((cell) => cell.spans * cell.share)) / spanCount,
     };
   const [atLeast, atMost] = [sumCounts(cells.map((cell) => cell.atLeast)), sumCounts(cells.map((cell) => cell.atMost))];
   return results.every(({ counted = 'all' }) => counted === 'all') ? 'all' : { atLeast, atMost };

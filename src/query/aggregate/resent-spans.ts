@@ -1,6 +1,6 @@
 /**
- * Handles spans that are stored twice because their export was resent (rule C4). A scan drops the copies with
- * `SpanDeduplicator`. Where that is impossible, `countResent` gives an upper bound on their number.
+ * Handles spans that are stored twice because their export was resent (rule C4 in docs/protocol.md). A scan drops the
+ * copies with `SpanDeduplicator`. Where that is impossible, `countResent` gives an upper bound on their number.
  */
 import type { CountAccuracy } from '../../common/api-types.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
@@ -13,9 +13,9 @@ import { computeSpanKey } from '../scan/block-spans.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 
-/** Returns the bounds on a count of `spans`, up to `resent` of which may be duplicates. */
-export const toCountBounds = (spans: number, resent: number): CountAccuracy =>
-  resent === 0 ? 'all' : { atLeast: Math.max(0, spans - resent), atMost: spans };
+/** Returns lower and upper bounds for a count of spans, up to `resentCount` of which may be duplicates. */
+export const toCountBounds = (spanCount: number, resentCount: number): CountAccuracy =>
+  resentCount === 0 ? 'all' : { atLeast: Math.max(0, spanCount - resentCount), atMost: spanCount };
 
 /** The inverse of `toCountBounds`. Nodes before version 0.4.0 do not report `counted`. */
 export const getMaxDuplicates = ({ counted = 'all' }: { readonly counted?: CountAccuracy }): number =>
@@ -31,8 +31,9 @@ interface ResentOptions {
 }
 
 /**
- * A block does not record which export a span came from. So each block contributes the smaller of two numbers: its resent
- * spans, and its spans that are in the result, which `countMatches` provides.
+ * Returns an upper bound on the number of resent spans in a result. A block does not record which export a span came
+ * from, so each block contributes the smaller of two counts: its resent spans, and its spans that are in the result,
+ * which `countMatches` provides.
  */
 export async function countResent<Window extends Pick<ViewWindow, 'resentSpans'>>(
   windows: Iterable<Window>,
@@ -63,9 +64,9 @@ export function countResentByScan(
 ): Promise<number> {
   const byWindow = Map.groupBy(blocks, ({ window }) => window);
   const countMatches = async (window: ViewWindow, block: LogIndex): Promise<number> => {
-    let spans = 0;
-    await scan.visit(byWindow.get(window)?.filter(({ index }) => index === block) ?? [], () => (spans += 1));
-    return spans;
+    let spanCount = 0;
+    await scan.visit(byWindow.get(window)?.filter(({ index }) => index === block) ?? [], () => (spanCount += 1));
+    return spanCount;
   };
   return countResent(byWindow.keys(), countMatches, options);
 }

@@ -68,46 +68,46 @@ export class ScannedRollups implements Rollups {
 
   /** Returns the index of the span's labels in `labels`, adding them if they are new. */
   getSeriesIndex(scope: Scope, bytes: Buffer, fields: SpanFields): number {
-    const origin = this.#getServiceVersion(scope);
+    const serviceVersion = this.#getServiceVersion(scope);
     const nameEnd = fields.nameOffset + fields.nameLength;
     const kind = Math.min(fields.kind >>> 0, 7);
     const status = Math.min(fields.statusCode >>> 0, 3);
     const isRoot = fields.isRoot(bytes);
-    const to = decodeLabel(readPeerAddress(bytes, fields));
+    const peerAddress = decodeLabel(readPeerAddress(bytes, fields));
     const name = bytes.toString('latin1', fields.nameOffset, nameEnd);
-    const key = `${origin.id} ${kind}${status}${isRoot}${to?.length} ${to}${name}`;
+    const key = `${serviceVersion.id} ${kind}${status}${isRoot}${peerAddress?.length} ${peerAddress}${name}`;
     let series = this.#series.get(key);
     if (series === undefined) {
       series = this.labels.length;
       this.#series.set(key, series);
-      const { service, version } = origin;
-      const bits = { kind, status, isRoot };
+      const { service, version } = serviceVersion;
+      const commonLabels = { kind, status, isRoot };
       const operation = decodeUtf8Range(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + maxNameBytes));
       const isTruncated = fields.nameLength > maxNameBytes;
       this.labels.push(
         service === null
           ? null
-          : version === null || to === null
-            ? { ...bits, service, version: '', operation: '', isTruncated: true, to: '', isOverflow: true }
-            : { ...bits, service, version, operation, isTruncated, to, isOverflow: false },
+          : version === null || peerAddress === null
+            ? { ...commonLabels, service, version: '', operation: '', isTruncated: true, to: '', isOverflow: true }
+            : { ...commonLabels, service, version, operation, isTruncated, to: peerAddress, isOverflow: false },
       );
     }
     return series;
   }
 
   #getServiceVersion(scope: Scope): ServiceVersion {
-    let origin = this.#servicesByScope.get(scope);
-    if (origin === undefined) {
+    let serviceVersion = this.#servicesByScope.get(scope);
+    if (serviceVersion === undefined) {
       const { resourceBytes } = scope;
       const attributes = getResourceAttributes(resourceBytes);
       const service = decodeLabel(readServiceName(resourceBytes, attributes), this.#maxServiceBytes);
       const version = decodeLabel(readServiceVersion(resourceBytes, attributes));
       const key = JSON.stringify([service, version]);
-      origin = this.#servicesByKey.get(key) ?? { id: this.#servicesByKey.size, service, version };
-      this.#servicesByKey.set(key, origin);
-      this.#servicesByScope.set(scope, origin);
+      serviceVersion = this.#servicesByKey.get(key) ?? { id: this.#servicesByKey.size, service, version };
+      this.#servicesByKey.set(key, serviceVersion);
+      this.#servicesByScope.set(scope, serviceVersion);
     }
-    return origin;
+    return serviceVersion;
   }
 }
 

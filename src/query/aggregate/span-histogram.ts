@@ -33,14 +33,14 @@ export interface HistogramCounts {
 
 export class HistogramAggregator implements Aggregator<HistogramCounts> {
   readonly #steps: TimeSteps;
-  readonly #all: readonly number[][];
-  readonly #errors: readonly number[][];
-  spans = 0;
+  readonly #durations: readonly number[][];
+  readonly #errorDurations: readonly number[][];
+  spanCount = 0;
 
   constructor(steps: TimeSteps) {
     this.#steps = steps;
-    this.#all = Array.from({ length: steps.count }, () => []);
-    this.#errors = Array.from({ length: steps.count }, () => []);
+    this.#durations = Array.from({ length: steps.count }, () => []);
+    this.#errorDurations = Array.from({ length: steps.count }, () => []);
   }
 
   addRollup({ status }: RollupLabels, { minute, buckets, counts }: Rollup): void {
@@ -56,16 +56,16 @@ export class HistogramAggregator implements Aggregator<HistogramCounts> {
     if (step >= 0) this.#add(step, getDurationBucket(durationNs), statusCode === statusCodes.error, 1);
   }
 
-  #add(step: number, bucket: number, isError: boolean, spans: number): void {
-    this.spans += spans;
-    addToBucket(this.#all[step] as number[], bucket, spans);
-    if (isError) addToBucket(this.#errors[step] as number[], bucket, spans);
+  #add(step: number, bucket: number, isError: boolean, spanCount: number): void {
+    this.spanCount += spanCount;
+    addToBucket(this.#durations[step] as number[], bucket, spanCount);
+    if (isError) addToBucket(this.#errorDurations[step] as number[], bucket, spanCount);
   }
 
   result(scale: number): HistogramCounts {
     const applyScale = (steps: readonly number[][]): number[][] =>
-      steps.map((buckets) => buckets.map((spans) => Math.round(spans * scale)));
-    const [durations, errorDurations] = [applyScale(this.#all), applyScale(this.#errors)];
+      steps.map((buckets) => buckets.map((spanCount) => Math.round(spanCount * scale)));
+    const [durations, errorDurations] = [applyScale(this.#durations), applyScale(this.#errorDurations)];
     return { counts: durations.map(sumCounts), errors: errorDurations.map(sumCounts), durations, errorDurations };
   }
 }
@@ -76,7 +76,7 @@ export interface HistogramResult extends HistogramCounts {
   readonly fromMs: number;
   readonly stepMs: number;
   readonly counted: CountAccuracy;
-  /** The time in ns from which the counts are complete, or null if all are. */
+  /** The time in ns from which the counts are complete, or null if they are complete for the whole range. */
   readonly searchedTo: string | null;
   readonly sample?: Sample;
 }

@@ -13,7 +13,7 @@ import type { BlockSpans, Sample } from '../scan/sample.ts';
 import { readLabels, sampleListing } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { formatCanonicalValue, visitAttributes } from './attribute-values.ts';
-import { mergeByKey, mergeMore, mergeOptionalSamples, type MoreFlag, toMoreFlag } from './merge.ts';
+import { mergeByKey, mergeMoreFlags, mergeOptionalSamples, type MoreFlag, toMoreFlag } from './merge.ts';
 
 export interface SuggestedCondition {
   /** In query syntax. */
@@ -66,7 +66,7 @@ export function mergeConditions(results: readonly ConditionList[], limit: number
   return {
     conditions: merged.slice(0, limit).map(({ condition, isExact }) => ({ condition, isExact })),
     ...mergeOptionalSamples(results),
-    ...mergeMore(results, merged.length > limit),
+    ...mergeMoreFlags(results, merged.length > limit),
   };
 }
 
@@ -102,14 +102,14 @@ class SuggestionCollector {
 
   #addAttributes(bytes: Uint8Array, { length, start, end }: AttributeRanges): void {
     for (let index = 0; index < length; index += 1) {
-      const [from, to] = [start[index] as number, end[index] as number];
-      const type = getCanonicalType(bytes, from, to);
+      const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
+      const type = getCanonicalType(bytes, attributeStart, attributeEnd);
       // Skip values that are not in canonical form, such as long strings.
       if (type === 0) continue;
-      const keyEnd = from + 2 + (bytes[from + 1] as number);
-      const text = formatCanonicalValue(type, bytes.subarray(from, to));
+      const keyEnd = attributeStart + 2 + (bytes[attributeStart + 1] as number);
+      const text = formatCanonicalValue(type, bytes.subarray(attributeStart, attributeEnd));
       if (!text.toLowerCase().startsWith(this.#term)) continue;
-      const key = decodeUtf8Range(bytes, from + 2, keyEnd);
+      const key = decodeUtf8Range(bytes, attributeStart + 2, keyEnd);
       // `addNames` already covers services.
       if (key === 'service.name') continue;
       const isString = type === valueTypes.text;
@@ -127,10 +127,10 @@ class SuggestionCollector {
       existing.count += 1;
       return;
     }
-    const lower = name.toLowerCase();
-    const position = lower.indexOf(this.#term);
+    const lowercaseName = name.toLowerCase();
+    const position = lowercaseName.indexOf(this.#term);
     if (position === -1 || name === '' || name.includes('\uFFFD') || this.#candidates.size >= maxCandidates) return;
-    const rank = lower === this.#term ? 0 : position === 0 ? 1 : 2;
+    const rank = lowercaseName === this.#term ? 0 : position === 0 ? 1 : 2;
     this.#candidates.set(id, { condition: createCondition(), rank, count: 1 });
   }
 

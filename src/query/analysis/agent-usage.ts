@@ -40,7 +40,7 @@ export interface AgentUsage extends AccumulatedUsage {
    * All calls that started after this time, in ns since the Unix epoch, were counted. Null if the result is complete.
    */
   readonly searchedToNs: bigint | null;
-  /** Present with `defersTotals`: the traces whose totals were omitted. */
+  /** Present if `shouldDeferTotals` is set: the IDs of the traces whose agent-level totals were omitted. */
   readonly deferredTraces?: readonly string[];
 }
 
@@ -76,23 +76,23 @@ export interface UsageRequest {
   readonly by: UsageKey;
   readonly estimateCost: CallCostEstimator;
   /**
-   * Set when a gateway queries several cells. Another cell may hold the calls that an agent's total includes, so the
-   * gateway counts totals itself.
+   * Omits the token totals that agent spans report. Set when a gateway queries several cells: another cell may hold the
+   * calls that such a total includes, so the gateway counts the totals itself.
    */
-  readonly defersTotals?: boolean;
+  readonly shouldDeferTotals?: boolean;
 }
 
 const maxDeferredTraces = 10_000;
 
 export async function computeAgentUsage(request: UsageRequest, options: SearchOptions): Promise<AgentUsage> {
   if (request.by === 'tool') return countToolCalls(request, options);
-  const { calls, steps, defersTotals = false } = request;
-  const sums = new UsageAccumulator(steps.count);
-  const deferred = new Set<string>();
-  const counter = new ModelCallCounter(request, sums, (call, traceId) => {
-    if (!defersTotals || !call.isTotal) return true;
-    if (deferred.size < maxDeferredTraces) deferred.add(traceId);
-    else sums.markIncomplete();
+  const { calls, steps, shouldDeferTotals = false } = request;
+  const accumulator = new UsageAccumulator(steps.count);
+  const deferredTraceIds = new Set<string>();
+  const counter = new ModelCallCounter(request, accumulator, (call, traceId) => {
+    if (!shouldDeferTotals || !call.isTotal) return true;
+    if (deferredTraceIds.size < maxDeferredTraces) deferredTraceIds.add(traceId);
+    else accumulator.markIncomplete();
     return false;
   });
   const traces = calls.traces ?? { kind: 'some', spans: { kind: 'and', of: [calls.condition, usageReportCondition] } };
@@ -100,27 +100,32 @@ export async function computeAgentUsage(request: UsageRequest, options: SearchOp
     ...options,
     visit: (traceId, spans) => counter.add(traceId, spans),
   });
-  return { ...sums.result(), searchedToNs, ...(defersTotals && { deferredTraces: [...deferred] }) };
+  return { ...accumulator.result(), searchedToNs, ...(shouldDeferTotals && { deferredTraces: [...deferredTraceIds] }) };
 }
 
-/** Adds a model call to `sums` if one of its spans meets the condition and `accepts` returns true for it. */
+/**
+ * Adds a model call to the accumulator if one of its spans meets the condition and `shouldCount` returns true for it.
+ */
 export class ModelCallCounter {
   readonly #request: UsageRequest;
-  readonly #sums: UsageAccumulator;
-  readonly #accepts: (call: TraceCall<SpanSlice>, traceId: string) => boolean;
+  readonly #accumulator: UsageAccumulator;
+  readonly #shouldCount: (call: TraceCall<SpanSlice>, traceId: string) => boolean;
   readonly #matcher: SpanMatcher;
   readonly #fields = new SpanFields();
-  /** By response ID. Two instrumentations without a common parent span record the same call in two traces. */
+  /**
+   * Keyed by response ID, to detect duplicates: two instrumentations without a common parent span record the same call
+   * in two traces.
+   */
   readonly #responses = new Map<string, Pick<ReportingSpan, 'name' | 'startNs' | 'endNs'>>();
 
   constructor(
     request: UsageRequest,
-    sums: UsageAccumulator,
-    accepts: (call: TraceCall<SpanSlice>, traceId: string) => boolean,
+    accumulator: UsageAccumulator,
+    shouldCount: (call: TraceCall<SpanSlice>, traceId: string) => boolean,
   ) {
     this.#request = request;
-    this.#sums = sums;
-    this.#accepts = accepts;
+    this.#accumulator = accumulator;
+    this.#shouldCount = shouldCount;
     this.#matcher = compileSpanCondition(request.calls.condition);
   }
 
@@ -131,12 +136,12 @@ export class ModelCallCounter {
       if (startNs < steps.time.fromNs || startNs > steps.time.toNs) continue;
       if (
         !call.spans.some(({ source }) => this.#matches(source)) ||
-        !this.#accepts(call, traceId) ||
+        !this.#shouldCount(call, traceId) ||
         this.#isDuplicate(call)
       )
         continue;
       const value = by === 'trace' ? traceId : by === 'tool' ? null : call[by];
-      this.#sums.addCall(toUsage(call, value, estimateCost), findStepIndex(steps, Number(startNs / nsPerMs)));
+      this.#accumulator.addCall(toUsage(call, value, estimateCost), findStepIndex(steps, Number(startNs / nsPerMs)));
       yield;
     }
   }
@@ -160,14 +165,14 @@ async function countToolCalls(
   options: SearchOptions,
 ): Promise<AgentUsage> {
   const { time } = steps;
-  const sums = new UsageAccumulator(steps.count);
-  const seen = new SpanDeduplicator(limits.countedSpansToldApart);
+  const accumulator = new UsageAccumulator(steps.count);
+  const deduplicator = new SpanDeduplicator(limits.countedSpansToldApart);
   const addSpan: SpanVisitor = (scope, bytes, fields) => {
-    if (!seen.isNew(scope, bytes, fields)) return;
+    if (!deduplicator.isNew(scope, bytes, fields)) return;
     const span = toCallSpan(decodeShortFields({ scope, bytes, start: fields.start, end: fields.end }), null);
     if (span.metadata?.kind !== 'tool') return;
     const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, estimateCost);
-    sums.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
+    accumulator.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
   };
   const condition: SpanCondition = { kind: 'and', of: [calls.condition, buildCallCondition('tool')] };
   const feeder = new TraceSpanFeeder({ kind: 'some', spans: condition }, time, { addSpan });
@@ -175,7 +180,7 @@ async function countToolCalls(
     calls.traces === null
       ? (await scanSpans({ condition, time }, options, addSpan)).searchedToNs
       : await visitTraces(calls.traces, time, { ...options, visit: (_, traceSpans) => feeder.add(traceSpans) });
-  return { ...sums.result(), searchedToNs };
+  return { ...accumulator.result(), searchedToNs };
 }
 
 /** Resolves with the time after which all matching traces were visited, or with null if none remain. */

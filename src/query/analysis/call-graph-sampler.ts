@@ -32,7 +32,7 @@ import { SpanWeights } from './span-weights.ts';
 export interface SampledCallGraph extends CallGraph {
   /** The number of spans that were read, and the estimated total. */
   readonly sample: { readonly spans: number; readonly of: number };
-  /** The timestamp of the first block that contains such spans. */
+  /** The timestamp of the first block with a sampled span in the time range, or null if there is none. */
   readonly firstMs: number | null;
 }
 
@@ -64,10 +64,10 @@ export class CallGraphSampler {
         { condition: everySpan, time: wholeMinutes, steps: createDefaultSteps(time) },
         weights,
       );
-      const totalSpans = Math.round(weights.spans);
+      const totalSpans = Math.round(weights.spanCount);
       return {
         ...builder.result(weights),
-        sample: { spans: Math.min(builder.spans, totalSpans), of: totalSpans },
+        sample: { spans: Math.min(builder.spanCount, totalSpans), of: totalSpans },
         firstMs: builder.firstMs,
       };
     };
@@ -75,7 +75,11 @@ export class CallGraphSampler {
     const sample = new CallGraphSample(view.visibility, time);
     return sample.extend(blocks, view, shouldStop, async (builder) => {
       if (sample.visitedBlocks < blocks.length) return applyWeights(builder);
-      return { ...builder.result(), sample: { spans: builder.spans, of: builder.spans }, firstMs: builder.firstMs };
+      return {
+        ...builder.result(),
+        sample: { spans: builder.spanCount, of: builder.spanCount },
+        firstMs: builder.firstMs,
+      };
     });
   }
 
@@ -85,7 +89,7 @@ export class CallGraphSampler {
     shouldStop: () => boolean,
     applyWeights: SampleConsumer,
   ): Promise<SampledCallGraph> {
-    const runs = new Set(blocks.map(({ window: { log }, run }) => `${log} ${run}`));
+    const runs = new Set(blocks.map(({ window: { log }, runStart }) => `${log} ${runStart}`));
     const key = JSON.stringify([view.visibility.cacheKey, blocks.length, ...runs]);
     const sample = this.#cache.getOrCreate(key, () => new CallGraphSample(view.visibility, allTime));
     try {
@@ -103,7 +107,7 @@ type SampleConsumer = (builder: CallGraphBuilder) => Promise<SampledCallGraph>;
 class CallGraphSample implements BlockVisitor {
   visitedBlocks = 0;
   readonly #builder: CallGraphBuilder;
-  #tail: Promise<unknown> = Promise.resolve();
+  #queueTail: Promise<unknown> = Promise.resolve();
 
   constructor(visibility: Visibility, time: TimeRangeNs) {
     this.#builder = new CallGraphBuilder(visibility, time);
@@ -116,11 +120,11 @@ class CallGraphSample implements BlockVisitor {
     shouldStop: () => boolean,
     consume: SampleConsumer,
   ): Promise<SampledCallGraph> {
-    const task = this.#tail.then(async () => {
+    const task = this.#queueTail.then(async () => {
       await visitBlockRuns(blocks, platform, this, shouldStop);
       return consume(this.#builder);
     });
-    this.#tail = task.catch(() => undefined);
+    this.#queueTail = task.catch(() => undefined);
     return task;
   }
 
@@ -135,13 +139,13 @@ class CallGraphSample implements BlockVisitor {
 
 /**
  * Returns the probability that two spans of a trace are in the same cell, assuming that each export goes to a random
- * cell. `spans` holds the span count of each cell in each time step.
+ * cell. `spanCounts` holds the span count of each cell in each time step.
  */
-export function estimateColocationProbability(spans: readonly (readonly number[])[]): number {
+export function estimateColocationProbability(spanCounts: readonly (readonly number[])[]): number {
   let colocated = 0;
   let total = 0;
-  for (const step of spans[0]?.keys() ?? []) {
-    const counts = spans.map((cell) => cell[step] ?? 0);
+  for (const step of spanCounts[0]?.keys() ?? []) {
+    const counts = spanCounts.map((cell) => cell[step] ?? 0);
     const sum = sumCounts(counts);
     if (sum === 0) continue;
     total += sum;
@@ -151,8 +155,9 @@ export function estimateColocationProbability(spans: readonly (readonly number[]
 }
 
 /**
- * A cell finds a call between two services only if it has the spans of both, so those counts are divided by
- * `colocationProbability`. Calls to databases and message brokers need only one span, and are not scaled.
+ * Merges the call graphs of several cells. A cell finds a call between two services only if it has the spans of both,
+ * so those counts are divided by `colocationProbability` and marked as estimates (`about`). Calls to databases and
+ * message brokers need only one span, and are not scaled.
  */
 export function mergeCallGraphs(results: readonly SampledCallGraph[], colocationProbability: number): SampledCallGraph {
   const nodes = mergeByKey(
@@ -183,7 +188,7 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
       ...(scale === 1 ? {} : { about: true as const }),
     };
   });
-  const times = results.flatMap(({ firstMs }) => firstMs ?? []);
+  const firstTimesMs = results.flatMap(({ firstMs }) => firstMs ?? []);
   return {
     nodes,
     edges: edges.toSorted((a, b) => b.calls - a.calls),
@@ -191,7 +196,7 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
       spans: sumCounts(results.map(({ sample }) => sample.spans)),
       of: sumCounts(results.map(({ sample }) => sample.of)),
     },
-    firstMs: times.length === 0 ? null : Math.min(...times),
+    firstMs: firstTimesMs.length === 0 ? null : Math.min(...firstTimesMs),
   };
 }
 

@@ -70,17 +70,17 @@ export interface CallGraph {
 
 export class CallGraphBuilder {
   /** The number of spans read that start in the time range. */
-  spans = 0;
-  /** The timestamp of the first block that contains such spans. */
+  spanCount = 0;
+  /** The timestamp of the first block that contains a span in the time range. */
   firstMs: number | null = null;
   readonly sampled = new SampledSpans();
   readonly #visibility: Visibility;
   readonly #time: TimeRangeNs;
   readonly #nodeKinds = new Map<string, MapNode['kind']>();
   readonly #edges = new Map<string, EdgeAccumulator>();
-  /** The spans added since the last `join`. */
+  /** The spans added since the last `joinWithParents`. */
   readonly #spansByKey = new Map<number, CallerSpan>();
-  /** The keys of those spans that record the address that they called. */
+  /** The keys of the spans in `#spansByKey` that have a peer address. */
   readonly #keysWithAddress = new Set<number>();
   #children: ChildSpan[] = [];
 
@@ -92,19 +92,20 @@ export class CallGraphBuilder {
 
   /** Adds the spans of a block. `timeMs` is the timestamp of its entry. */
   *add(block: BlockReader, role: BlockRole, timeMs: number): Generator<void, void, void> {
-    const spansBefore = this.spans;
-    const names = new Map<Scope, string>();
-    const isSampled = (trace: Fingerprint): boolean => role === 'all' || trace % traceSamplingInterval === 0;
+    const previousSpanCount = this.spanCount;
+    const serviceByScope = new Map<Scope, string>();
+    const isSampled = (fingerprint: Fingerprint): boolean =>
+      role === 'all' || fingerprint % traceSamplingInterval === 0;
     yield* visitSelectedTraces(block, this.#visibility, isSampled, (span) => {
-      let service = names.get(span.scope);
+      let service = serviceByScope.get(span.scope);
       if (service === undefined) {
         const name = readServiceName(span.scope.resourceBytes);
         service = decodeUtf8Range(name, 0, name.length);
-        names.set(span.scope, service);
+        serviceByScope.set(span.scope, service);
       }
       this.#addSpan(span, service, role !== 'margin');
     });
-    if (this.spans > spansBefore) this.firstMs = Math.min(this.firstMs ?? timeMs, timeMs);
+    if (this.spanCount > previousSpanCount) this.firstMs = Math.min(this.firstMs ?? timeMs, timeMs);
   }
 
   /** Adds and joins the spans of a whole trace. */
@@ -130,8 +131,8 @@ export class CallGraphBuilder {
     if (!isCounted) return;
     const { startNs } = fields;
     if (startNs < this.#time.fromNs || startNs > this.#time.toNs) return;
-    this.spans += 1;
-    this.sampled.count(series);
+    this.spanCount += 1;
+    this.sampled.recordSpan(series);
     this.#addNode(service, 'service');
     const call = { isError: statusCode === statusCodes.error, durationNs: fields.durationNs };
     const database =
@@ -203,8 +204,8 @@ export class CallGraphBuilder {
   /** `weights` scales the counts if the spans are a sample. */
   result(weights: SpanWeights | null = null): CallGraph {
     const byEndpoints = Map.groupBy(this.#edges.values(), ({ from, to }) => `${from}\0${to}`);
-    const edges = Array.from(byEndpoints.values(), (parallel) =>
-      mergeEdge(parallel as [EdgeAccumulator, ...EdgeAccumulator[]], weights),
+    const edges = Array.from(byEndpoints.values(), (parallelEdges) =>
+      mergeEdge(parallelEdges as [EdgeAccumulator, ...EdgeAccumulator[]], weights),
     );
     const nodes = Array.from(this.#nodeKinds, ([name, kind]) => ({ name, kind }));
     if (weights === null) return { nodes, edges };
@@ -245,15 +246,15 @@ export function findNearbyNodes(
   hops: number,
   edges: readonly Pick<MapEdge, 'from' | 'to'>[],
 ): ReadonlySet<string> {
-  const near = new Set([center]);
+  const nearbyNodes = new Set([center]);
   for (let hop = 0; hop < hops; hop += 1) {
-    const reached = new Set(near);
+    const reached = new Set(nearbyNodes);
     for (const { from, to } of edges) {
-      if (reached.has(from)) near.add(to);
-      if (reached.has(to)) near.add(from);
+      if (reached.has(from)) nearbyNodes.add(to);
+      if (reached.has(to)) nearbyNodes.add(from);
     }
   }
-  return near;
+  return nearbyNodes;
 }
 
 /** Returns the value of the first attribute in `keys` that the span has, or null. */

@@ -16,7 +16,7 @@ import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
 import { readSystemName, systemKeys } from './call-graph.ts';
 
-/** What one call reached at an address. */
+/** The service or system that handled one call to an address. */
 export interface Callee {
   /** Null if no span of another service descends from the call. */
   readonly service: string | null;
@@ -28,14 +28,15 @@ export interface Callee {
 /** The calls of one service to one address. */
 interface AddressCalls {
   readonly spans: SpanCondition;
-  /** The hours that contain such calls, newest first. */
+  /** The hours in which the service called the address, newest first. */
   readonly hours: readonly TimeRangeNs[];
 }
 
-/** Half of the calls to an address may go to a second service. A smaller sample would often miss one of the two. */
+/** An address may be served by two services in equal parts. A smaller sample would often miss one of the two. */
 const minSampledCalls = 8;
 /**
- * The shortest of these prefixes of the hour that has enough calls is sampled. Most addresses are called continuously.
+ * Lengths of time from the start of the hour. The shortest that has enough calls is sampled. Most addresses are called
+ * continuously, so the first usually suffices.
  */
 const samplePrefixesNs = [nsPerMinute, 10n * nsPerMinute];
 /** The callee's spans arrive slightly later than the caller's. */
@@ -47,21 +48,29 @@ const calleeKinds: ReadonlySet<number> = new Set([2, 5]);
 
 export class CalleeResolver {
   readonly #clock: Pick<Clock, 'nowMs'>;
-  /** By visibility, hour and name. */
+  /** Keyed by visibility, hour and dependency. */
   readonly #cache = new BoundedCache<string, readonly Callee[]>(maxCacheEntries);
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
     this.#clock = clock;
   }
 
-  /** Returns undefined on a cache miss. `name` identifies the service and address. */
-  getCached(name: string, hours: AddressCalls['hours'], visibility: Visibility): readonly Callee[] | undefined {
+  /** Returns undefined on a cache miss. `dependencyKey` identifies the service and address. */
+  getCached(
+    dependencyKey: string,
+    hours: AddressCalls['hours'],
+    visibility: Visibility,
+  ): readonly Callee[] | undefined {
     const hour = this.#chooseHour(hours);
-    return hour === undefined ? [] : this.#cache.peek(toCacheKey(name, hour, visibility));
+    return hour === undefined ? [] : this.#cache.peek(toCacheKey(dependencyKey, hour, visibility));
   }
 
   /** Samples the calls, and caches the result unless it may be incomplete. */
-  async resolve(name: string, { spans, hours }: AddressCalls, options: SearchOptions): Promise<readonly Callee[]> {
+  async resolve(
+    dependencyKey: string,
+    { spans, hours }: AddressCalls,
+    options: SearchOptions,
+  ): Promise<readonly Callee[]> {
     const hour = this.#chooseHour(hours);
     if (hour === undefined) return [];
     let callees: readonly Callee[] = [];
@@ -72,7 +81,7 @@ export class CalleeResolver {
       if (callees.length >= minSampledCalls) break;
     }
     if (this.#isComplete(toNs) && options.clock.monotonicMs() < options.deadlineMs)
-      this.#cache.set(toCacheKey(name, hour, options.visibility), callees);
+      this.#cache.set(toCacheKey(dependencyKey, hour, options.visibility), callees);
     return callees;
   }
 
@@ -85,8 +94,8 @@ export class CalleeResolver {
   }
 }
 
-const toCacheKey = (name: string, hour: TimeRangeNs, visibility: Visibility): string =>
-  JSON.stringify([visibility.cacheKey, String(hour.fromNs), name]);
+const toCacheKey = (dependencyKey: string, hour: TimeRangeNs, visibility: Visibility): string =>
+  JSON.stringify([visibility.cacheKey, String(hour.fromNs), dependencyKey]);
 
 async function sampleCallees(
   spans: SpanCondition,
@@ -124,9 +133,9 @@ function* findCallees(trace: readonly SpanSlice[], matcher: SpanMatcher): Genera
    * ID.
    */
   const children = new Map<string, TraceSpan[]>();
-  const addChild = (parent: string, span: TraceSpan): void => {
-    const spans = children.get(parent);
-    if (spans === undefined) children.set(parent, [span]);
+  const addChild = (parentId: string, span: TraceSpan): void => {
+    const spans = children.get(parentId);
+    if (spans === undefined) children.set(parentId, [span]);
     else spans.push(span);
   };
   for (const [index, { scope, bytes, start, end }] of trace.entries()) {
@@ -149,7 +158,10 @@ function* findCallees(trace: readonly SpanSlice[], matcher: SpanMatcher): Genera
   }));
 }
 
-/** A breadth-first search, because the caller can have more spans between the call and the callee. */
+/**
+ * Returns the service that handled the call, or null. Searches breadth-first, because the calling service can have more
+ * spans between the call and the callee.
+ */
 function findCalledService(call: TraceSpan, children: ReadonlyMap<string, readonly TraceSpan[]>): string | null {
   const ids = new Set([call.id]);
   for (const id of ids)

@@ -11,7 +11,7 @@ import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type TraceDifference, DifferenceAnalyzer } from './trace-differences.ts';
 
-/** `inside` selects the traces of interest, and `outside` the control group. */
+/** `inside` selects the traces of interest (the inside set), and `outside` the control group (the outside set). */
 export interface TraceComparisonRequest {
   readonly inside: TraceCondition;
   readonly outside: TraceCondition;
@@ -50,29 +50,29 @@ async function sampleStratified(
   analyzer: DifferenceAnalyzer,
   options: SearchOptions,
 ): Promise<[TraceSample, TraceSample]> {
-  const operations = new OperationCounts(inside);
-  const nowMs = options.clock.monotonicMs();
+  const operationCounts = new OperationCounts(inside);
+  const startMs = options.clock.monotonicMs();
   const insideSample = await sampleTraces(
     {
       traces: inside,
       time,
       maxTraces: limits.comparedTracesMax,
       *visit(spans) {
-        operations.add(spans);
+        operationCounts.add(spans);
         yield* analyzer.add('inside', spans);
       },
     },
     // Leave half of the time for the outside sample.
-    { ...options, deadlineMs: nowMs + (options.deadlineMs - nowMs) / 2 },
+    { ...options, deadlineMs: startMs + (options.deadlineMs - startMs) / 2 },
   );
   // A larger control group gives a small inside sample more statistical power.
   const outsidePerInside = Math.max(1, Math.floor(limits.comparedTracesMax / Math.max(1, insideSample.traces)));
-  const seen = new Set<string>();
+  const seenTraceIds = new Set<string>();
   // Divide the time evenly. On a busy node, the first operation would use all of it and then appear to be the
   // difference.
   const splitDeadline = (remainingSamples: number): number => {
-    const now = options.clock.monotonicMs();
-    return now + Math.max(0, options.deadlineMs - now) / remainingSamples;
+    const currentMs = options.clock.monotonicMs();
+    return currentMs + Math.max(0, options.deadlineMs - currentMs) / remainingSamples;
   };
   const sampleOutside = (traces: TraceCondition, maxTraces: number, remainingSamples: number): Promise<TraceSample> =>
     sampleTraces(
@@ -82,20 +82,24 @@ async function sampleStratified(
         maxTraces,
         visit(spans, traceId) {
           // A trace can contain several of the operations.
-          if (seen.has(traceId)) return [];
-          seen.add(traceId);
+          if (seenTraceIds.has(traceId)) return [];
+          seenTraceIds.add(traceId);
           return analyzer.add('outside', spans);
         },
       },
       { ...options, deadlineMs: splitDeadline(remainingSamples) },
     );
-  const { counts } = operations;
+  const { counts } = operationCounts;
   for (const [index, { condition, traces }] of counts.entries())
     await sampleOutside(narrowQuery(outside, condition), outsidePerInside * traces, counts.length - index);
   // An operation that always fails has no outside traces. Fill up with others, so that it shows up as the difference.
   const targetSize = outsidePerInside * insideSample.traces;
-  const rest = seen.size < targetSize ? await sampleOutside(outside, targetSize - seen.size, 1) : null;
-  return [insideSample, { traces: seen.size, isComplete: seen.size >= targetSize || rest?.isComplete === true }];
+  const fillerSample =
+    seenTraceIds.size < targetSize ? await sampleOutside(outside, targetSize - seenTraceIds.size, 1) : null;
+  return [
+    insideSample,
+    { traces: seenTraceIds.size, isComplete: seenTraceIds.size >= targetSize || fillerSample?.isComplete === true },
+  ];
 }
 
 /** Counts traces by the operation of their first matching span. */

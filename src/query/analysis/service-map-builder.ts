@@ -86,14 +86,14 @@ export function buildServiceMap(
     const edge = pendingEdges.get(key) ?? { from, to, dependencies: [] };
     pendingEdges.set(key, edge);
     edge.dependencies.push(dependency);
-    for (const [name, share] of backends) {
+    for (const [name, fraction] of backends) {
       if (!nodes.has(name)) nodes.set(name, { name, kind: 'service' });
-      backendEdges.push(createBackendEdge(dependency, node.name, name, share));
+      backendEdges.push(createBackendEdge(dependency, node.name, name, fraction));
     }
   }
   const edges = mergeEdges([...Array.from(pendingEdges.values(), toEdge), ...backendEdges, ...callGraph.edges]);
-  const nearby = center === null ? null : findNearbyNodes(center, hops, edges);
-  const isNear = (name: string): boolean => nearby?.has(name) ?? true;
+  const nearbyNames = center === null ? null : findNearbyNodes(center, hops, edges);
+  const isNear = (name: string): boolean => nearbyNames?.has(name) ?? true;
   const nearbyNodes = [...nodes.values()].filter(({ name }) => isNear(name));
   const nearbyEdges = edges.filter(({ from, to }) => isNear(from) && isNear(to));
   const { statisticsSeriesMax: maxItems } = limits;
@@ -104,7 +104,10 @@ export function buildServiceMap(
   };
 }
 
-/** Returns the node that a dependency points to and, if several services are behind the address, the share of each. */
+/**
+ * Returns the node that a dependency points to and, if several services are behind the address, the fraction of the
+ * calls that each one handles.
+ */
 function resolveTarget(
   { series: { name: caller, to: address = '', kind }, callees }: ResolvedDependency,
   isService: (name: string) => boolean,
@@ -115,11 +118,12 @@ function resolveTarget(
     return { node: createSystemNode('messaging', address, broker, isService), backends: noBackends };
   const serviceNames = callees.flatMap(({ service }) => service ?? []);
   const services = Map.groupBy(serviceNames, (name) => name);
-  const [only] = services.keys();
-  if (only !== undefined && services.size === 1) return { node: { name: only, kind: 'service' }, backends: noBackends };
+  const [firstService] = services.keys();
+  if (firstService !== undefined && services.size === 1)
+    return { node: { name: firstService, kind: 'service' }, backends: noBackends };
   const nodeName = formatAddressNodeName(caller, address);
-  const shares = new Map([...services].map(([name, { length }]) => [name, length / serviceNames.length]));
-  if (shares.size > 0) return { node: { name: nodeName, kind: 'outside' }, backends: shares };
+  const backendFractions = new Map([...services].map(([name, { length }]) => [name, length / serviceNames.length]));
+  if (backendFractions.size > 0) return { node: { name: nodeName, kind: 'outside' }, backends: backendFractions };
   const database = callees.find((callee) => callee.database !== null)?.database ?? null;
   if (database !== null)
     return { node: createSystemNode('database', nodeName, database, isService), backends: noBackends };
@@ -175,43 +179,43 @@ function sumMetrics(series: readonly CallSeries[]): EdgeMetrics {
 }
 
 /** Estimates the calls that one of several services behind an address received. */
-function createBackendEdge({ series }: ResolvedDependency, from: string, to: string, share: number): MapEdge {
+function createBackendEdge({ series }: ResolvedDependency, from: string, to: string, fraction: number): MapEdge {
   const { calls, errors, durations, fineDurations } = sumMetrics([series]);
-  const applyShare = (count: number): number => Math.round(count * share);
+  const applyFraction = (count: number): number => Math.round(count * fraction);
   return {
     about: true,
     from,
     to,
-    calls: applyShare(calls),
-    errors: applyShare(errors),
-    durations: durations.map(applyShare),
-    fineDurations: { ...fineDurations, counts: Array.from(fineDurations.counts, applyShare) },
+    calls: applyFraction(calls),
+    errors: applyFraction(errors),
+    durations: durations.map(applyFraction),
+    fineDurations: { ...fineDurations, counts: Array.from(fineDurations.counts, applyFraction) },
   };
 }
 
 /** Merges the edges between the same pair of nodes, and sorts them by descending calls. */
 function mergeEdges(unmerged: readonly MapEdge[]): MapEdge[] {
   const toEdgeKey = ({ from, to }: MapEdge): string => JSON.stringify([from, to]);
-  const edges = [...Map.groupBy(unmerged, toEdgeKey).values()].map((parallel) => {
-    const [first, ...others] = parallel as [MapEdge, ...MapEdge[]];
+  const edges = [...Map.groupBy(unmerged, toEdgeKey).values()].map((parallelEdges) => {
+    const [first, ...others] = parallelEdges as [MapEdge, ...MapEdge[]];
     if (others.length === 0) return first;
     const durations: number[] = [];
-    for (const edge of parallel)
+    for (const edge of parallelEdges)
       for (const [bucket, count] of edge.durations.entries()) addToBucket(durations, bucket, count);
     return {
       from: first.from,
       to: first.to,
       durations,
-      ...(parallel.some(({ about }) => about === true) ? { about: true as const } : {}),
-      calls: sumCounts(parallel.map(({ calls }) => calls)),
-      errors: sumCounts(parallel.map(({ errors }) => errors)),
-      fineDurations: mergeDurations(parallel.map(({ fineDurations }) => fineDurations)),
+      ...(parallelEdges.some(({ about }) => about === true) ? { about: true as const } : {}),
+      calls: sumCounts(parallelEdges.map(({ calls }) => calls)),
+      errors: sumCounts(parallelEdges.map(({ errors }) => errors)),
+      fineDurations: mergeDurations(parallelEdges.map(({ fineDurations }) => fineDurations)),
     };
   });
   return edges.toSorted((a, b) => b.calls - a.calls || (toEdgeKey(a) < toEdgeKey(b) ? -1 : 1));
 }
 
-/** Adds the calls that a service served beyond those on its incoming edges. */
+/** Sets `otherCalls` to the number of calls that a service served beyond those on its incoming edges. */
 function withOtherCalls(node: MapNode, allSeries: readonly CallSeries[], edges: readonly MapEdge[]): MapNode {
   if (node.kind !== 'service') return node;
   const served = allSeries.filter(({ name, kind }) => name === node.name && kind === 'server');

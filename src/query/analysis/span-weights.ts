@@ -16,7 +16,7 @@ import type { TimeRangeNs } from '../time-range.ts';
 export interface SampledSeries {
   readonly id: number;
   readonly group: SampledGroup;
-  spans: number;
+  spanCount: number;
 }
 
 /** The sampled spans that have the same service and kind. */
@@ -24,7 +24,7 @@ interface SampledGroup {
   readonly series: Map<string, SampledSeries>;
   /** Whether the service name is too long for the index. */
   readonly hasLongName: boolean;
-  spans: number;
+  spanCount: number;
 }
 
 const maxKind = 7;
@@ -33,28 +33,28 @@ const toGroupKey = (service: string, kind: number): string => `${kind} ${service
 export class SampledSpans {
   readonly #groups = new Map<string, SampledGroup>();
   #nextSeriesId = 0;
-  /** The number of spans passed to `count`. */
-  spans = 0;
+  /** The number of spans passed to `recordSpan`. */
+  spanCount = 0;
 
   /** `fields` must already have been read from the span in `bytes`. */
   getSeries(service: string, bytes: Uint8Array, { nameOffset, nameLength, kind }: SpanFields): SampledSeries {
     const key = toGroupKey(service, Math.min(kind >>> 0, maxKind));
     let group = this.#groups.get(key);
     if (group === undefined)
-      this.#groups.set(key, (group = { series: new Map(), hasLongName: isLongService(service), spans: 0 }));
+      this.#groups.set(key, (group = { series: new Map(), hasLongName: isLongService(service), spanCount: 0 }));
     const operation = decodeUtf8Range(bytes, nameOffset, nameOffset + Math.min(nameLength, maxNameBytes));
     let series = group.series.get(operation);
     if (series === undefined) {
-      group.series.set(operation, (series = { id: this.#nextSeriesId, group, spans: 0 }));
+      group.series.set(operation, (series = { id: this.#nextSeriesId, group, spanCount: 0 }));
       this.#nextSeriesId += 1;
     }
     return series;
   }
 
-  count(series: SampledSeries): void {
-    this.spans += 1;
-    series.group.spans += 1;
-    series.spans += 1;
+  recordSpan(series: SampledSeries): void {
+    this.spanCount += 1;
+    series.group.spanCount += 1;
+    series.spanCount += 1;
   }
 
   findGroup({ service, kind }: RollupLabels): SampledGroup | undefined {
@@ -64,14 +64,14 @@ export class SampledSpans {
 
 export class SpanWeights implements Aggregator<SpanWeights> {
   readonly #sampled: SampledSpans;
-  /** The share of each minute that lies in the time range. */
-  readonly #minuteShares = new Map<number, number>();
+  /** The fraction of each minute that lies in the time range. */
+  readonly #minuteFractions = new Map<number, number>();
   readonly #time: TimeRangeNs;
-  readonly #stored = new Map<SampledSeries, number>();
+  readonly #storedCounts = new Map<SampledSeries, number>();
   /** The number of stored spans of operations that are missing from the sample. */
-  readonly #storedUnsampled = new Map<SampledGroup, number>();
+  readonly #unsampledCounts = new Map<SampledGroup, number>();
   /** The estimated number of stored spans in the time range. */
-  spans = 0;
+  spanCount = 0;
 
   /** The weights scale `sampled` to the stored spans that start in `time`. */
   constructor(sampled: SampledSpans, time: TimeRangeNs) {
@@ -80,14 +80,14 @@ export class SpanWeights implements Aggregator<SpanWeights> {
   }
 
   addRollup(labels: RollupLabels | null, row: Rollup): void {
-    const share = this.#minuteShares.get(row.minute) ?? this.#computeMinuteShare(row.minute);
-    this.#minuteShares.set(row.minute, share);
-    const spans = share * countRollupSpans(row);
-    this.spans += spans;
+    const fraction = this.#minuteFractions.get(row.minute) ?? this.#computeMinuteFraction(row.minute);
+    this.#minuteFractions.set(row.minute, fraction);
+    const spanCount = fraction * countRollupSpans(row);
+    this.spanCount += spanCount;
     const group = labels === null ? undefined : this.#sampled.findGroup(labels);
     const series = group?.series.get(labels?.operation ?? '');
-    if (series !== undefined && series.spans > 0) increment(this.#stored, series, spans);
-    else if (group !== undefined) increment(this.#storedUnsampled, group, spans);
+    if (series !== undefined && series.spanCount > 0) increment(this.#storedCounts, series, spanCount);
+    else if (group !== undefined) increment(this.#unsampledCounts, group, spanCount);
   }
 
   addUnlabeled(row: Rollup): void {
@@ -98,29 +98,29 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     return this;
   }
 
-  #computeMinuteShare(minute: number): number {
+  #computeMinuteFraction(minute: number): number {
     const startNs = BigInt(minute) * nsPerMinute;
     const { fromNs, toNs } = this.#time;
-    const from = fromNs > startNs ? fromNs : startNs;
-    const end = toNs + 1n < startNs + nsPerMinute ? toNs + 1n : startNs + nsPerMinute;
-    return end <= from ? 0 : Number(end - from) / Number(nsPerMinute);
+    const overlapStartNs = fromNs > startNs ? fromNs : startNs;
+    const overlapEndNs = toNs + 1n < startNs + nsPerMinute ? toNs + 1n : startNs + nsPerMinute;
+    return overlapEndNs <= overlapStartNs ? 0 : Number(overlapEndNs - overlapStartNs) / Number(nsPerMinute);
   }
 
   /**
-   * Returns the number of calls that one sampled call represents. `sides` are the series of its spans, of which the
-   * rarest gives the best estimate.
+   * Returns the number of calls that one sampled call represents. `sides` holds the series of its caller and callee
+   * spans, of which the rarer gives the better estimate.
    */
   getWeight(sides: readonly SampledSeries[]): number {
     const [rarest] = sides
-      .filter(({ group, spans }) => spans > 0 && !group.hasLongName)
-      .map((series) => ({ series, stored: this.#stored.get(series) ?? 0 }))
+      .filter(({ group, spanCount }) => spanCount > 0 && !group.hasLongName)
+      .map((series) => ({ series, stored: this.#storedCounts.get(series) ?? 0 }))
       .toSorted((a, b) => a.stored - b.stored);
-    if (rarest === undefined) return this.spans / Math.max(1, this.#sampled.spans);
+    if (rarest === undefined) return this.spanCount / Math.max(1, this.#sampled.spanCount);
     const { series, stored } = rarest;
-    return stored / series.spans + (this.#storedUnsampled.get(series.group) ?? 0) / series.group.spans;
+    return stored / series.spanCount + (this.#unsampledCounts.get(series.group) ?? 0) / series.group.spanCount;
   }
 }
 
-function increment<Key>(sums: Map<Key, number>, key: Key, spans: number): void {
-  sums.set(key, (sums.get(key) ?? 0) + spans);
+function increment<Key>(sums: Map<Key, number>, key: Key, spanCount: number): void {
+  sums.set(key, (sums.get(key) ?? 0) + spanCount);
 }

@@ -22,7 +22,7 @@ import { replaceLongValue, mergeUsage } from './usage-accumulator.ts';
 /** Returns the cost in US dollars of a call whose spans report none, or null if it is unknown. */
 export type CallCostEstimator = (call: BilledCall) => number | null;
 
-/** Some SDKs put these only on the span of the agent that makes a call. */
+/** Some SDKs record these keys only on the span of the agent that makes a call. */
 const inheritedKeys = ['agent', 'user', 'conversation'] as const;
 type InheritedMetadata = Pick<CallMetadata, (typeof inheritedKeys)[number]>;
 
@@ -70,10 +70,13 @@ export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, Cal
   return result;
 }
 
-/** A call inherits from the nearest agent above it, or else from the agents of its trace if they all agree. */
+/**
+ * Finds the model calls of a trace. A call inherits its agent, user and conversation from its nearest agent ancestor,
+ * or else from the agents of the trace if they all agree.
+ */
 export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): readonly TraceCall<Source>[] {
   const agents = spans.flatMap(({ metadata }) => (metadata?.kind === 'agent' ? metadata : []));
-  const common = buildInherited((name) => {
+  const traceMetadata = buildInherited((name) => {
     const [value = null, ...others] = new Set(agents.flatMap((agent) => agent[name] ?? []));
     return others.length === 0 ? value : null;
   });
@@ -82,7 +85,7 @@ export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): read
     walkTree(spans, ({ startNs }) => startNs),
     ({ span, depth }) => {
       const { metadata } = span;
-      const parentContext = contexts[depth - 1] ?? common;
+      const parentContext = contexts[depth - 1] ?? traceMetadata;
       const context =
         metadata?.kind === 'agent' ? buildInherited((name) => metadata[name] ?? parentContext[name]) : parentContext;
       contexts[depth] = context;
@@ -97,10 +100,10 @@ export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): read
   }));
 }
 
-const buildInherited = (get: (name: keyof InheritedMetadata) => string | null): InheritedMetadata => ({
-  agent: get('agent'),
-  user: get('user'),
-  conversation: get('conversation'),
+const buildInherited = (getValue: (name: keyof InheritedMetadata) => string | null): InheritedMetadata => ({
+  agent: getValue('agent'),
+  user: getValue('user'),
+  conversation: getValue('conversation'),
 });
 
 /** Returns null if the call used no tokens, or has no known price. */
@@ -122,16 +125,16 @@ export function toUsage(
   estimateCost: CallCostEstimator,
 ): ModelUsage {
   const [{ startNs, endNs, isError }] = call.spans;
-  const used = { calls: 1, ...sumTokens([call]) };
+  const totals = { calls: 1, ...sumTokens([call]) };
   const cost = priceCall(call, estimateCost);
   return {
     value: value && replaceLongValue(value),
     model: call.model && replaceLongValue(call.model),
-    ...used,
+    ...totals,
     errors: isError ? 1 : 0,
     tookNs: Math.max(0, Number(endNs - startNs)),
     cost,
-    unpriced: cost === null && isBillable(call) ? used : noUsage,
+    unpriced: cost === null && isBillable(call) ? totals : noUsage,
     overTime: null,
   };
 }

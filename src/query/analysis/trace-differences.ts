@@ -23,10 +23,13 @@ import type { SpanSlice } from '../scan/trace-spans.ts';
 import { computeSignedLikelihoodRoot } from './likelihood-ratio.ts';
 
 export interface TraceDifference {
-  /** The counted traces have a span that meets this condition. Null if they have only `calls` in common. */
+  /**
+   * The condition that some span of each counted trace meets. Null if the traces have only repeated `calls` in common.
+   */
   readonly condition: SpanCondition | null;
   /** Other conditions that hold for exactly the same traces. */
   readonly also: readonly SpanCondition[];
+  /** The number of sampled traces with this feature, among the traces of interest and in the control group. */
   readonly inside: number;
   readonly outside: number;
   /** An operation that the same traces call more often, or null if there is none. */
@@ -46,8 +49,11 @@ export interface RepeatedCalls {
 /** The number of traces on one side that have a feature. */
 interface SideCount {
   count: number;
-  /** The number of the last trace counted. The two sides may be added concurrently, but each side is sequential. */
-  lastTrace: number;
+  /**
+   * The sequence number of the last trace counted. The two sides may be added concurrently, but each side is
+   * sequential.
+   */
+  lastTraceNumber: number;
 }
 
 interface Feature {
@@ -57,6 +63,7 @@ interface Feature {
   traces: bigint;
 }
 
+/** `inside` is the set of traces of interest, and `outside` is the control group. */
 type Side = 'inside' | 'outside';
 
 /** The features that all spans of a resource and scope share. */
@@ -74,7 +81,7 @@ interface SignificantFeature extends Readonly<Record<Side, number>> {
   readonly isOverrepresented: boolean;
 }
 
-/** Most features are IDs, which occur in only one trace. */
+/** Bounds memory. Most features are IDs, which occur in only one trace. */
 const maxFeatures = 30_000;
 const maxSpansPerTrace = 5_000;
 const spansPerYield = 64;
@@ -107,14 +114,14 @@ const callCountTag = 'm';
 interface Call {
   readonly id: string;
   readonly operation: string;
-  readonly ns: number;
+  readonly durationNs: number;
 }
 
 export class DifferenceAnalyzer {
   readonly #features = new Map<string, Feature>();
   readonly #scopeFeatures = new WeakMap<Scope, ScopeFeatures>();
   readonly #fields = new SpanFields();
-  readonly #traces = { inside: 0, outside: 0 };
+  readonly #traceCounts = { inside: 0, outside: 0 };
   /** By operation: the number of calls in each trace. */
   readonly #callCounts = new Map<string, Readonly<Record<Side, number[]>>>();
   /** The key prefixes of the integer attributes that exceeded `maxIntegersPerTrace`. */
@@ -122,9 +129,9 @@ export class DifferenceAnalyzer {
 
   /** Counts the features of one trace. */
   *add(side: Side, spans: readonly SpanSlice[]): Generator<void, void, void> {
-    this.#traces[side] += 1;
-    const trace = this.#traces.inside + this.#traces.outside;
-    const record = (key: string): boolean => this.#recordFeature(key, side, trace);
+    this.#traceCounts[side] += 1;
+    const traceNumber = this.#traceCounts.inside + this.#traceCounts.outside;
+    const record = (key: string): boolean => this.#recordFeature(key, side, traceNumber);
     const integerCounts = new Map<string, number>();
     const callsByOperation = new Map<string, number>();
     const scopes = new Set<Scope>();
@@ -135,16 +142,17 @@ export class DifferenceAnalyzer {
       const fields = this.#fields;
       fields.read(bytes, start, end);
       const { nameOffset, nameLength, spanIdOffset, parentSpanIdOffset, parentSpanIdLength } = fields;
-      const readLatin1 = (from: number, length: number): string => bytes.toString('latin1', from, from + length);
+      const readLatin1 = (rangeStart: number, length: number): string =>
+        bytes.toString('latin1', rangeStart, rangeStart + length);
       const { service, keys } = this.#getScopeFeatures(scope);
       if (!scopes.has(scope)) for (const key of keys) record(key);
       scopes.add(scope);
       for (const key of listAttributeFeatures(bytes, fields.attributes)) {
         if (!record(key) || key.codePointAt(0) !== valueTypes.integer) continue;
         const name = getAttributePrefix(key);
-        const values = (integerCounts.get(name) ?? 0) + 1;
-        integerCounts.set(name, values);
-        if (values > maxIntegersPerTrace) this.#counterAttributes.add(name);
+        const valueCount = (integerCounts.get(name) ?? 0) + 1;
+        integerCounts.set(name, valueCount);
+        if (valueCount > maxIntegersPerTrace) this.#counterAttributes.add(name);
       }
       if (fields.statusCode === statusCode.error) record(errorTag);
       if (nameLength > maxListedValueBytes) continue;
@@ -155,21 +163,21 @@ export class DifferenceAnalyzer {
       callsByOperation.set(operation, (callsByOperation.get(operation) ?? 0) + 1);
       if (fields.isRoot(bytes)) continue;
       parents.add(readLatin1(parentSpanIdOffset, parentSpanIdLength));
-      calls.push({ id: readLatin1(spanIdOffset, spanIdBytes), operation, ns: fields.durationNs });
+      calls.push({ id: readLatin1(spanIdOffset, spanIdBytes), operation, durationNs: fields.durationNs });
     }
-    for (const [index, { id, operation, ns }] of calls.entries()) {
+    for (const [index, { id, operation, durationNs }] of calls.entries()) {
       if (index % spansPerYield === 0) yield;
       if (parents.has(id)) continue;
       for (const [level, ms] of slowThresholdsMs.entries())
-        if (ns > ms * nsPerMsNumber) record(slowTag + String.fromCodePoint(level) + operation);
+        if (durationNs > ms * nsPerMsNumber) record(slowTag + String.fromCodePoint(level) + operation);
     }
-    for (const [operation, times] of callsByOperation) {
+    for (const [operation, callCount] of callsByOperation) {
       const counts = this.#callCounts.get(operation);
-      if (counts !== undefined) counts[side].push(times);
+      if (counts !== undefined) counts[side].push(callCount);
       else if (this.#callCounts.size < maxFeatures)
-        this.#callCounts.set(operation, { inside: [], outside: [], [side]: [times] });
+        this.#callCounts.set(operation, { inside: [], outside: [], [side]: [callCount] });
       for (const [level, threshold] of callCountThresholds.entries())
-        if (times > threshold) record(callCountTag + String.fromCodePoint(level) + operation);
+        if (callCount > threshold) record(callCountTag + String.fromCodePoint(level) + operation);
     }
   }
 
@@ -177,30 +185,30 @@ export class DifferenceAnalyzer {
     const cached = this.#scopeFeatures.get(scope);
     if (cached !== undefined) return cached;
     const { resourceBytes, scopeBytes } = scope;
-    const shared = {
+    const features = {
       service: Buffer.from(readServiceName(resourceBytes)).toString('latin1'),
       keys: [
         ...listAttributeFeatures(resourceBytes, getResourceAttributes(resourceBytes)),
         ...listAttributeFeatures(scopeBytes, getScopeAttributes(scopeBytes)),
       ],
     };
-    this.#scopeFeatures.set(scope, shared);
-    return shared;
+    this.#scopeFeatures.set(scope, features);
+    return features;
   }
 
   /** Returns true if the feature is new for this trace. */
-  #recordFeature(key: string, side: Side, trace: number): boolean {
+  #recordFeature(key: string, side: Side, traceNumber: number): boolean {
     let feature = this.#features.get(key);
     if (feature === undefined) {
       if (this.#features.size >= maxFeatures) return false;
-      feature = { inside: { count: 0, lastTrace: 0 }, outside: { count: 0, lastTrace: 0 }, traces: 0n };
+      feature = { inside: { count: 0, lastTraceNumber: 0 }, outside: { count: 0, lastTraceNumber: 0 }, traces: 0n };
       this.#features.set(key, feature);
     }
     const sideCount = feature[side];
-    if (sideCount.lastTrace === trace) return false;
-    sideCount.lastTrace = trace;
+    if (sideCount.lastTraceNumber === traceNumber) return false;
+    sideCount.lastTraceNumber = traceNumber;
     sideCount.count += 1;
-    feature.traces |= 1n << BigInt(trace);
+    feature.traces |= 1n << BigInt(traceNumber);
     return true;
   }
 
@@ -209,13 +217,13 @@ export class DifferenceAnalyzer {
    * `isImplied` excludes conditions that hold for the inside traces by definition, and so explain nothing.
    */
   *compare(isImplied: (condition: SpanCondition) => boolean): Generator<void, TraceDifference[], void> {
-    const { inside, outside } = this.#traces;
+    const { inside, outside } = this.#traceCounts;
     const allTraces = (1n << BigInt(inside + outside + 1)) - 2n;
     const significant: SignificantFeature[] = [];
-    let visited = 0;
+    let visitedFeatures = 0;
     for (const [key, { traces, ...sideCounts }] of this.#features) {
-      visited += 1;
-      if (visited % featuresPerYield === 0) yield;
+      visitedFeatures += 1;
+      if (visitedFeatures % featuresPerYield === 0) yield;
       if (key.codePointAt(0) === valueTypes.integer && this.#counterAttributes.has(getAttributePrefix(key))) continue;
       const counts = { inside: sideCounts.inside.count, outside: sideCounts.outside.count };
       const score = computeScore(counts, { inside, outside });
@@ -269,8 +277,8 @@ export class DifferenceAnalyzer {
     const operation = key.slice(2);
     const calls = this.#callCounts.get(operation) ?? { inside: [], outside: [] };
     const [inside, outside] = [median(calls.inside), median(calls.outside)];
-    const { service, to, name } = parseOperation(Buffer.from(operation, 'latin1'));
-    const called = { service, operation: name, ...(to === '' ? {} : { to }) };
+    const { service, to: rangeEnd, name } = parseOperation(Buffer.from(operation, 'latin1'));
+    const called = { service, operation: name, ...(rangeEnd === '' ? {} : { to: rangeEnd }) };
     return inside > outside ? { ...called, inside, outside } : null;
   }
 }
@@ -303,8 +311,8 @@ function createThresholdFilter(): (feature: { readonly key: string; readonly isO
  */
 function computeScore(hits: Readonly<Record<Side, number>>, totals: Readonly<Record<Side, number>>): number {
   if (totals.inside < minTracesPerSide || totals.outside < minTracesPerSide) return 0;
-  const share = (hits.inside + hits.outside) / (totals.inside + totals.outside);
-  const standardError = Math.sqrt(share * (1 - share) * (1 / totals.inside + 1 / totals.outside));
+  const pooledProportion = (hits.inside + hits.outside) / (totals.inside + totals.outside);
+  const standardError = Math.sqrt(pooledProportion * (1 - pooledProportion) * (1 / totals.inside + 1 / totals.outside));
   const excess = Math.abs(hits.inside / totals.inside - hits.outside / totals.outside) - minZScore * standardError;
   return Math.abs(computeSignedLikelihoodRoot(hits.inside, totals.inside, hits.outside, totals.outside)) < minZScore
     ? 0
@@ -322,12 +330,12 @@ function* listAttributeFeatures(
 ): Generator<string, void, void> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   for (let index = 0; index < length; index += 1) {
-    const [from, to] = [start[index] as number, end[index] as number];
-    if (to - from > 2 * maxListedValueBytes) continue;
-    const type = getCanonicalType(bytes, from, to);
-    if (type !== 0) yield String.fromCodePoint(type) + buffer.toString('latin1', from, to);
+    const [rangeStart, rangeEnd] = [start[index] as number, end[index] as number];
+    if (rangeEnd - rangeStart > 2 * maxListedValueBytes) continue;
+    const type = getCanonicalType(bytes, rangeStart, rangeEnd);
+    if (type !== 0) yield String.fromCodePoint(type) + buffer.toString('latin1', rangeStart, rangeEnd);
     else
-      for (const { type: valueType, message } of canonicalizeAttribute(bytes, from, to).messages)
+      for (const { type: valueType, message } of canonicalizeAttribute(bytes, rangeStart, rangeEnd).messages)
         yield String.fromCodePoint(valueType) + Buffer.from(message).toString('latin1');
   }
 }
@@ -336,7 +344,7 @@ function* listAttributeFeatures(
 function parseOperation(bytes: Buffer): { readonly service: string; readonly to: string; readonly name: string } {
   const first = bytes.indexOf(0);
   const second = bytes.indexOf(0, first + 1);
-  const decode = (from: number, end?: number): string => bytes.toString('utf8', from, end);
+  const decode = (rangeStart: number, end?: number): string => bytes.toString('utf8', rangeStart, end);
   return { service: decode(0, first), to: decode(first + 1, second), name: decode(second + 1) };
 }
 
@@ -353,14 +361,14 @@ function toCondition(featureKey: string): SpanCondition | null {
       : { kind: 'and', of: [...operation.of, { kind: 'duration', compare: '>', ns }] };
   }
   if (featureKey.startsWith(operationTag)) {
-    const { service, to, name } = parseOperation(bytes);
-    if (!isValidUtf8(service, to, name)) return null;
+    const { service, to: rangeEnd, name } = parseOperation(bytes);
+    if (!isValidUtf8(service, rangeEnd, name)) return null;
     return {
       kind: 'and',
       of: [
         { kind: 'service', test: { kind: 'equals', text: service } },
         { kind: 'operation', test: { kind: 'equals', text: name } },
-        ...(to === '' ? [] : [{ kind: 'to', test: { kind: 'equals', text: to } } as const]),
+        ...(rangeEnd === '' ? [] : [{ kind: 'to', test: { kind: 'equals', text: rangeEnd } } as const]),
       ],
     };
   }

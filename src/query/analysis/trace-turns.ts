@@ -80,9 +80,9 @@ export class TurnCollector {
   }
 
   #summarize(agentCalls: readonly AgentCall[], tree: readonly CallSpan<null>[]): Omit<TurnOverview, 'asked' | 'first'> {
-    const models = findTraceCalls(tree);
-    const costs = models.flatMap((call) => priceCall(call, this.#estimateCost) ?? []);
-    const unpricedCalls = models.filter(
+    const modelCalls = findTraceCalls(tree);
+    const costs = modelCalls.flatMap((call) => priceCall(call, this.#estimateCost) ?? []);
+    const unpricedCalls = modelCalls.filter(
       (call) => isBillable(call) && priceCall(call, this.#estimateCost) === null,
     ).length;
     const findFirst = (key: 'agent' | 'conversation'): string | null =>
@@ -91,7 +91,7 @@ export class TurnCollector {
       agent: findFirst('agent'),
       conversation: findFirst('conversation'),
       failed: findFailure(agentCalls),
-      tokens: models.reduce((sum, { tokens }) => sum + tokens.read + tokens.written, 0),
+      tokens: modelCalls.reduce((sum, { tokens }) => sum + tokens.read + tokens.written, 0),
       cost: costs.length === 0 ? null : costs.reduce((sum, cost) => sum + cost, 0),
       ...(costs.length > 0 && unpricedCalls > 0 && { unpricedCalls }),
     };
@@ -133,8 +133,9 @@ const toExcerpt = (text = ''): string => text.slice(0, maxExcerptCharacters).toW
  * retried.
  */
 function findFailure(agentCalls: readonly AgentCall[]): TurnOverview['failed'] {
-  const last = agentCalls.findLast(({ metadata }) => metadata.kind === 'model');
-  const failed = agentCalls.find(({ metadata, error }) => metadata.kind === 'tool' && error !== null) ?? last;
-  if (failed === undefined || failed.error === null) return null;
-  return { name: failed.metadata.toolName ?? failed.metadata.model, error: toExcerpt(failed.error) };
+  const lastModelCall = agentCalls.findLast(({ metadata }) => metadata.kind === 'model');
+  const failedCall =
+    agentCalls.find(({ metadata, error }) => metadata.kind === 'tool' && error !== null) ?? lastModelCall;
+  if (failedCall === undefined || failedCall.error === null) return null;
+  return { name: failedCall.metadata.toolName ?? failedCall.metadata.model, error: toExcerpt(failedCall.error) };
 }

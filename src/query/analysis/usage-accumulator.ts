@@ -27,8 +27,8 @@ const seriesNames = ['calls', 'errors', 'tokens', 'cost'] as const;
 type Series = Readonly<Record<(typeof seriesNames)[number], number[]>>;
 
 const createEmptySeries = (stepCount: number): Series => {
-  const zeros = (): number[] => Array<number>(stepCount).fill(0);
-  return { calls: zeros(), errors: zeros(), tokens: zeros(), cost: zeros() };
+  const createZeros = (): number[] => Array<number>(stepCount).fill(0);
+  return { calls: createZeros(), errors: createZeros(), tokens: createZeros(), cost: createZeros() };
 };
 
 const countTokens = ({ read, written }: UsageTotals): number => read + written;
@@ -36,24 +36,25 @@ const countTokens = ({ read, written }: UsageTotals): number => read + written;
 export class UsageAccumulator {
   readonly #stepCount: number;
   readonly #sums = new Map<string, ModelUsage & { readonly overTime: Series | null }>();
-  readonly #overall: Series;
+  readonly #overallSeries: Series;
   #hasMore = false;
 
   constructor(stepCount: number) {
     this.#stepCount = stepCount;
-    this.#overall = createEmptySeries(stepCount);
+    this.#overallSeries = createEmptySeries(stepCount);
   }
 
   addCall(usage: ModelUsage, step: number): void {
     const { calls, errors, cost } = usage;
-    const used = { calls, errors, tokens: countTokens(usage), cost: cost ?? 0 };
-    for (const series of [this.#overall, this.#add(usage)])
-      if (series !== null) for (const name of seriesNames) series[name][step] = (series[name][step] ?? 0) + used[name];
+    const increments = { calls, errors, tokens: countTokens(usage), cost: cost ?? 0 };
+    for (const series of [this.#overallSeries, this.#add(usage)])
+      if (series !== null)
+        for (const name of seriesNames) series[name][step] = (series[name][step] ?? 0) + increments[name];
   }
 
   /** Adds another cluster's totals, which must use the same steps. */
   merge({ usage, overTime, hasMore }: AccumulatedUsage): void {
-    addSeries(this.#overall, overTime);
+    addSeries(this.#overallSeries, overTime);
     for (const entry of usage) addSeries(this.#add(entry, entry.overTime !== null), entry.overTime);
     this.#hasMore ||= hasMore;
   }
@@ -65,10 +66,13 @@ export class UsageAccumulator {
   result(): AccumulatedUsage {
     const sorted = [...this.#sums.values()].toSorted((a, b) => countTokens(b) - countTokens(a) || b.calls - a.calls);
     const hasMore = this.#hasMore || sorted.length > maxListedValues;
-    return { usage: sorted.slice(0, maxListedValues), overTime: this.#overall, hasMore };
+    return { usage: sorted.slice(0, maxListedValues), overTime: this.#overallSeries, hasMore };
   }
 
-  /** Returns the series to which the value's steps must be added. If some of its steps are unknown, none are stored. */
+  /**
+   * Adds `usage` to the totals of its value and model. Returns the time series to which the caller must add its steps,
+   * or null if none is stored, which is also the case once any of its steps is unknown.
+   */
   #add(usage: ModelUsage, hasSteps = true): Series | null {
     const key = JSON.stringify([usage.value, usage.model]);
     const existing = this.#sums.get(key);

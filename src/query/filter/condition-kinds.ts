@@ -182,10 +182,10 @@ export const conditionKinds: {
     format: () => `${compare}${formatQueryDuration(ns)}`,
     compileForSummary: () => {
       const thresholdNs = Number(ns);
-      const needsLonger = compare !== '<' && compare !== '<=';
+      const isLowerBound = compare !== '<' && compare !== '<=';
       // Above 2^53 ns (104 days), a number is no longer exact.
       if (!Number.isSafeInteger(thresholdNs))
-        return toSummaryPredicate(({ longestNs }) => (needsLonger && longestNs < thresholdNs ? no : maybe));
+        return toSummaryPredicate(({ longestNs }) => (isLowerBound && longestNs < thresholdNs ? no : maybe));
       return toSummaryPredicate(({ shortestNs, longestNs }) => {
         if (compare === '=' && shortestNs < longestNs)
           return thresholdNs < shortestNs || thresholdNs > longestNs ? no : maybe;
@@ -236,7 +236,7 @@ function toScopePredicate(matches: ResidualPredicate['matches']): ScopePredicate
 /** Shorter substrings occur in too many spans to be selective. */
 const minSubstringBytes = 4;
 
-/** Returns the bytes that every passing attribute contains, or null if a non-string value could pass too. */
+/** Returns the bytes that every matching attribute contains, or null if a non-string value could match too. */
 function findRequiredSubstring(test: ValueTest): Buffer | null {
   if (test.kind !== 'equals' && test.kind !== 'prefix') return null;
   const matchesOnlyStrings =

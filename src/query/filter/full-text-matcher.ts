@@ -11,7 +11,7 @@ import { WireReader } from '../../otlp/wire.ts';
 const ignoredFields = new Set(['schemaUrl', 'entityRefs']);
 
 export class FullTextMatcher {
-  /** The longest substring that all forms share. It can be empty. */
+  /** The longest substring that the text and all its escaped forms share. It can be empty. */
   readonly commonSubstring: Buffer;
   readonly #forms: readonly { readonly text: string; readonly bytes: Buffer }[];
 

@@ -1,6 +1,7 @@
 /**
  * Prunes the blocks of an index window by their summaries, using three-valued logic. Pruning may have false positives,
- * which the scan removes, but never false negatives (rule S1): a block with a matching span is always a candidate.
+ * which the scan removes, but never false negatives (rule S1 in docs/protocol.md): a block with a matching span is
+ * always a candidate.
  */
 import { type SeriesLabels, getStepLimitNs } from '../../store/blocks/block-summary.ts';
 import { hashServiceName } from '../../store/blocks/summarizer.ts';
@@ -18,10 +19,10 @@ import {
   yes,
 } from './summary-predicates.ts';
 
-export interface Candidate {
+export interface CandidateFrames {
   readonly block: SummarizedBlock;
   /** A bitmask. Bit n is set if a frame whose number modulo 8 is n may contain a matching span. */
-  readonly frames: number;
+  readonly frameMask: number;
 }
 
 /** Inclusive bounds on span durations. */
@@ -44,7 +45,7 @@ export interface Pruner {
   findCandidates(
     window: WindowSummary,
     filters: ReadonlyMap<number, Uint8Array> | null,
-  ): Generator<void, Candidate[], void>;
+  ): Generator<void, CandidateFrames[], void>;
 }
 
 export function compilePruner(condition: SpanCondition): Pruner {
@@ -65,7 +66,7 @@ export function compilePruner(condition: SpanCondition): Pruner {
       return false;
     },
     *findCandidates(window, filters) {
-      const candidates: Candidate[] = [];
+      const candidates: CandidateFrames[] = [];
       for (const candidate of scanCandidates(window, compiled(window.names, filters))) {
         if (candidate === null) yield;
         else candidates.push(candidate);
@@ -80,26 +81,26 @@ const blocksPerYield = 8;
 
 const unknownSeries: SeriesStats = {
   labels: null,
-  service: 0,
+  serviceHash: 0,
   shortestNs: 0,
   longestNs: Infinity,
   block: unknownBlock,
   filterOffset: 0,
 };
 
-/** Yields candidates, and null wherever the caller may pause. */
+/** Yields candidates, and null periodically so that the caller can yield to the event loop. */
 function* scanCandidates(
   { labels, blocks }: WindowSummary,
   predicate: SeriesPredicate,
-): Generator<Candidate | null, void, void> {
-  const services = computeServiceHashes(labels);
+): Generator<CandidateFrames | null, void, void> {
+  const serviceHashes = computeServiceHashes(labels);
   const stats = { ...unknownSeries };
   // A window has a few hundred label sets, which recur in thousands of series, so evaluate each label set first.
   const isPossible = new Uint8Array(labels.length);
   // An indexed loop, because `entries` would allocate two objects per element.
   for (let index = 0; index < labels.length; index += 1) {
     stats.labels = labels[index] as SeriesLabels | null;
-    stats.service = services[index] as number;
+    stats.serviceHash = serviceHashes[index] as number;
     isPossible[index] = predicate(stats) === no ? 0 : 1;
     if (index % labelsPerYield === 0) yield null;
   }
@@ -109,19 +110,19 @@ function* scanCandidates(
     // Test the block as a whole first, which prunes most blocks in most searches.
     stats.block = block;
     stats.labels = null;
-    stats.service = 0;
+    stats.serviceHash = 0;
     stats.longestNs = Infinity;
-    let frames = 0;
+    let frameMask = 0;
     if (predicate(stats) !== no)
       for (let index = 0; index < block.series.length; index += 1) {
         const series = block.series[index] as number;
         if (isPossible[series] === 0) continue;
         stats.labels = labels[series] as SeriesLabels | null;
-        stats.service = services[series] as number;
+        stats.serviceHash = serviceHashes[series] as number;
         stats.longestNs = getStepLimitNs(block.longest[index] as number);
-        if (predicate(stats) !== no) frames |= block.frames[index] as number;
+        if (predicate(stats) !== no) frameMask |= block.frames[index] as number;
       }
-    if (frames !== 0) yield { block, frames };
+    if (frameMask !== 0) yield { block, frameMask };
     stats.filterOffset += block.shardBytes;
   }
 }

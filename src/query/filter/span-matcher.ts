@@ -14,8 +14,8 @@ import type { SpanCondition } from '../language/query.ts';
 
 export interface SpanMatcher {
   /**
-   * Bytes that every matching span contains, either itself or in its resource or scope, or null if none are known. Most
-   * of the false positives of the value filters lack them.
+   * Bytes that every matching span contains, either itself or in its resource or scope, or null if none are known.
+   * Checking for them cheaply rejects most false positives of the value filters.
    */
   readonly requiredSubstring: Buffer | null;
   /** Specializes the condition for the spans of one resource and scope. */

@@ -30,7 +30,7 @@ export interface SeriesStats {
   /** Null stands for any labels. Only rollup labels include the version and the called address. */
   labels: (SeriesLabels & Partial<RollupLabels>) | null;
   /** The hash of the service name, or 0 for any service. */
-  service: number;
+  serviceHash: number;
   /** Inclusive bounds on the span durations. */
   shortestNs: number;
   longestNs: number;
@@ -62,8 +62,8 @@ export function compileNameTest(test: StringTest): (name: string) => Ternary {
   return (name) => {
     let result = cache.get(name);
     if (result === undefined) {
-      const text = Buffer.from(name);
-      result = name.includes(replacementCharacter) ? maybe : matches(text, 0, text.length) ? yes : no;
+      const nameBytes = Buffer.from(name);
+      result = name.includes(replacementCharacter) ? maybe : matches(nameBytes, 0, nameBytes.length) ? yes : no;
       if (cache.size < maxCachedNames) cache.set(name, result);
     }
     return result;
@@ -135,13 +135,13 @@ export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): S
   const types = getMatchableTypes(test);
   // The same names recur in every window.
   const probesByKey = new Map<string, readonly FilterProbe[]>();
-  const getProbes = (key: string, equals: Extract<ValueTest, { kind: 'equals' }>): readonly FilterProbe[] => {
-    const probes = probesByKey.get(key) ?? buildProbes(key, equals);
+  const getProbes = (key: string, equalsTest: Extract<ValueTest, { kind: 'equals' }>): readonly FilterProbe[] => {
+    const probes = probesByKey.get(key) ?? buildProbes(key, equalsTest);
     if (probesByKey.size < maxCachedNames) probesByKey.set(key, probes);
     return probes;
   };
   return (names, filters) => {
-    const mayHold = ({ block, filterOffset }: SeriesStats): boolean => {
+    const mayMatchBlock = ({ block, filterOffset }: SeriesStats): boolean => {
       if (block.hasMoreNames) return true;
       for (const [index, nameId] of block.names.entries()) {
         const flags = block.nameFlags[index] as number;
@@ -156,7 +156,7 @@ export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): S
           key.includes(replacementCharacter)
         )
           return true;
-        const stats = { block, filterOffset, service: 0 };
+        const stats = { block, filterOffset, serviceHash: 0 };
         if (getProbes(key, test).some((probe) => mayContain(probe, stats, flags, filters))) return true;
       }
       return false;
@@ -166,7 +166,7 @@ export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): S
     return (stats) => {
       if (stats.block !== lastBlock) {
         lastBlock = stats.block;
-        result = mayHold(stats) ? maybe : no;
+        result = mayMatchBlock(stats) ? maybe : no;
       }
       return result;
     };
@@ -182,16 +182,20 @@ function getNameFlags({ names, nameFlags, hasMoreNames }: SummarizedBlock, nameI
 
 function mayContain(
   { type, hash }: FilterProbe,
-  { block: { shardBytes, salt }, filterOffset, service }: Pick<SeriesStats, 'block' | 'filterOffset' | 'service'>,
+  {
+    block: { shardBytes, salt },
+    filterOffset,
+    serviceHash,
+  }: Pick<SeriesStats, 'block' | 'filterOffset' | 'serviceHash'>,
   flags: number | null,
   filters: ReadonlyMap<number, Uint8Array>,
 ): boolean {
   if (flags !== null && (flags & type) === 0) return false;
   const shard = filters.get(getFilterShard(hash));
   if (shard === undefined) return true;
-  // The filter includes the service only for attributes with few distinct values in the block.
+  // The filter is keyed by service only for attributes with few distinct values in the block.
   const isByService = flags !== null && (flags & highCardinalityFlag) === 0;
-  return new ValueFilter(shard, shardBytes, salt).mayContain(filterOffset, hash, isByService ? service : 0);
+  return new ValueFilter(shard, shardBytes, salt).mayContain(filterOffset, hash, isByService ? serviceHash : 0);
 }
 
 const anyType = 0x7f;

@@ -65,7 +65,7 @@ interface ServiceTotals extends Interval {
 }
 
 const spansPerYield = 32;
-/** The rank of conditions that have none of their own. It is higher than any timestamp. */
+/** The rank of conditions that do not determine one (see ranking.ts). It is higher than any timestamp. */
 const unranked = 1n << 64n;
 
 export class TraceMatcher {
@@ -74,8 +74,8 @@ export class TraceMatcher {
   readonly #fields = new SpanFields();
   readonly #leaves = new Map<TraceCondition, Leaf>();
   readonly #scopes = new WeakMap<Scope, CachedScope>();
-  #spans = 0;
-  #errors = 0;
+  #spanCount = 0;
+  #errorCount = 0;
   #interval: Interval | null = null;
   #services = new Map<string, ServiceTotals>();
   #root: (RootSummary & { readonly startNs: bigint }) | null = null;
@@ -105,8 +105,8 @@ export class TraceMatcher {
 
   /** Clears the state for the next trace. */
   reset(): void {
-    this.#spans = 0;
-    this.#errors = 0;
+    this.#spanCount = 0;
+    this.#errorCount = 0;
     this.#interval = null;
     this.#services = new Map();
     this.#root = null;
@@ -128,11 +128,11 @@ export class TraceMatcher {
   add(scope: Scope, bytes: Uint8Array, fields: SpanFields): void {
     const { service, matchers } = this.#getScope(scope);
     const { startNs, endNs } = fields;
-    this.#spans += 1;
-    const errors = fields.statusCode === statusCode.error ? 1 : 0;
-    this.#errors += errors;
+    this.#spanCount += 1;
+    const errorCount = fields.statusCode === statusCode.error ? 1 : 0;
+    this.#errorCount += errorCount;
     this.#interval = extendInterval(this.#interval, startNs, endNs);
-    this.#addToService(service, startNs, endNs, errors);
+    this.#addToService(service, startNs, endNs, errorCount);
     if (fields.isRoot(bytes) && (this.#root === null || startNs < this.#root.startNs))
       this.#root = {
         service,
@@ -140,25 +140,25 @@ export class TraceMatcher {
         durationNs: endNs > startNs && startNs !== 0n ? endNs - startNs : 0n,
         startNs,
       };
-    const isInTime = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
+    const isInTimeRange = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
     let index = 0;
     for (const leaf of this.#leaves.values()) {
       const matcher = matchers[index] as ScopeMatcher;
       index += 1;
-      if ((leaf.isTimeBounded && !isInTime) || (leaf.newestNs !== null && leaf.newestNs >= startNs)) continue;
+      if ((leaf.isTimeBounded && !isInTimeRange) || (leaf.newestNs !== null && leaf.newestNs >= startNs)) continue;
       if (matcher.matches(bytes, fields)) leaf.newestNs = startNs;
     }
   }
 
-  #addToService(name: string, startNs: bigint, endNs: bigint, errors: number): void {
+  #addToService(name: string, startNs: bigint, endNs: bigint, errorCount: number): void {
     const totals = this.#services.get(name);
     if (totals === undefined) {
-      this.#services.set(name, { ...extendInterval(null, startNs, endNs), spans: 1, errors });
+      this.#services.set(name, { ...extendInterval(null, startNs, endNs), spans: 1, errors: errorCount });
       return;
     }
     extendInterval(totals, startNs, endNs);
     totals.spans += 1;
-    totals.errors += errors;
+    totals.errors += errorCount;
   }
 
   #getScope(scope: Scope): CachedScope {
@@ -224,8 +224,8 @@ export class TraceMatcher {
       startNs,
       durationNs: endNs - startNs,
       root: root && { service: root.service, name: root.name, durationNs: root.durationNs },
-      spans: this.#spans,
-      errors: this.#errors,
+      spans: this.#spanCount,
+      errors: this.#errorCount,
       services: services.toSorted((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0)),
     };
   }

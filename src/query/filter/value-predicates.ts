@@ -13,7 +13,7 @@ export interface ValuePredicate {
   readonly double: (value: number) => boolean;
 }
 
-const never = (): boolean => false;
+const neverMatches = (): boolean => false;
 
 /** Throws a PatternError if the test has an invalid or oversized pattern. */
 export function compileValueTest(test: Exclude<ValueTest, { kind: 'exists' }>): ValuePredicate {
@@ -21,21 +21,23 @@ export function compileValueTest(test: Exclude<ValueTest, { kind: 'exists' }>): 
     case 'equals':
       return compileEquals(test.text, test.isString);
     case 'compare': {
-      const { compare, value } = test;
+      const { compare: operator, value } = test;
       return {
         string: (bytes, start, end) =>
-          applyComparison(parseDecimal(decodeUtf8Range(bytes, start, end)), compare, value),
-        bool: never,
-        integer: (high, low) => applyComparison(joinInt64(high, low), compare, value),
-        double: (number) => applyComparison(number, compare, value),
+          applyComparison(parseDecimal(decodeUtf8Range(bytes, start, end)), operator, value),
+        bool: neverMatches,
+        integer: (high, low) => applyComparison(joinInt64(high, low), operator, value),
+        double: (number) => applyComparison(number, operator, value),
       };
     }
     default:
       return {
         string: compileStringTest(test),
-        bool: never,
-        integer: isNumericPrefix(test) ? (high, low) => String(joinInt64(high, low)).startsWith(test.text) : never,
-        double: never,
+        bool: neverMatches,
+        integer: isNumericPrefix(test)
+          ? (high, low) => String(joinInt64(high, low)).startsWith(test.text)
+          : neverMatches,
+        double: neverMatches,
       };
   }
 }
@@ -52,7 +54,12 @@ export function parseCanonicalInteger(text: string): bigint | null {
 }
 
 function compileEquals(text: string, isString: boolean): ValuePredicate {
-  const predicate = { string: compileStringTest({ kind: 'equals', text }), bool: never, integer: never, double: never };
+  const predicate = {
+    string: compileStringTest({ kind: 'equals', text }),
+    bool: neverMatches,
+    integer: neverMatches,
+    double: neverMatches,
+  };
   if (isString) return predicate;
   const number = parseDecimal(text);
   const integer = parseCanonicalInteger(text);
@@ -61,7 +68,7 @@ function compileEquals(text: string, isString: boolean): ValuePredicate {
   return {
     ...predicate,
     bool: (value) => text === String(value),
-    integer: integer === null ? never : (valueHigh, valueLow) => valueLow === low && valueHigh === high,
+    integer: integer === null ? neverMatches : (valueHigh, valueLow) => valueLow === low && valueHigh === high,
     double: (value) => value === number,
   };
 }
@@ -84,8 +91,8 @@ export function joinInt64(high: number, low: number): number | bigint {
 }
 
 /** The operands can be mixed: JavaScript orders a number and a bigint exactly. */
-export function applyComparison(left: number | bigint, compare: ComparisonOperator, right: number | bigint): boolean {
-  switch (compare) {
+export function applyComparison(left: number | bigint, operator: ComparisonOperator, right: number | bigint): boolean {
+  switch (operator) {
     case '<':
       return left < right;
     case '<=':

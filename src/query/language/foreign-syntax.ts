@@ -91,9 +91,9 @@ class ForeignQueryParser {
 
   #tokenize(text: string): void {
     let end = 0;
-    for (const [match, double, single, raw, symbol, word] of text.matchAll(tokenPattern)) {
+    for (const [match, doubleQuoted, singleQuoted, backquoted, symbol, word] of text.matchAll(tokenPattern)) {
       end += match.length;
-      const quoted = double ?? single ?? raw;
+      const quoted = doubleQuoted ?? singleQuoted ?? backquoted;
       if (quoted !== undefined)
         this.#tokens.push({ kind: 'text', text: quoted.replaceAll(/\\(.)/gs, '$1').replaceAll("''", "'") });
       else
@@ -251,9 +251,14 @@ class ForeignQueryParser {
   }
 
   #parseLike(key: string, operator = '='): string {
-    const [, start = '', text = '', end = ''] = /^(%?)(.*?)(%?)$/s.exec(this.#parseValue()) ?? [];
+    const [, leadingWildcard = '', text = '', trailingWildcard = ''] =
+      /^(%?)(.*?)(%?)$/s.exec(this.#parseValue()) ?? [];
     const pattern = escapePattern(text).replaceAll('%', '.*').replaceAll('_', '.');
-    return formatPatternCondition(key, `${start === '' ? '^' : ''}${pattern}${end === '' ? '$' : ''}`, operator);
+    return formatPatternCondition(
+      key,
+      `${leadingWildcard === '' ? '^' : ''}${pattern}${trailingWildcard === '' ? '$' : ''}`,
+      operator,
+    );
   }
 }
 

@@ -11,8 +11,8 @@ import type { Query, SpanCondition, TraceCondition } from './query.ts';
  */
 export function formatQuery({ traces, lastMs }: Query): string {
   const conditions = canOmitBraces(traces) ? formatGroup(traces.spans) : formatTraceCondition(traces, null);
-  const last = lastMs === null ? '' : `last:${formatQueryDuration(BigInt(lastMs) * 1_000_000n)}`;
-  return [conditions, last].filter((text) => text !== '').join(' ');
+  const lastClause = lastMs === null ? '' : `last:${formatQueryDuration(BigInt(lastMs) * 1_000_000n)}`;
+  return [conditions, lastClause].filter((text) => text !== '').join(' ');
 }
 
 function canOmitBraces(traces: TraceCondition): traces is TraceCondition & { readonly kind: 'some' } {
@@ -68,9 +68,9 @@ function formatOperands<Condition>(
   formatOperand: (operand: Condition, parent: ParentOperator) => string,
   subject: 'trace' | '',
 ): string {
-  const [only] = of;
-  if (only === undefined) return `${subject}${kind === 'and' ? '>=' : '<'}0s`;
-  if (of.length === 1) return formatOperand(only, parent);
+  const [firstOperand] = of;
+  if (firstOperand === undefined) return `${subject}${kind === 'and' ? '>=' : '<'}0s`;
+  if (of.length === 1) return formatOperand(firstOperand, parent);
   const text = of.map((operand) => formatOperand(operand, kind)).join(kind === 'and' ? ' ' : ' or ');
   return parent === null || (parent === 'or' && kind === 'and') ? text : `(${text})`;
 }
@@ -84,14 +84,20 @@ function formatAgentKeyword(condition: SpanCondition): string | null {
 /** Returns `key!=value`, or null if the condition is not the expansion of that form. */
 function formatNotEquals({
   kind,
-  of: [exists, not, ...others],
+  of: [existsCondition, negation, ...others],
 }: SpanCondition & { readonly kind: 'and' | 'or' }): string | null {
-  if (kind !== 'and' || others.length > 0 || exists?.kind !== 'attribute' || not?.kind !== 'not') return null;
-  const { of: equal } = not;
-  if (exists.test.kind !== 'exists' || equal.kind !== 'attribute' || equal.key !== exists.key) return null;
+  if (kind !== 'and' || others.length > 0 || existsCondition?.kind !== 'attribute' || negation?.kind !== 'not')
+    return null;
+  const { of: equalsCondition } = negation;
+  if (
+    existsCondition.test.kind !== 'exists' ||
+    equalsCondition.kind !== 'attribute' ||
+    equalsCondition.key !== existsCondition.key
+  )
+    return null;
   // The parser rejects `*!=`.
-  if (equal.key === null) return null;
-  return equal.test.kind === 'exists' || equal.test.kind === 'compare'
+  if (equalsCondition.key === null) return null;
+  return equalsCondition.test.kind === 'exists' || equalsCondition.test.kind === 'compare'
     ? null
-    : formatAttributeTest(equal.key, '!=', equal.test);
+    : formatAttributeTest(equalsCondition.key, '!=', equalsCondition.test);
 }

@@ -31,8 +31,8 @@ function translateStage(stage: Stage): TraceCondition | null {
     }
     case 'pipeline': {
       // `select` affects only the fields of the response.
-      const [only, ...others] = stage.stages.filter(({ kind }) => kind !== 'select');
-      return only !== undefined && others.length === 0 ? translateStage(only) : null;
+      const [firstStage, ...others] = stage.stages.filter(({ kind }) => kind !== 'select');
+      return firstStage !== undefined && others.length === 0 ? translateStage(firstStage) : null;
     }
     default:
       return null;
@@ -46,8 +46,8 @@ function translateFilter(filter: Expression): TraceCondition | null {
   const spans = conjuncts.filter((_, index) => traceLevel[index] === null).map(translateExpression);
   if (spans.includes(null)) return null;
   const traces = traceLevel.filter((condition) => condition !== null);
-  const [only] = spans;
-  if (only && spans.length === 1) traces.unshift({ kind: 'some', spans: only });
+  const [firstCondition] = spans;
+  if (firstCondition && spans.length === 1) traces.unshift({ kind: 'some', spans: firstCondition });
   if (spans.length > 1) traces.unshift({ kind: 'some', spans: { kind: 'and', of: spans as SpanCondition[] } });
   return traces.length === 1 ? (traces[0] as TraceCondition) : { kind: 'and', of: traces };
 }
@@ -93,10 +93,10 @@ function translateExpression(expression: Expression): SpanCondition | null {
       if (pattern.literals === null)
         return translateFieldTest(of, { kind: 'pattern', pattern: anchorPattern(pattern.source) }, isNegated);
       const tests = [...pattern.literals].map((text) => translateFieldTest(of, equalsString(text), false));
-      const [only] = tests;
-      if (only === undefined || tests.includes(null)) return null;
+      const [firstTest] = tests;
+      if (firstTest === undefined || tests.includes(null)) return null;
       const anyValue: SpanCondition =
-        tests.length === 1 ? (only as SpanCondition) : { kind: 'or', of: tests as SpanCondition[] };
+        tests.length === 1 ? (firstTest as SpanCondition) : { kind: 'or', of: tests as SpanCondition[] };
       return isNegated && of.kind === 'attribute' && !isServiceName(of)
         ? matchOtherValue(of.name, anyValue)
         : negateIf(isNegated, anyValue);

@@ -15,9 +15,10 @@ export function applyImplicitGroups(spans: SpanCondition): TraceCondition {
   if (isCompound(spans, 'or')) return combineAlternatives(spans, spans.of.map(applyImplicitGroups));
   if (!isCompound(spans, 'and')) return { kind: 'some', spans };
   const spanScoped = spans.of.filter((operand) => !isTraceScoped(operand));
-  const [only] = spanScoped;
+  const [firstOperand] = spanScoped;
   if (spanScoped.length === spans.of.length) return { kind: 'some', spans };
-  const spanGroup = spanScoped.length === 1 && only !== undefined ? only : ({ kind: 'and', of: spanScoped } as const);
+  const spanGroup =
+    spanScoped.length === 1 && firstOperand !== undefined ? firstOperand : ({ kind: 'and', of: spanScoped } as const);
   return {
     kind: 'and',
     of: [{ kind: 'some', spans: spanGroup }, ...spans.of.filter(isTraceScoped).map(toTraceCondition)],

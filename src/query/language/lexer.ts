@@ -13,45 +13,45 @@ const closingBrackets = { '(': ')', '{': '}', '!{': '}' } as const;
 export function tokenizeQuery(source: QuerySource): Token[] {
   const termParser = new TermParser(source);
   const tokens: Token[] = [];
-  const open: (SourceRange & { readonly kind: keyof typeof closingBrackets })[] = [];
+  const openBrackets: (SourceRange & { readonly kind: keyof typeof closingBrackets })[] = [];
   const skipSpace = (start: number): number => source.match(/\s*/y, start).end;
   for (let start = skipSpace(0); start < source.text.length; start = skipSpace(tokens.at(-1)?.end ?? start)) {
     const punctuation = readPunctuation(source, start);
     if (punctuation === null) {
       const previous = tokens.at(-1);
       const term = termParser.parse(start, previous?.kind === 'spans' ? previous.value : null);
-      tokens.push({ ...term, isTopLevel: open.length === 0 });
+      tokens.push({ ...term, isTopLevel: openBrackets.length === 0 });
       continue;
     }
     const { kind } = punctuation;
     if (kind === ')' || kind === '}') {
-      const opener = open.pop();
+      const opener = openBrackets.pop();
       if (opener === undefined)
         throw new ParseError(punctuation, `\`${kind}\` closes nothing: leave it out.`, [source.without(punctuation)]);
       const closer = closingBrackets[opener.kind];
       if (kind !== closer)
         throw new ParseError(punctuation, `Write \`${closer}\` before \`${kind}\`.`, [
-          source.with({ start, end: start }, closer),
+          source.replaceRange({ start, end: start }, closer),
         ]);
     }
-    tokens.push({ ...punctuation, isTopLevel: open.length === 0 });
+    tokens.push({ ...punctuation, isTopLevel: openBrackets.length === 0 });
     if (kind === ')' || kind === '}' || kind === '-') continue;
-    if (kind !== '(' && open.some((opener) => opener.kind !== '(')) {
+    if (kind !== '(' && openBrackets.some((opener) => opener.kind !== '(')) {
       const end = tokens.at(-2)?.end ?? start;
       throw new ParseError(
         punctuation,
         'Braces cannot stand inside braces. Close the first ones before, or use parentheses.',
-        [tokens.at(-2)?.kind === '{' ? source.without(punctuation) : source.with({ start: end, end }, '}')],
+        [tokens.at(-2)?.kind === '{' ? source.without(punctuation) : source.replaceRange({ start: end, end }, '}')],
       );
     }
-    open.push({ ...punctuation, kind });
-    if (open.length > limits.queryDepthMax)
+    openBrackets.push({ ...punctuation, kind });
+    if (openBrackets.length > limits.queryDepthMax)
       throw new ParseError(
         punctuation,
         `Brackets can be ${limits.queryDepthMax} deep in each other. Leave out some of them.`,
       );
   }
-  const unclosed = open.at(-1);
+  const unclosed = openBrackets.at(-1);
   if (unclosed !== undefined) {
     const closer = closingBrackets[unclosed.kind];
     throw new ParseError(unclosed, `This bracket is not closed. Write \`${closer}\` where it ends.`, [

@@ -66,14 +66,14 @@ export function parseQuery(text: string): Query {
       throw error;
     }
   };
-  const tried = new Set([text]);
-  let triedCharacters = 0;
+  const attemptedQueries = new Set([text]);
+  let attemptedCharacters = 0;
   const findCorrection = (parseError: ParseError): string | null => {
     for (const fix of parseError.fixes) {
-      if (tried.has(fix)) continue;
-      tried.add(fix);
-      triedCharacters += fix.length;
-      if (triedCharacters > maxAttemptedCharacters) return null;
+      if (attemptedQueries.has(fix)) continue;
+      attemptedQueries.add(fix);
+      attemptedCharacters += fix.length;
+      if (attemptedCharacters > maxAttemptedCharacters) return null;
       const result = tryParse(fix);
       const correction = result instanceof ParseError ? findCorrection(result) : fix.trim();
       if (correction !== null && correction !== '') return correction;
@@ -114,10 +114,11 @@ class QueryParser {
   }
 
   parse(): Query {
-    const [last, second] = this.#extractTopLevel('last');
-    if (second !== undefined) throw new ParseError(second, 'Write `last:` only once.', [this.#source.without(second)]);
+    const [lastToken, duplicateToken] = this.#extractTopLevel('last');
+    if (duplicateToken !== undefined)
+      throw new ParseError(duplicateToken, 'Write `last:` only once.', [this.#source.without(duplicateToken)]);
     const { patternBytes } = this.#source;
-    const ast = { traces: this.#parseTraces(), lastMs: last?.ms ?? null };
+    const ast = { traces: this.#parseTraces(), lastMs: lastToken?.ms ?? null };
     return patternBytes === Infinity ? ast : { ...ast, patternBytes };
   }
 
@@ -151,8 +152,10 @@ class QueryParser {
       while (!this.#isAt('or', ')', '}', 'end')) operands.push(parseOperand());
       alternatives.push(operands.length === 1 ? first : { kind: 'and', of: operands });
     } while (this.#isAt('or') && this.#consume());
-    const [only] = alternatives;
-    return only !== undefined && alternatives.length === 1 ? only : { kind: 'or', of: alternatives };
+    const [firstAlternative] = alternatives;
+    return firstAlternative !== undefined && alternatives.length === 1
+      ? firstAlternative
+      : { kind: 'or', of: alternatives };
   }
 
   readonly #parseTraceOperand = (): TraceCondition => {
@@ -169,7 +172,7 @@ class QueryParser {
       case '-':
         if (this.#isAt('{'))
           throw new ParseError(token, 'Write `!{...}` for traces without such a span.', [
-            this.#source.with(token, '!'),
+            this.#source.replaceRange(token, '!'),
           ]);
         if (this.#isAt('traces')) throw this.#createNegatedTraceError(token);
         throw this.#createMixedLevelsError(token);
@@ -231,8 +234,8 @@ class QueryParser {
       throw new ParseError({ start: previous.start, end: token.end }, 'These parentheses are empty: leave them out.', [
         this.#source.without({ start: previous.start, end: token.end }),
       ]);
-    const or = token.kind === 'or' || previous === undefined ? token : previous;
-    throw new ParseError(or, 'A condition is missing beside `or`.', [this.#source.without(or)]);
+    const orToken = token.kind === 'or' || previous === undefined ? token : previous;
+    throw new ParseError(orToken, 'A condition is missing beside `or`.', [this.#source.without(orToken)]);
   }
 
   #createNegatedTraceError(minus: SourceRange): ParseError {
@@ -242,12 +245,12 @@ class QueryParser {
     );
   }
 
-  #createNestedLastError(last: SourceRange): ParseError {
-    const text = this.#source.text.slice(last.start, last.end);
+  #createNestedLastError(lastToken: SourceRange): ParseError {
+    const text = this.#source.text.slice(lastToken.start, lastToken.end);
     return new ParseError(
-      last,
+      lastToken,
       `\`last:\` is for the whole query. Write ${quoteForMessage(text)} outside all brackets.`,
-      [`${this.#source.without(last)} ${text}`],
+      [`${this.#source.without(lastToken)} ${text}`],
     );
   }
 
@@ -273,8 +276,8 @@ class QueryParser {
       const isSpan = !isInBraces && (kind === 'spans' || kind === '-' || start < bracketEnd);
       if (isSpan !== isBare) {
         const gap = this.#source.text.slice(copiedEnd, start);
-        const bare = gap.trimEnd();
-        text += isBare ? wrapInBraces(bare) + gap.slice(bare.length) : gap;
+        const bareConditions = gap.trimEnd();
+        text += isBare ? wrapInBraces(bareConditions) + gap.slice(bareConditions.length) : gap;
         copiedEnd = start;
       }
       isBare = isSpan;
@@ -300,13 +303,13 @@ class QueryParser {
 }
 
 /** Wraps span conditions in braces. Each trace-scoped keyword gets its own pair. */
-function wrapInBraces(bare: string): string {
+function wrapInBraces(bareConditions: string): string {
   try {
-    const ast = new QueryParser(bare, new Map()).parse();
-    if (ast.traces.kind === 'some') return `{${bare}}`;
+    const ast = new QueryParser(bareConditions, new Map()).parse();
+    if (ast.traces.kind === 'some') return `{${bareConditions}}`;
     return ast.traces.kind === 'or' ? `(${formatQuery(ast)})` : formatQuery(ast);
   } catch (error) {
-    if (error instanceof ParseError) return `{${bare}}`;
+    if (error instanceof ParseError) return `{${bareConditions}}`;
     throw error;
   }
 }

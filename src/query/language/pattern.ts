@@ -19,12 +19,12 @@ export class PatternError extends Error {
 }
 
 /** Returns how much the pattern counts toward `limits.patternCharactersMax`. */
-export const weighPattern = (pattern: string): number => (compileList(pattern) === null ? pattern.length : 0);
+export const computePatternCost = (pattern: string): number => (compileList(pattern) === null ? pattern.length : 0);
 
 /** Throws a PatternError if the pattern is invalid or too large. */
 export function compilePattern(pattern: string): Pattern {
-  const list = compileList(pattern);
-  if (list !== null) return list;
+  const listPattern = compileList(pattern);
+  if (listPattern !== null) return listPattern;
   if (estimateExpandedSize(pattern) > limits.patternSizeMax)
     throw new PatternError('This pattern is too large. Make it shorter, or use smaller numbers in `{...}`.');
   let compiled: RE2JS;

@@ -41,9 +41,9 @@ export interface OutcomeSplit {
 /** Returns null unless the primary span condition has both outcome conditions and other conditions. */
 export function splitByOutcome(query: TraceCondition): OutcomeSplit | null {
   if (query.kind === 'and') {
-    const first = query.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
-    const split = query.of[first] === undefined ? null : splitByOutcome(query.of[first]);
-    return split && { ...split, calls: { kind: 'and', of: query.of.with(first, split.calls) } };
+    const primaryIndex = query.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
+    const split = query.of[primaryIndex] === undefined ? null : splitByOutcome(query.of[primaryIndex]);
+    return split && { ...split, calls: { kind: 'and', of: query.of.with(primaryIndex, split.calls) } };
   }
   if (query.kind !== 'some') return null;
   const [outcome, calls] = [true, false].map((selectsOutcome) =>
@@ -58,17 +58,17 @@ const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] =>
 
 const isOutcome = ({ kind }: SpanCondition): boolean => kind === 'status' || kind === 'duration';
 
-/** The span durations in (overNs, upToNs]. Null leaves that end unbounded. */
+/** A range of span durations. Null leaves that end unbounded. */
 export interface DurationRange {
-  readonly overNs: bigint | null;
-  readonly upToNs: bigint | null;
+  readonly exclusiveMinNs: bigint | null;
+  readonly inclusiveMaxNs: bigint | null;
 }
 
 /** Returns null if the range is unbounded at both ends. */
-export function buildDurationCondition({ overNs, upToNs }: DurationRange): SpanCondition | null {
+export function buildDurationCondition({ exclusiveMinNs, inclusiveMaxNs }: DurationRange): SpanCondition | null {
   const bounds: SpanCondition[] = [];
-  if (overNs !== null) bounds.push({ kind: 'duration', compare: '>', ns: overNs });
-  if (upToNs !== null) bounds.push({ kind: 'duration', compare: '<=', ns: upToNs });
+  if (exclusiveMinNs !== null) bounds.push({ kind: 'duration', compare: '>', ns: exclusiveMinNs });
+  if (inclusiveMaxNs !== null) bounds.push({ kind: 'duration', compare: '<=', ns: inclusiveMaxNs });
   return bounds.length === 0 ? null : { kind: 'and', of: bounds };
 }
 
@@ -79,8 +79,8 @@ export function narrowQuery(query: TraceCondition, condition: SpanCondition): Tr
     if (traces.kind === 'some') return { kind: 'some', spans: { kind: 'and', of: [traces.spans, condition] } };
     if (traces.kind === 'or') return { kind: 'or', of: traces.of.map(narrow) };
     if (traces.kind !== 'and') return traces;
-    const first = traces.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
-    return { kind: 'and', of: traces.of.map((operand, index) => (index === first ? narrow(operand) : operand)) };
+    const primaryIndex = traces.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
+    return { kind: 'and', of: traces.of.map((operand, index) => (index === primaryIndex ? narrow(operand) : operand)) };
   };
   return narrow(query);
 }

@@ -3,7 +3,7 @@
  * build suggested fixes. Whitespace ends a value, except within quotes and patterns.
  */
 import { limits } from '../../common/limits.ts';
-import { compilePattern, PatternError, weighPattern } from './pattern.ts';
+import { compilePattern, PatternError, computePatternCost } from './pattern.ts';
 import { escapes, quote } from './keywords.ts';
 
 /** A half-open range of the source, in UTF-16 code units. */
@@ -73,18 +73,18 @@ export class QuerySource {
       const end = quoted.end + (isPrefix ? 1 : 0);
       if (/[^\s)}]/.test(this.text.charAt(end)))
         throw new ParseError({ start: end, end: end + 1 }, 'After a text in quotes, write a space.', [
-          this.with({ start: end, end }, ' '),
+          this.replaceRange({ start: end, end }, ' '),
         ]);
       return { ...quoted, end, kind: isPrefix ? 'prefix' : 'text' };
     }
     const end = this.#findWordEnd(start);
     const term = this.text.slice(termStart, start);
     if (end === start) {
-      const space = this.match(/\s*/y, start);
+      const whitespace = this.match(/\s*/y, start);
       throw new ParseError(
         { start: termStart, end: start },
         `A value is missing after ${quoteForMessage(term)}. Write it without a space.`,
-        [...(space.text === '' || space.end === this.text.length ? [] : [this.with(space, '')])],
+        [...(whitespace.text === '' || whitespace.end === this.text.length ? [] : [this.replaceRange(whitespace, '')])],
       );
     }
     if (this.text[start] === '(') {
@@ -94,7 +94,7 @@ export class QuerySource {
       throw new ParseError(
         { start, end: Math.max(end, list.end) },
         `A value cannot be a list. Write ${quoteForMessage(term)} again for each value, with \`or\`. A text that begins with \`(\` needs quotes.`,
-        list.text === '' ? [] : [this.with({ start: termStart, end: list.end }, fix)],
+        list.text === '' ? [] : [this.replaceRange({ start: termStart, end: list.end }, fix)],
       );
     }
     return this.#readPattern(start, end) ?? this.#readBareValue(start, end);
@@ -102,8 +102,8 @@ export class QuerySource {
 
   #readBareValue(start: number, end: number): Value {
     const text = this.text.slice(start, end);
-    const star = text.indexOf('*');
-    const bare = { start, end, isQuoted: false };
+    const starIndex = text.indexOf('*');
+    const bareValue = { start, end, isQuoted: false };
     // Other languages need no spaces around `&&`, `||` and commas. URLs are exempt, because they can contain them.
     const separator = /:\/|\?/.test(text) ? null : /(?<=.)(?:&&|\|\||[,;]$)/.exec(text);
     if (separator !== null && (separator[0].length > 1 || end < this.text.trimEnd().length)) {
@@ -111,21 +111,24 @@ export class QuerySource {
       throw new ParseError(
         separatorRange,
         `Leave ${quoteForMessage(separator[0])} out between conditions, or put the text into quotes.`,
-        [this.with(separatorRange, separator[0].length > 1 ? ` ${separator[0]} ` : ''), this.with(bare, quote(text))],
+        [
+          this.replaceRange(separatorRange, separator[0].length > 1 ? ` ${separator[0]} ` : ''),
+          this.replaceRange(bareValue, quote(text)),
+        ],
       );
     }
-    if (text === '*') return { ...bare, kind: 'any', text: '' };
+    if (text === '*') return { ...bareValue, kind: 'any', text: '' };
     if (text.startsWith('/^'))
       throw new ParseError(
-        bare,
+        bareValue,
         'The pattern does not end. Write a slash at its end, and `\\/` for a slash inside it.',
-        [`${this.text.trimEnd()}/`, this.with({ start: end, end }, '/')],
+        [`${this.text.trimEnd()}/`, this.replaceRange({ start: end, end }, '/')],
       );
-    if (star === -1) return { ...bare, kind: 'text', text };
-    if (star === text.length - 1) return { ...bare, kind: 'prefix', text: text.slice(0, -1) };
+    if (starIndex === -1) return { ...bareValue, kind: 'text', text };
+    if (starIndex === text.length - 1) return { ...bareValue, kind: 'prefix', text: text.slice(0, -1) };
     const pattern = text.split('*').map((part) => part.replaceAll(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
-    throw new ParseError(bare, 'A star works only at the end. Write a pattern, or put the text into quotes.', [
-      this.with(bare, `/^${pattern.join('.*')}$/`),
+    throw new ParseError(bareValue, 'A star works only at the end. Write a pattern, or put the text into quotes.', [
+      this.replaceRange(bareValue, `/^${pattern.join('.*')}$/`),
     ]);
   }
 
@@ -136,9 +139,10 @@ export class QuerySource {
    */
   #readPattern(start: number, wordEnd: number): Value | null {
     const word = this.text.slice(start, wordEnd);
-    const spaced = this.match(/\/(?:\\.|[^\\/])*\/(?=[\s)}]|$)/sy, start);
-    const isSpaced = spaced.text !== '' && !(/\s/.test(spaced.text) && /(?<!\\)[=:]\/$/.test(spaced.text));
-    const end = /^\/(?:\\.|[^\\])*\/$/s.test(word) ? wordEnd : isSpaced ? spaced.end : null;
+    const spacedPattern = this.match(/\/(?:\\.|[^\\/])*\/(?=[\s)}]|$)/sy, start);
+    const isSpaced =
+      spacedPattern.text !== '' && !(/\s/.test(spacedPattern.text) && /(?<!\\)[=:]\/$/.test(spacedPattern.text));
+    const end = /^\/(?:\\.|[^\\])*\/$/s.test(word) ? wordEnd : isSpaced ? spacedPattern.end : null;
     if (end === null) return null;
     const raw = this.text.slice(start + 1, end - 1);
     const text = raw.replaceAll(/\\./gs, (pair) => (pair === String.raw`\/` ? '/' : pair));
@@ -148,21 +152,23 @@ export class QuerySource {
   }
 
   #validatePattern(value: Value): void {
-    this.#patternCharacters += weighPattern(value.text);
+    this.#patternCharacters += computePatternCost(value.text);
     if (this.#patternCharacters > limits.patternCharactersMax)
       throw new ParseError(
         value,
         `The patterns of a query may have ${limits.patternCharactersMax} characters together. Write shorter ones.`,
       );
-    let bytes = this.#validPatterns.get(value.text);
+    let maxBytes = this.#validPatterns.get(value.text);
     try {
-      bytes ??= compilePattern(value.text).maxBytes;
+      maxBytes ??= compilePattern(value.text).maxBytes;
     } catch (error) {
       if (!(error instanceof PatternError)) throw error;
-      throw new ParseError(value, error.message, [this.with(value, quote(this.text.slice(value.start, value.end)))]);
+      throw new ParseError(value, error.message, [
+        this.replaceRange(value, quote(this.text.slice(value.start, value.end))),
+      ]);
     }
-    this.#validPatterns.set(value.text, bytes);
-    this.patternBytes = Math.min(this.patternBytes, bytes);
+    this.#validPatterns.set(value.text, maxBytes);
+    this.patternBytes = Math.min(this.patternBytes, maxBytes);
   }
 
   /** Reads the quoted string at `start`, or returns null if there is no quote. */
@@ -172,22 +178,24 @@ export class QuerySource {
     const { text: raw, end } = this.match(quoteMark === '"' ? /"(?:[^"\\]|\\.)*"/sy : /'(?:[^'\\]|\\.)*'/sy, start);
     if (raw === '') {
       const wordEnd = this.#findWordEnd(start + 1);
-      const curly = this.text.slice(start).search(/[\u2018-\u201f]/);
+      const curlyQuoteIndex = this.text.slice(start).search(/[\u2018-\u201f]/);
       throw new ParseError(
         { start, end: this.text.length },
         `The quote does not end. Write \`${quoteMark}\` at the end of the text.`,
         [
-          ...(curly === -1 ? [] : [this.with({ start: start + curly, end: start + curly + 1 }, quoteMark)]),
-          this.with({ start: wordEnd, end: wordEnd }, quoteMark),
+          ...(curlyQuoteIndex === -1
+            ? []
+            : [this.replaceRange({ start: start + curlyQuoteIndex, end: start + curlyQuoteIndex + 1 }, quoteMark)]),
+          this.replaceRange({ start: wordEnd, end: wordEnd }, quoteMark),
         ],
       );
     }
-    const unknown = raw.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
-    if (unknown !== undefined) {
+    const unknownEscape = raw.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
+    if (unknownEscape !== undefined) {
       const fix = raw.replaceAll(/\\(.)/gs, (pair, character: string) => (escapes.has(character) ? pair : `\\${pair}`));
-      const escapeStart = start + unknown.index;
+      const escapeStart = start + unknownEscape.index;
       throw new ParseError({ start: escapeStart, end: escapeStart + 2 }, 'In quotes, write a backslash as `\\\\`.', [
-        this.with({ start, end }, fix),
+        this.replaceRange({ start, end }, fix),
       ]);
     }
     const text = raw.slice(1, -1).replaceAll(/\\(.)/gs, (_, character: string) => escapes.get(character) ?? character);
@@ -216,19 +224,19 @@ export class QuerySource {
   }
 
   /** Matches a sticky regular expression at `start`. Returns an empty word if it does not match. */
-  match(sticky: RegExp, start: number): Word {
-    sticky.lastIndex = start;
-    const text = sticky.exec(this.text)?.[0] ?? '';
+  match(stickyRegex: RegExp, start: number): Word {
+    stickyRegex.lastIndex = start;
+    const text = stickyRegex.exec(this.text)?.[0] ?? '';
     return { start, end: start + text.length, text, isQuoted: false };
   }
 
   /** Returns the query with the range replaced. */
-  with({ start, end }: SourceRange, replacement: string): string {
+  replaceRange({ start, end }: SourceRange, replacement: string): string {
     return this.text.slice(0, start) + replacement + this.text.slice(end);
   }
 
   /** Returns the query without the range and the whitespace that follows it. */
   without({ start, end }: SourceRange): string {
-    return this.with({ start, end: this.match(/\s*/y, end).end }, '');
+    return this.replaceRange({ start, end: this.match(/\s*/y, end).end }, '');
   }
 }

@@ -34,8 +34,8 @@ export type SpanCondition =
   | { readonly kind: 'and' | 'or'; readonly of: readonly SpanCondition[] }
   | { readonly kind: 'not'; readonly of: SpanCondition }
   /**
-   * Holds if both `of` and the predicate `passes` do. Represents conditions that only another language, such as
-   * TraceQL, can express.
+   * Holds if the span meets `of` and the predicate `passes` returns true. Represents conditions that only another
+   * language, such as TraceQL, can express.
    */
   | {
       readonly kind: 'checked';
@@ -74,7 +74,7 @@ export type LeafCondition =
   /** Compares the span's duration, which is 0 if the span ends before it starts. */
   | { readonly kind: 'duration'; readonly compare: ComparisonOperator; readonly ns: bigint }
   /**
-   * Tests an attribute of the span, its events, links, scope or resource. One passing occurrence is enough. A null
+   * Tests an attribute of the span, its events, links, scope or resource. One matching occurrence is enough. A null
    * `key` selects any attribute.
    */
   | { readonly kind: 'attribute'; readonly key: string | null; readonly test: ValueTest };

@@ -139,11 +139,11 @@ export class TermParser {
     const name = key.text.slice('said.'.length);
     const speaker = speakers.find((candidate) => candidate === name);
     if (speaker !== undefined || key.text === 'said') return speaker ?? null;
-    const nearest = /^(agent|ai|model)$/i.test(name) ? 'assistant' : findNearestName(name, speakers);
+    const nearestName = /^(agent|ai|model)$/i.test(name) ? 'assistant' : findNearestName(name, speakers);
     throw new ParseError(
       key,
       `${quoteForMessage(name)} says nothing. Write ${speakers.map((candidate) => `\`said.${candidate}:\``).join(' or ')}, or \`said:\` for all.`,
-      [this.#source.with(key, nearest === undefined ? 'said' : `said.${nearest}`)],
+      [this.#source.replaceRange(key, nearestName === undefined ? 'said' : `said.${nearestName}`)],
     );
   }
 
@@ -157,15 +157,15 @@ export class TermParser {
         `\`${key.text}:\` takes no pattern. Put a text with slashes into quotes. For a pattern in any attribute, write \`*=/.../\`.`,
         [
           isPath
-            ? this.#source.with(value, quote(`/${text}/`))
-            : this.#source.with({ start: key.start, end: value.start }, '*='),
+            ? this.#source.replaceRange(value, quote(`/${text}/`))
+            : this.#source.replaceRange({ start: key.start, end: value.start }, '*='),
         ],
       );
     }
     throw new ParseError(
       value,
       `\`${key.text}:\` finds a text anywhere in a span, also inside of words. Write the text without a star.`,
-      text === '' ? [] : [this.#source.with(value, quote(text))],
+      text === '' ? [] : [this.#source.replaceRange(value, quote(text))],
     );
   }
 
@@ -176,19 +176,22 @@ export class TermParser {
     return new ParseError(
       range,
       `\`${field}\` stands alone, without a value. An attribute of this name needs quotes: \`"${field}"=...\`.`,
-      [this.#source.with(word === null ? key : range, word ?? quote(field))],
+      [this.#source.replaceRange(word === null ? key : range, word ?? quote(field))],
     );
   }
 
   /** A key that is another tool's name for a field tests that field, unless the span has an attribute of this name. */
   #parseAttributeOrAlias(raw: RawTerm): SpanCondition {
     const { key } = raw;
-    const aliased = this.#parseAlias(raw);
-    if (aliased?.kind === 'trace-id') return aliased;
-    const exact = this.#parseAttribute(raw);
-    if (aliased === null) return exact;
-    const missing: SpanCondition = { kind: 'not', of: { kind: 'attribute', key: key.text, test: { kind: 'exists' } } };
-    return { kind: 'or', of: [exact, { kind: 'and', of: [missing, aliased] }] };
+    const fieldCondition = this.#parseAlias(raw);
+    if (fieldCondition?.kind === 'trace-id') return fieldCondition;
+    const attributeCondition = this.#parseAttribute(raw);
+    if (fieldCondition === null) return attributeCondition;
+    const isAbsentCondition: SpanCondition = {
+      kind: 'not',
+      of: { kind: 'attribute', key: key.text, test: { kind: 'exists' } },
+    };
+    return { kind: 'or', of: [attributeCondition, { kind: 'and', of: [isAbsentCondition, fieldCondition] }] };
   }
 
   #parseAlias(raw: RawTerm): SpanCondition | null {
@@ -216,31 +219,33 @@ export class TermParser {
         return { ...range, kind: 'spans', condition: { kind: 'status', value: 2 }, value: null };
       if (word.text === 'root') return { ...range, kind: 'spans', condition: { kind: 'root' }, value: null };
     }
-    const space = this.#source.match(/\s*/y, word.end);
-    const foreign = foreignKeywords.get(word.text);
-    if (foreign !== undefined)
-      throw new ParseError(range, `${quoteForMessage(word.text)} is not used here. ${foreign.message}`, [
-        this.#source.with({ start: word.start, end: space.end }, foreign.fix),
+    const whitespace = this.#source.match(/\s*/y, word.end);
+    const foreignHint = foreignKeywords.get(word.text);
+    if (foreignHint !== undefined)
+      throw new ParseError(range, `${quoteForMessage(word.text)} is not used here. ${foreignHint.message}`, [
+        this.#source.replaceRange({ start: word.start, end: whitespace.end }, foreignHint.fix),
       ]);
     const traceId = /^([\da-f]{2}-)?[\da-f]{32}(-|$)/i.test(word.text) ? extractTraceId(word.text) : null;
     if (traceId !== null)
       throw new ParseError(
         range,
         `This is a trace id, which needs no search. \`quorate trace get ${traceId}\` shows the trace.`,
-        [this.#source.with(word, `trace:${traceId}`)],
+        [this.#source.replaceRange(word, `trace:${traceId}`)],
       );
     const fixes: string[] = [];
-    if (/[:=!<>]/.test(this.#source.text.charAt(space.end))) fixes.push(this.#source.with(space, ''));
-    else if (space.text !== '' && /^(service|operation|name|kind|status|last)$/i.test(word.text))
-      fixes.push(this.#source.with({ start: word.start, end: space.end }, `${word.text.toLowerCase()}:`));
-    const nearest = findTypoCorrection(word.text.toLowerCase(), ['error', 'root']);
-    if (nearest !== undefined) fixes.push(this.#source.with(word, nearest));
-    if (/^\d.*\D/.test(word.text)) fixes.push(this.#source.with(word, `>${word.text}`));
+    if (/[:=!<>]/.test(this.#source.text.charAt(whitespace.end))) fixes.push(this.#source.replaceRange(whitespace, ''));
+    else if (whitespace.text !== '' && /^(service|operation|name|kind|status|last)$/i.test(word.text))
+      fixes.push(this.#source.replaceRange({ start: word.start, end: whitespace.end }, `${word.text.toLowerCase()}:`));
+    const nearestName = findTypoCorrection(word.text.toLowerCase(), ['error', 'root']);
+    if (nearestName !== undefined) fixes.push(this.#source.replaceRange(word, nearestName));
+    if (/^\d.*\D/.test(word.text)) fixes.push(this.#source.replaceRange(word, `>${word.text}`));
     if (previous?.kind === 'text')
-      fixes.push(this.#source.with({ start: previous.start, end: word.end }, quote(`${previous.text} ${word.text}`)));
+      fixes.push(
+        this.#source.replaceRange({ start: previous.start, end: word.end }, quote(`${previous.text} ${word.text}`)),
+      );
     // A word with digits is more likely an order or customer ID than a service name.
     const field = word.isQuoted ? 'operation:' : /\d/.test(word.text) ? '*=' : 'service:';
-    fixes.push(this.#source.with(word, `${field}${word.isQuoted ? quote(word.text) : word.text}`));
+    fixes.push(this.#source.replaceRange(word, `${field}${word.isQuoted ? quote(word.text) : word.text}`));
     throw new ParseError(
       range,
       `${quoteForMessage(word.text)} alone is not a condition. Say what it belongs to, as in \`service:checkout\`, or look in all attributes, as in \`*=4711\`. Text with spaces needs quotes.`,
@@ -254,21 +259,21 @@ export class TermParser {
    */
   #suggestQuotedKey(key: Word): string | null {
     const fullKey = this.#source.match(/[\w.@/-]+(?:[:~]+[\w.@-]+)+(?=[=<>]|!=)/y, key.start);
-    return key.isQuoted || fullKey.text === '' ? null : this.#source.with(fullKey, quote(fullKey.text));
+    return key.isQuoted || fullKey.text === '' ? null : this.#source.replaceRange(fullKey, quote(fullKey.text));
   }
 
   #createForeignOperatorError(operator: Word, nativeOperator: string, withQuotedKey: string | null): ParseError {
     const patternStart = this.#source.match(/\s*/y, operator.end).end;
     const pattern = operator.text.includes('~') ? this.#source.readQuoted(patternStart) : null;
-    const slashed = `${nativeOperator}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
+    const patternText = `${nativeOperator}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
     return new ParseError(
       operator,
       `\`${operator.text}\` is not used here. Write \`${nativeOperator}\`${pattern === null ? '' : ', and the pattern as `/.../`'}.`,
       [
         withQuotedKey ??
           (pattern === null
-            ? this.#source.with(operator, nativeOperator)
-            : this.#source.with({ ...operator, end: pattern.end }, slashed)),
+            ? this.#source.replaceRange(operator, nativeOperator)
+            : this.#source.replaceRange({ ...operator, end: pattern.end }, patternText)),
       ],
     );
   }
@@ -284,7 +289,7 @@ export class TermParser {
     throw new ParseError(
       range,
       `\`${operator}\` does not work ${key.text === '' ? 'with the duration of a span' : `with \`${key.text}\``}. Write ${allowed.map((candidate) => `\`${candidate}\``).join(' or ')}.`,
-      [this.#source.with(range, allowed[0])],
+      [this.#source.replaceRange(range, allowed[0])],
     );
   }
 
@@ -297,15 +302,15 @@ export class TermParser {
     const word = value.text.toLowerCase().replace(/^(span_kind|status_code)_/, '');
     const index = value.kind === 'text' ? allowed.indexOf(word) : -1;
     if (index !== -1) return index;
-    const nearest = /^fail/i.test(word) ? 'error' : findNearestName(word, allowed);
+    const nearestName = /^fail/i.test(word) ? 'error' : findNearestName(word, allowed);
     throw new ParseError(
       value,
       `${quoteForMessage(value.text)} is not a ${key.text}. Write ${allowed.slice(0, -1).join(', ')} or ${allowed.at(-1)}. An attribute of this name needs quotes: \`"${key.text}"=...\`.`,
       key.text === 'status' && /^[1-5]\d\d$/.test(value.text)
-        ? [this.#source.with({ start: key.start, end: value.end }, formatHttpStatusQuery(value.text))]
-        : nearest === undefined
-          ? [this.#source.with({ start: key.start, end: value.start }, `${quote(key.text)}=`)]
-          : [this.#source.with(value, nearest)],
+        ? [this.#source.replaceRange({ start: key.start, end: value.end }, formatHttpStatusQuery(value.text))]
+        : nearestName === undefined
+          ? [this.#source.replaceRange({ start: key.start, end: value.start }, `${quote(key.text)}=`)]
+          : [this.#source.replaceRange(value, nearestName)],
     );
   }
 
@@ -313,14 +318,14 @@ export class TermParser {
     const name = key.isQuoted ? '' : key.text.toLowerCase();
     const withQuotedKey = this.#suggestQuotedKey(key);
     if (withQuotedKey !== null) return [withQuotedKey];
-    const [, age] = /^(?:now)?-?(\d+(?:\.\d+)?(?:ms|[smhdw]))$/.exec(value.text) ?? [];
-    if (age !== undefined && lookbackKeywords.has(name))
-      return [this.#source.with({ start: key.start, end: value.end }, `last:${age}`)];
+    const [, lookback] = /^(?:now)?-?(\d+(?:\.\d+)?(?:ms|[smhdw]))$/.exec(value.text) ?? [];
+    if (lookback !== undefined && lookbackKeywords.has(name))
+      return [this.#source.replaceRange({ start: key.start, end: value.end }, `last:${lookback}`)];
     if (lookbackKeywords.has(name) || optionKeywords.has(name)) return [];
-    const nearest = key.isQuoted ? undefined : findTypoCorrection(name, [...fieldKeywords, 'version']);
+    const nearestName = key.isQuoted ? undefined : findTypoCorrection(name, [...fieldKeywords, 'version']);
     return [
-      ...(nearest === undefined ? [] : [this.#source.with(key, nearest)]),
-      this.#source.with({ start: key.end, end: value.start }, '='),
+      ...(nearestName === undefined ? [] : [this.#source.replaceRange(key, nearestName)]),
+      this.#source.replaceRange({ start: key.end, end: value.start }, '='),
     ];
   }
 
@@ -339,19 +344,26 @@ export class TermParser {
         key,
         'The name of an attribute cannot have a star. Write the whole name, or a star alone for any attribute.',
       );
-    const attribute = (test: ValueTest): SpanCondition => ({ kind: 'attribute', key: isAny ? null : key.text, test });
+    const buildCondition = (test: ValueTest): SpanCondition => ({
+      kind: 'attribute',
+      key: isAny ? null : key.text,
+      test,
+    });
     const compare = this.#expectOperator(raw, ['=', '!=', '<', '<=', '>', '>=']);
     if (isAny && compare === '!=')
       throw new ParseError(raw, 'Nearly all spans have some other value. Write a minus for spans without this one.', [
-        this.#source.with({ start: key.start, end: value.start }, '-*='),
+        this.#source.replaceRange({ start: key.start, end: value.start }, '-*='),
       ]);
-    if (compare === '=') return attribute(toValueTest(value));
-    if (compare !== '!=') return attribute({ kind: 'compare', compare, value: this.#parseNumber(raw) });
+    if (compare === '=') return buildCondition(toValueTest(value));
+    if (compare !== '!=') return buildCondition({ kind: 'compare', compare, value: this.#parseNumber(raw) });
     if (value.kind !== 'any')
-      return { kind: 'and', of: [attribute({ kind: 'exists' }), { kind: 'not', of: attribute(toValueTest(value)) }] };
+      return {
+        kind: 'and',
+        of: [buildCondition({ kind: 'exists' }), { kind: 'not', of: buildCondition(toValueTest(value)) }],
+      };
     const rawKey = this.#source.text.slice(key.start, key.end);
     throw new ParseError(raw, `No attribute meets this. Write \`-${rawKey}=*\` for spans without the attribute.`, [
-      this.#source.with(raw, `-${rawKey}=*`),
+      this.#source.replaceRange(raw, `-${rawKey}=*`),
     ]);
   }
 
@@ -363,7 +375,7 @@ export class TermParser {
     throw new ParseError(
       value,
       `An attribute is compared with a number, such as 5 or 0.25. The duration of a span has no name: \`>200ms\`.`,
-      [value.isQuoted ? this.#source.with(value, value.text) : this.#source.with(key, '')],
+      [value.isQuoted ? this.#source.replaceRange(value, value.text) : this.#source.replaceRange(key, '')],
     );
   }
 
@@ -374,8 +386,8 @@ export class TermParser {
 
   #parseLast(raw: RawTerm): number {
     this.#expectOperator(raw, [':', '=']);
-    const ms = Number(this.#parseDurationNs(raw.value, 'h') / 1_000_000n);
-    if (ms > 0 && ms <= maxLastMs) return ms;
+    const lastMs = Number(this.#parseDurationNs(raw.value, 'h') / 1_000_000n);
+    if (lastMs > 0 && lastMs <= maxLastMs) return lastMs;
     throw new ParseError(raw.value, '`last:` takes 1ms to 36500d, for example `last:1h`.');
   }
 
@@ -390,15 +402,15 @@ export class TermParser {
     for (const [part, whole = '', fraction = '', unit = ''] of value.text.matchAll(/(\d+)(?:\.(\d+))?(\D*)/g)) {
       const unitNs = durationUnits.get(unit);
       if (unitNs === undefined) {
-        const lower = unit.toLowerCase();
-        const word = unitNamePrefixes.find(([prefix]) => lower.startsWith(prefix))?.[1] ?? lower;
+        const lowercaseUnit = unit.toLowerCase();
+        const word = unitNamePrefixes.find(([prefix]) => lowercaseUnit.startsWith(prefix))?.[1] ?? lowercaseUnit;
         const number = part.slice(0, part.length - unit.length);
         throw new ParseError(
           value,
           `${quoteForMessage(value.text)} ${unit === '' ? 'has no unit' : `has an unknown unit, ${quoteForMessage(unit)}`}. The units are ns, us, ms, s, m, h, d and w.`,
           [
             ...(unit === '' ? [this.#source.without({ start: value.end, end: value.end })] : []),
-            this.#source.with(value, value.text.replace(part, `${number}${unit === '' ? defaultUnit : word}`)),
+            this.#source.replaceRange(value, value.text.replace(part, `${number}${unit === '' ? defaultUnit : word}`)),
           ],
         );
       }

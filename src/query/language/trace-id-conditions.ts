@@ -21,8 +21,8 @@ export function splitByTraceIds(condition: SpanCondition): {
       rest: residuals.length === 0 ? null : { kind: 'or', of: residuals },
     };
   }
-  const idsOnly = condition.kind === 'and' ? operands.find(({ rest }) => rest === null) : undefined;
-  return idsOnly ?? { ids: [], rest: condition };
+  const idOnlySplit = condition.kind === 'and' ? operands.find(({ rest }) => rest === null) : undefined;
+  return idOnlySplit ?? { ids: [], rest: condition };
 }
 
 /** Whether the query can match only traces whose IDs it lists. */

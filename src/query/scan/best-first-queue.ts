@@ -1,12 +1,12 @@
-/** The priority queue of a best-first search. The highest `boundNs` comes first, and ties go to the lowest `order`. */
+/** The priority queue of a best-first search. The highest `boundNs` comes first, then the lowest `tieBreaker`. */
 
-export interface Bounded {
+export interface BoundedItem {
   /** An upper bound on the item's start times, in ns since the Unix epoch. */
   readonly boundNs: bigint;
-  readonly order: string;
+  readonly tieBreaker: string;
 }
 
-export class BestFirstQueue<Item extends Bounded> {
+export class BestFirstQueue<Item extends BoundedItem> {
   /** A binary heap. The children of item n are at 2n + 1 and 2n + 2. */
   readonly #items: Item[] = [];
 
@@ -49,6 +49,6 @@ export class BestFirstQueue<Item extends Bounded> {
   }
 }
 
-function isBefore(a: Bounded, b: Bounded): boolean {
-  return a.boundNs === b.boundNs ? a.order < b.order : a.boundNs > b.boundNs;
+function isBefore(a: BoundedItem, b: BoundedItem): boolean {
+  return a.boundNs === b.boundNs ? a.tieBreaker < b.tieBreaker : a.boundNs > b.boundNs;
 }

@@ -27,29 +27,29 @@ export class OpenBlock {
   }
 
   /**
-   * Returns the frames selected by the bitmask `frames` whose spans may contain `substring`, either themselves or in
-   * the data that the block's spans share. A null `substring` excludes nothing. Frames are decompressed into `scratch`,
-   * and cached only if they contain the substring.
+   * Returns the frames selected by `frameMask` whose spans may contain `substring`, either themselves or in the data
+   * that the block's spans share. A null `substring` excludes nothing. Frames are decompressed into `scratch`, and
+   * cached only if they contain the substring.
    */
-  *findFrames(substring: Buffer | null, frames: number, scratch: Uint8Array): Generator<void, number[], void> {
+  *findFrames(substring: Buffer | null, frameMask: number, scratch: Uint8Array): Generator<void, number[], void> {
     const { reader } = this;
-    const requested = Array.from({ length: reader.frameCount }, (_, frameNumber) => frameNumber).filter(
-      (frameNumber) => (frames & (1 << (frameNumber & 7))) !== 0,
+    const requestedFrames = Array.from({ length: reader.frameCount }, (_, frameNumber) => frameNumber).filter(
+      (frameNumber) => (frameMask & (1 << (frameNumber & 7))) !== 0,
     );
-    if (substring === null || requested.length === 0) return requested;
-    const matching = new Set<number>();
+    if (substring === null || requestedFrames.length === 0) return requestedFrames;
+    const matchingFrames = new Set<number>();
     // Start with the last frame, because it also holds the shared resources and scopes.
-    for (const frameNumber of new Set([reader.frameCount - 1, ...requested])) {
+    for (const frameNumber of new Set([reader.frameCount - 1, ...requestedFrames])) {
       const { raw, end } = this.#frames[frameNumber] ?? reader.frame(frameNumber, scratch);
       const offset = Buffer.from(raw.buffer, raw.byteOffset, raw.length).lastIndexOf(substring);
-      if (offset >= 0 && offset + substring.length > end) return requested;
+      if (offset >= 0 && offset + substring.length > end) return requestedFrames;
       if (offset >= 0) {
-        matching.add(frameNumber);
+        matchingFrames.add(frameNumber);
         if (this.#frames[frameNumber] === undefined) this.#cacheFrame(frameNumber, { raw: raw.slice(), end });
       }
       yield;
     }
-    return requested.filter((frameNumber) => matching.has(frameNumber));
+    return requestedFrames.filter((frameNumber) => matchingFrames.has(frameNumber));
   }
 
   #cacheFrame(frameNumber: number, frame: Frame): Frame {

@@ -10,7 +10,7 @@ import type { RollupWindow, ScanPlatform } from '../read-view.ts';
 
 /**
  * The role of a block: part of a full scan (`all`), in the middle of a sampled run (`sample`), or at either end of one
- * (`margin`). Calls in the margin may have their other side outside the run, so its spans serve only as parents.
+ * (`margin`). The parent of a span in the margin may lie outside the run, so margin spans serve only as parents.
  */
 export type BlockRole = 'all' | 'sample' | 'margin';
 
@@ -19,7 +19,7 @@ export interface RunBlock {
   readonly index: LogIndex;
   readonly role: BlockRole;
   /** The log index at which the block's run starts. */
-  readonly run: number;
+  readonly runStart: number;
 }
 
 /** If the blocks fit into this many runs, all of them are scanned as a single run. */
@@ -30,26 +30,28 @@ const readConcurrency = 16;
 
 /** `windows` must be ordered newest first. `runBytes` is the approximate maximum size of a run. */
 export function selectBlockRuns(windows: readonly RollupWindow[], runBytes: number): RunBlock[] {
-  const entries = sumCounts(windows.map(({ first, last }) => last - first + 1));
-  const runs = sumCounts(windows.map(({ bytes }) => bytes)) / runBytes;
-  const isFullScan = runs <= maxRunsForFullScan;
+  const entryCount = sumCounts(windows.map(({ first, last }) => last - first + 1));
+  const runCount = sumCounts(windows.map(({ bytes }) => bytes)) / runBytes;
+  const isFullScan = runCount <= maxRunsForFullScan;
   // Rounding to powers of two keeps the selection stable.
-  const length = isFullScan ? Number.MAX_SAFE_INTEGER : Math.max(minBlocksPerRun, floorPowerOfTwo(entries / runs));
-  const stride = isFullScan ? length : length * floorPowerOfTwo(entries / length / minRuns);
+  const runLength = isFullScan
+    ? Number.MAX_SAFE_INTEGER
+    : Math.max(minBlocksPerRun, floorPowerOfTwo(entryCount / runCount));
+  const stride = isFullScan ? runLength : runLength * floorPowerOfTwo(entryCount / runLength / minRuns);
   const getRole = (position: number): BlockRole =>
-    isFullScan ? 'all' : position >= length / 4 && position < (3 * length) / 4 ? 'sample' : 'margin';
+    isFullScan ? 'all' : position >= runLength / 4 && position < (3 * runLength) / 4 ? 'sample' : 'margin';
   const blocks: RunBlock[] = [];
   for (const window of windows.toReversed()) {
     const { first, last } = window;
-    for (let run = Math.floor(first / stride) * stride; run <= last; run += stride)
-      for (let index = Math.max(first, run); index <= last && index - run < length; index += 1)
-        blocks.push({ window, index: asIndex(index), role: getRole(index - run), run });
+    for (let runStart = Math.floor(first / stride) * stride; runStart <= last; runStart += stride)
+      for (let index = Math.max(first, runStart); index <= last && index - runStart < runLength; index += 1)
+        blocks.push({ window, index: asIndex(index), role: getRole(index - runStart), runStart });
   }
   if (isFullScan) return blocks;
   // Runs at the ends of the time range are often incomplete, and the newest one is still growing.
-  const completeRuns = [...Map.groupBy(blocks, ({ window: { log }, run }) => `${log} ${run}`).values()].filter(
-    (run) => run.length === length,
-  );
+  const completeRuns = [
+    ...Map.groupBy(blocks, ({ window: { log }, runStart }) => `${log} ${runStart}`).values(),
+  ].filter((run) => run.length === runLength);
   return completeRuns.length === 0 ? blocks : completeRuns.flat();
 }
 
@@ -73,12 +75,12 @@ export async function visitBlockRuns(
   while (visitor.visitedBlocks < blocks.length) {
     const batch = blocks.slice(visitor.visitedBlocks, visitor.visitedBlocks + readConcurrency);
     const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
-    for (const [position, { role, run }] of batch.entries()) {
+    for (const [position, { role, runStart }] of batch.entries()) {
       const entry = entries[position];
       visitor.visitedBlocks += 1;
       if (entry?.kind === 'block') await executor.run(visitor.add(new BlockReader(entry.payload, codec), role, entry));
       const isStopping = shouldStop();
-      if (run !== blocks[visitor.visitedBlocks]?.run || (isStopping && role === 'all')) {
+      if (runStart !== blocks[visitor.visitedBlocks]?.runStart || (isStopping && role === 'all')) {
         visitor.finishRun();
         if (isStopping) return;
       }

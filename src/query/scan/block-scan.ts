@@ -27,26 +27,27 @@ export class BlockScan {
     this.#time = time;
   }
 
-  /** `frames` is the bitmask from `Candidate`. */
-  *scan(block: OpenBlock, frames: number, visit: SpanVisitor): Generator<void, void, void> {
-    const frameNumbers = yield* block.findFrames(this.#matcher.requiredSubstring, frames, this.#scratch);
+  /** `frameMask` selects the frames to scan. See `CandidateFrames`. */
+  *scan(block: OpenBlock, frameMask: number, visit: SpanVisitor): Generator<void, void, void> {
+    const frameNumbers = yield* block.findFrames(this.#matcher.requiredSubstring, frameMask, this.#scratch);
     if (frameNumbers.length === 0) return;
     const { scopes } = block.reader;
     const matchers: ScopeMatcher[] = [];
     const fields = this.#fields;
     const { fromNs, toNs } = this.#time;
-    let spans = 0;
+    let spanCount = 0;
     for (const frameNumber of frameNumbers) {
       const { raw, end } = block.frame(frameNumber);
       const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
-      const substrings = new SubstringFinder(bytes);
+      const substringFinder = new SubstringFinder(bytes);
       for (const cursor = new SpanCursor(raw, 0, end); cursor.next();) {
-        spans += 1;
-        if (spans % spansPerYield === 0) yield;
+        spanCount += 1;
+        if (spanCount % spansPerYield === 0) yield;
         const scope = scopes[cursor.scope] as Scope;
         const matcher = (matchers[cursor.scope] ??= this.#matcher.forScope(scope));
         if (matcher.verdict === 'none') continue;
-        if (matcher.requiredSubstring !== null && !substrings.contains(matcher.requiredSubstring, cursor)) continue;
+        if (matcher.requiredSubstring !== null && !substringFinder.contains(matcher.requiredSubstring, cursor))
+          continue;
         fields.read(bytes, cursor.start, cursor.end);
         if (matcher.verdict === 'some' && !matcher.matches(bytes, fields)) continue;
         const startNs = fields.startNs;

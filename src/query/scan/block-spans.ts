@@ -57,14 +57,16 @@ export function visitFrameSpans(
   return visitSlices(slices(), Visibility.all, visit);
 }
 
-/** Like `visitBlockSpans`, for the spans of one trace. `opener` can supply frames that are already decompressed. */
+/**
+ * Like `visitBlockSpans`, for the spans of one trace. `frameSource` can supply frames that are already decompressed.
+ */
 export function visitTraceSpans(
   block: BlockReader,
   { traceId, visibility }: { readonly traceId: Uint8Array; readonly visibility: Visibility },
   visit: (span: StoredSpan) => void,
-  opener?: Pick<BlockReader, 'frame'>,
+  frameSource?: Pick<BlockReader, 'frame'>,
 ): Generator<void, void, void> {
-  return visitSlices(block.traceSlices(computeFingerprint(traceId), opener), visibility, (span) => {
+  return visitSlices(block.traceSlices(computeFingerprint(traceId), frameSource), visibility, (span) => {
     const offset = span.fields.traceIdOffset;
     // Two traces can share a fingerprint.
     for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[offset + byte] !== traceId[byte]) return;
@@ -75,7 +77,7 @@ export function visitTraceSpans(
 function* visitSlices(
   slices: Iterable<SliceRange>,
   visibility: Visibility,
-  visit: (span: StoredSpan) => void,
+  visit: (spanNumber: StoredSpan) => void,
 ): Generator<void, void, void> {
   const fields = new SpanFields();
   const { isRestricted } = visibility;
@@ -83,8 +85,8 @@ function* visitSlices(
   for (const { raw, start, end, scopes } of slices) {
     const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
     const cursor = new SpanCursor(raw, start, end);
-    for (let span = 1; cursor.next(); span += 1) {
-      if (span % spansPerYield === 0) yield;
+    for (let spanNumber = 1; cursor.next(); spanNumber += 1) {
+      if (spanNumber % spansPerYield === 0) yield;
       const scope = getScope(scopes, cursor.scope);
       if (isRestricted && !(isScopeVisible[cursor.scope] ??= visibility.allowsScope(scope))) continue;
       fields.read(bytes, cursor.start, cursor.end);

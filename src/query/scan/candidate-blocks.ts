@@ -8,8 +8,8 @@ import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 export interface CandidateBlock {
   readonly window: ViewWindow;
   readonly index: LogIndex;
-  /** The bitmask of candidate frames. See `Candidate`. */
-  readonly frames: number;
+  /** The bitmask of candidate frames. See `CandidateFrames`. */
+  readonly frameMask: number;
   /** An upper bound on the start times of the block's spans within the requested range. */
   readonly boundNs: bigint;
 }
@@ -29,12 +29,12 @@ export async function findCandidateBlocks(
   if (shards.includes(null)) return [];
   const filters = new Map(filterShards.map((shard, position) => [shard, shards[position] as Uint8Array]));
   const candidates: CandidateBlock[] = [];
-  for (const { block, frames } of await executor.run(pruner.findCandidates(summary, filters))) {
+  for (const { block, frameMask } of await executor.run(pruner.findCandidates(summary, filters))) {
     const { index } = block;
     const boundNs = getStartUpperBound(block, time);
     // The summary of a window in memory keeps growing after the view is opened.
     if (boundNs !== null && index >= window.first && index <= window.last)
-      candidates.push({ window, index, frames, boundNs });
+      candidates.push({ window, index, frameMask, boundNs });
   }
   return candidates;
 }

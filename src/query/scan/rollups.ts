@@ -11,40 +11,46 @@ import type { WholeHours } from './whole-hours.ts';
 export const getRollupSource = (window: RollupWindow): object => window.hour ?? window;
 
 /**
- * Runs a job on the visible rollups of each window, until one returns false. Hourly rollups are used for `hours`.
+ * Runs a job on the visible rollups of each window, until one returns false. Hourly rollups are used for `wholeHours`.
  * Resolves with the windows whose rollups have not been computed yet.
  */
 export async function visitRollups(
   { executor, visibility }: ReadView,
   windows: readonly RollupWindow[],
-  hours: WholeHours | null,
+  wholeHours: WholeHours | null,
   visit: (rollups: Rollups, window: RollupWindow) => Iterator<void, boolean, void>,
 ): Promise<RollupWindow[]> {
-  const run = (rollups: Rollups, window: RollupWindow): Promise<boolean> =>
+  const runVisitor = (rollups: Rollups, window: RollupWindow): Promise<boolean> =>
     executor.run(visit(visibility.filterRollups(rollups), window));
-  const uncounted: RollupWindow[] = [];
+  const uncountedWindows: RollupWindow[] = [];
   /** Whether the hourly rollups have rows for partial hours. Null if they are unavailable. */
   const visitedHours = new Map<HourlyRollups, boolean | null>();
   for (const window of windows) {
     const { hour } = window;
-    let hasPartial: boolean | null = null;
-    if (hours !== null && hour !== null) {
+    let hasPartialHours: boolean | null = null;
+    if (wholeHours !== null && hour !== null) {
       const cached = visitedHours.get(hour);
       if (cached === undefined) {
-        const rows = await hour.readRollups();
-        hasPartial = rows && hours.hasPartial(rows);
-        visitedHours.set(hour, hasPartial);
-        if (rows !== null && !(await run(hours.selectWhole(rows), window))) break;
-      } else hasPartial = cached;
-      if (hasPartial === false || (hasPartial === true && !hours.mayHavePartial(window.times))) continue;
+        const rollups = await hour.readRollups();
+        hasPartialHours = rollups && wholeHours.hasPartial(rollups);
+        visitedHours.set(hour, hasPartialHours);
+        if (rollups !== null && !(await runVisitor(wholeHours.selectWhole(rollups), window))) break;
+      } else hasPartialHours = cached;
+      if (hasPartialHours === false || (hasPartialHours === true && !wholeHours.mayHavePartial(window.times))) continue;
     }
-    const rows = await window.readRollups();
-    if (rows === null) {
+    const rollups = await window.readRollups();
+    if (rollups === null) {
       const hasExpired = (await window.summary()) === null;
-      if (!hasExpired) uncounted.push(window);
-    } else if (!(await run(hours !== null && hasPartial === true ? hours.selectPartial(rows) : rows, window))) break;
+      if (!hasExpired) uncountedWindows.push(window);
+    } else if (
+      !(await runVisitor(
+        wholeHours !== null && hasPartialHours === true ? wholeHours.selectPartial(rollups) : rollups,
+        window,
+      ))
+    )
+      break;
   }
-  return uncounted;
+  return uncountedWindows;
 }
 
 /** Computes the visible rollups of a single block. Resolves with null if it has expired. */
@@ -59,13 +65,13 @@ export async function readBlockRollups(
 }
 
 /**
- * Returns the time in ms from which a result is complete although it lacks the spans of `uncounted`: the first minute
- * after the newest of them. Returns null if nothing is missing.
+ * Returns the time in ms from which a result is complete although it lacks the spans of `uncountedWindows`: the first
+ * minute after the newest of those spans. Returns null if nothing is missing.
  */
-export function computeCompleteFromMs(uncounted: readonly Pick<ViewWindow, 'times'>[]): number | null {
+export function computeCompleteFromMs(uncountedWindows: readonly Pick<ViewWindow, 'times'>[]): number | null {
   // Spans from clocks that are far ahead would make the whole result look incomplete.
   const getNewestStart = ({ near, far }: SpanTimes): number => (near.min <= near.max ? near.max : far.max);
   // Spreading the windows into Math.max could exceed the argument limit.
-  const newest = uncounted.reduce((latest, { times }) => Math.max(latest, getNewestStart(times)), 0);
-  return uncounted.length === 0 ? null : minuteMs * (Math.floor(newest / minuteMs) + 1);
+  const newestMs = uncountedWindows.reduce((latest, { times }) => Math.max(latest, getNewestStart(times)), 0);
+  return uncountedWindows.length === 0 ? null : minuteMs * (Math.floor(newestMs / minuteMs) + 1);
 }

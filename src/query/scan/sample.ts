@@ -18,11 +18,11 @@ export interface Sample {
   readonly of: number;
 }
 
-/** Returns up to `max` integers below `count` in bit-reversed order (the van der Corput sequence). */
-export function computeSpreadOrder(count: number, max: number): number[] {
+/** Returns up to `maxCount` integers below `count` in bit-reversed order (the van der Corput sequence). */
+export function computeSpreadOrder(count: number, maxCount: number): number[] {
   const bits = Math.ceil(Math.log2(count));
   const order = new Set<number>();
-  for (let counter = 0; counter < 2 ** bits && order.size < max; counter += 1) {
+  for (let counter = 0; counter < 2 ** bits && order.size < maxCount; counter += 1) {
     let reversed = 0;
     for (let bit = 0, remaining = counter; bit < bits; bit += 1, remaining = Math.floor(remaining / 2))
       reversed = 2 * reversed + (remaining % 2);
@@ -32,21 +32,22 @@ export function computeSpreadOrder(count: number, max: number): number[] {
 }
 
 /**
- * Visits up to `max` items in spread order until `shouldStop` returns true. Resolves with the number of items visited.
+ * Visits up to `maxCount` items in the order of `computeSpreadOrder`, until `shouldStop` returns true. Resolves with
+ * the number of items visited.
  */
 async function visitSpread<Item>(
   items: readonly Item[],
-  max: number,
-  shouldStop: (visited: number) => boolean,
+  maxCount: number,
+  shouldStop: (visitedCount: number) => boolean,
   visit: (item: Item) => Promise<unknown>,
 ): Promise<number> {
-  let visited = 0;
-  for (const index of computeSpreadOrder(items.length, max)) {
-    if (shouldStop(visited)) break;
+  let visitedCount = 0;
+  for (const index of computeSpreadOrder(items.length, maxCount)) {
+    if (shouldStop(visitedCount)) break;
     await visit(items[index] as Item);
-    visited += 1;
+    visitedCount += 1;
   }
-  return visited;
+  return visitedCount;
 }
 
 /** A job that passes each visible span of a block to `visit`. */
@@ -67,8 +68,8 @@ export async function sampleBlocks(
 ): Promise<Sample> {
   const deadlineMs = clock.monotonicMs() + limits.sampleMs;
   let workMs = 0;
-  const shouldStop = (visited: number): boolean =>
-    (workMs >= limits.sampleWorkMs && visited >= minSampledBlocks) || clock.monotonicMs() >= deadlineMs;
+  const shouldStop = (visitedCount: number): boolean =>
+    (workMs >= limits.sampleWorkMs && visitedCount >= minSampledBlocks) || clock.monotonicMs() >= deadlineMs;
   const visitBlock = function* ({ payload, timeMs }: Entry): Generator<void, void, void> {
     const spans: BlockSpans = (visitSpan) =>
       visitBlockSpans(new BlockReader(payload, codec), visibility, (span) => {
@@ -83,11 +84,11 @@ export async function sampleBlocks(
       if (done === true) return;
     }
   };
-  const visited = await visitSpread(blocks, limits.sampleBlocksMax, shouldStop, async ({ source, index }) => {
+  const visitedCount = await visitSpread(blocks, limits.sampleBlocksMax, shouldStop, async ({ source, index }) => {
     const entry = await source.read(index);
     if (entry?.kind === 'block') await executor.run(visitBlock(entry));
   });
-  return { blocks: visited, of: blocks.length };
+  return { blocks: visitedCount, of: blocks.length };
 }
 
 const maxSampledWindows = 64;
@@ -95,7 +96,7 @@ const maxSampledWindows = 64;
 /**
  * Samples matching spans in three stages (windows, blocks, spans), until it has `maxSpans` or reaches the view's
  * deadline. The cost does not grow with the time range. `visit` receives each span with its weight, the number of spans
- * in its block that it represents. Resolves with the share of blocks that were sampled.
+ * in its block that it represents. Resolves with the fraction of blocks that were sampled.
  */
 export async function sampleSpans(
   {
@@ -114,50 +115,52 @@ export async function sampleSpans(
   const visitedWindows = await visitSpread(windows, maxSampledWindows, isPastDeadline, async (window) =>
     blocks.push(...(await scan.findCandidates(window))),
   );
-  let sampled = 0;
-  const shouldStop = (): boolean => sampled >= maxSpans || isPastDeadline();
+  let sampledSpanCount = 0;
+  const shouldStop = (): boolean => sampledSpanCount >= maxSpans || isPastDeadline();
   const visitedBlocks = await visitSpread(blocks, blocks.length, shouldStop, async (block) => {
     const matches: SpanSlice[] = [];
     await scan.visit([block], (scope, bytes, { start, end }) => matches.push({ scope, bytes, start, end }));
     const count = Math.min(matches.length, maxSpansPerBlock);
     for (let index = 0; index < count; index += 1)
       visit(matches[Math.floor((index * matches.length) / count)] as SpanSlice, matches.length / count);
-    sampled += count;
+    sampledSpanCount += count;
   });
   return (visitedWindows / Math.max(1, windows.length)) * (blocks.length === 0 ? 1 : visitedBlocks / blocks.length);
 }
 
 export interface SampleRound {
   readonly blocks: readonly CandidateBlock[];
-  /** The share of all spans that has been sampled after this round. */
-  readonly share: number;
+  /** The fraction of all spans that has been sampled after this round. */
+  readonly sampledFraction: number;
 }
 
 /** The multiples of this number modulo 1 form a low-discrepancy sequence. */
 const goldenRatio = 0.618_033_988_749_894_9;
 /** Bit n selects the frames whose number modulo 8 is n. */
-const quarterOfFrames = 0b1_0001;
-const frameShare = 1 / 4;
+const quarterFrameMask = 0b1_0001;
+const frameFraction = 1 / 4;
 /** The factor by which each round enlarges the sample. */
 const growthFactor = 4;
 
 /**
- * Plans the sample for an aggregation over blocks with about `spans` spans. Blocks are selected by their log index, so
- * all nodes compute the same estimate, and it stays stable while the log grows.
+ * Plans the sample for an aggregation over blocks with about `spanCount` spans. Blocks are selected by their log index,
+ * so all nodes compute the same estimate, and it stays stable while the log grows.
  */
-export function planSample(blocks: readonly CandidateBlock[], spans: number): SampleRound[] {
-  let blockShare = 1;
-  while (spans * frameShare * blockShare > limits.sampledSpansMax) blockShare /= 2;
+export function planSample(blocks: readonly CandidateBlock[], spanCount: number): SampleRound[] {
+  let blockFraction = 1;
+  while (spanCount * frameFraction * blockFraction > limits.sampledSpansMax) blockFraction /= 2;
   const totalFrames = countFrames(blocks);
-  const thinned = blocks.map((block) => ({
+  const thinnedBlocks = blocks.map((block) => ({
     ...block,
-    frames: block.frames & (quarterOfFrames << (block.index % growthFactor)),
+    frameMask: block.frameMask & (quarterFrameMask << (block.index % growthFactor)),
   }));
-  const bounds = [blockShare / growthFactor ** 2, blockShare / growthFactor, blockShare];
-  const byRound = Map.groupBy(thinned, ({ index }) => bounds.findIndex((bound) => (index * goldenRatio) % 1 < bound));
+  const bounds = [blockFraction / growthFactor ** 2, blockFraction / growthFactor, blockFraction];
+  const byRound = Map.groupBy(thinnedBlocks, ({ index }) =>
+    bounds.findIndex((bound) => (index * goldenRatio) % 1 < bound),
+  );
   let sampledFrames = 0;
   return bounds.map((_, round) => {
-    const selected = (byRound.get(round) ?? []).filter(({ frames }) => frames !== 0);
+    const selected = (byRound.get(round) ?? []).filter(({ frameMask }) => frameMask !== 0);
     sampledFrames += countFrames(selected);
     return { blocks: selected, share: totalFrames === 0 ? 1 : sampledFrames / totalFrames };
   });
@@ -165,6 +168,7 @@ export function planSample(blocks: readonly CandidateBlock[], spans: number): Sa
 
 function countFrames(blocks: readonly CandidateBlock[]): number {
   let count = 0;
-  for (const { frames } of blocks) for (let remaining = frames; remaining !== 0; remaining &= remaining - 1) count += 1;
+  for (const { frameMask } of blocks)
+    for (let remaining = frameMask; remaining !== 0; remaining &= remaining - 1) count += 1;
   return count;
 }

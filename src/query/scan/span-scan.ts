@@ -6,7 +6,7 @@ import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView, RollupWindow, ScanWindow, ViewWindow } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { BestFirstQueue, type Bounded } from './best-first-queue.ts';
+import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
 import { BlockScan, type SpanVisitor } from './block-scan.ts';
 import { type CandidateBlock, findCandidateBlocks } from './candidate-blocks.ts';
 import { OpenBlock } from './block-cache.ts';
@@ -24,11 +24,11 @@ export class SpanScan {
 
   /** Throws a PatternError if the condition has an invalid or oversized pattern. */
   constructor(view: ReadView, condition: SpanCondition, time: TimeRangeNs) {
-    const visible = view.visibility.restrictSpans(condition);
+    const visibleCondition = view.visibility.restrictSpans(condition);
     this.#view = view;
     this.#time = time;
-    this.#pruner = compilePruner(visible);
-    this.#blockScan = new BlockScan(visible, time);
+    this.#pruner = compilePruner(visibleCondition);
+    this.#blockScan = new BlockScan(visibleCondition, time);
   }
 
   /** Returns the blocks of a window that the index cannot rule out. */
@@ -37,20 +37,27 @@ export class SpanScan {
   }
 
   /** Returns the candidates of all windows, and estimates the scan's cost as the number of spans in them. */
-  async plan(windows: readonly RollupWindow[]): Promise<{ readonly blocks: CandidateBlock[]; readonly spans: number }> {
+  async plan(
+    windows: readonly RollupWindow[],
+  ): Promise<{ readonly blocks: CandidateBlock[]; readonly estimatedSpanCount: number }> {
     const blocks: CandidateBlock[] = [];
-    const shares: { readonly window: RollupWindow; readonly share: number }[] = [];
+    const candidateWindows: { readonly window: RollupWindow; readonly candidateFraction: number }[] = [];
     for (const window of windows) {
       const candidates = await this.findCandidates(window);
       blocks.push(...candidates);
-      if (candidates.length > 0) shares.push({ window, share: candidates.length / (window.last - window.first + 1) });
+      if (candidates.length > 0)
+        candidateWindows.push({ window, candidateFraction: candidates.length / (window.last - window.first + 1) });
     }
-    // This cheap bound decides nearly all queries for rare values, whose scan is faster than reading the rollups.
-    const upperBound = sumCounts(shares.map(({ window, share }) => (share * window.bytes) / bytesPerSpan));
-    if (upperBound <= limits.countedSpansMax) return { blocks, spans: upperBound };
-    let spans = 0;
-    for (const { window, share } of shares) spans += (await estimateSpans(window)) * share;
-    return { blocks, spans };
+    // This cheap upper bound suffices for nearly all queries for rare values, whose scan is faster than reading the
+    // rollups.
+    const upperBound = sumCounts(
+      candidateWindows.map(({ window, candidateFraction }) => (candidateFraction * window.bytes) / bytesPerSpan),
+    );
+    if (upperBound <= limits.countedSpansMax) return { blocks, estimatedSpanCount: upperBound };
+    let estimatedSpanCount = 0;
+    for (const { window, candidateFraction } of candidateWindows)
+      estimatedSpanCount += (await estimateSpanCount(window)) * candidateFraction;
+    return { blocks, estimatedSpanCount };
   }
 
   /** Resolves with false if `shouldStop` ended the scan before the last block. */
@@ -60,23 +67,23 @@ export class SpanScan {
       if (shouldStop?.() === true) return false;
       const batch = blocks.slice(offset, offset + scanConcurrency);
       const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
-      for (const [position, { frames }] of batch.entries()) {
+      for (const [position, { frameMask }] of batch.entries()) {
         const entry = entries[position];
         if (entry?.kind !== 'block') continue;
         const block = new OpenBlock(new BlockReader(entry.payload, codec));
-        await executor.run(this.#blockScan.scan(block, frames, visitSpan));
+        await executor.run(this.#blockScan.scan(block, frameMask, visitSpan));
       }
     }
     return true;
   }
 }
 
-async function estimateSpans(window: RollupWindow): Promise<number> {
+async function estimateSpanCount(window: RollupWindow): Promise<number> {
   const rollups = await window.readRollups();
   if (rollups === null) return window.bytes / bytesPerSpan;
-  let spans = 0;
-  for (const { counts } of rollups.rows) spans += sumCounts(counts);
-  return spans;
+  let spanCount = 0;
+  for (const { counts } of rollups.rows) spanCount += sumCounts(counts);
+  return spanCount;
 }
 
 export interface SpanSelection {
@@ -96,18 +103,19 @@ export async function scanSpans(
   isDone: () => boolean = () => false,
 ): Promise<{ readonly searchedToNs: bigint | null }> {
   const scan = new SpanScan(view, condition, time);
-  const queue = new BestFirstQueue<Bounded & { readonly item: ScanWindow | CandidateBlock }>();
-  const enqueue = (item: ScanWindow | CandidateBlock): void => queue.push({ boundNs: item.boundNs, order: '', item });
+  const queue = new BestFirstQueue<BoundedItem & { readonly item: ScanWindow | CandidateBlock }>();
+  const enqueue = (item: ScanWindow | CandidateBlock): void =>
+    queue.push({ boundNs: item.boundNs, tieBreaker: '', item });
   for (const window of view.windows(time)) enqueue(window);
   for (let top = queue.pop()?.item; top !== undefined; top = queue.pop()?.item) {
     if (view.clock.monotonicMs() >= view.deadlineMs)
       return { searchedToNs: view.visibility.roundProgress(top.boundNs) };
-    if (!('frames' in top)) {
+    if (!('frameMask' in top)) {
       for (const block of await scan.findCandidates(top)) enqueue(block);
       continue;
     }
     const batch = [top];
-    while (batch.length < scanConcurrency && queue.first !== undefined && 'frames' in queue.first.item)
+    while (batch.length < scanConcurrency && queue.first !== undefined && 'frameMask' in queue.first.item)
       batch.push(queue.pop()?.item as CandidateBlock);
     await scan.visit(batch, visitSpan);
     if (isDone()) break;

@@ -42,7 +42,7 @@ export async function sampleListing(
   const requiredKey = isRestricted ? undefined : key;
   const candidates: BlockAddress[] = [];
   const findBlocks = function* (source: ViewWindow, summary: WindowSummary): Generator<void, void, void> {
-    const name = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
+    const nameId = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
     const isSelected = summary.labels.map((labels) =>
       labels === null ? includesUnlabeled : visibility.allowsLabels(labels),
     );
@@ -50,7 +50,7 @@ export async function sampleListing(
       const isCandidate =
         block.index >= source.first &&
         getStartUpperBound(block, time) !== null &&
-        (name === null || block.hasMoreNames || block.names.includes(name)) &&
+        (nameId === null || block.hasMoreNames || block.names.includes(nameId)) &&
         block.series.some((series) => isSelected[series] === true);
       if (isCandidate) candidates.push({ source, index: block.index });
       yield;

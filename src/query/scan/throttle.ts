@@ -1,9 +1,10 @@
 /**
- * Throttles queries so that they do not delay exports and lookups (rule F4). An export needs many event loop
- * iterations, so short time slices alone are not enough.
+ * Throttles queries so that they do not delay exports and lookups (rule F4 in docs/protocol.md). An export needs many
+ * event loop iterations, so short time slices alone are not enough.
  *
- * Under heavy load, all queries share a token bucket that refills at about a twelfth of real time. While it has credit,
- * as for an occasional query, they get half of the time. Under light load (a few exports per second), they get a third.
+ * Under heavy load, all queries share a token bucket that refills at about a twelfth of real time. While the bucket has
+ * credit, as it does for an occasional query, queries get half of the CPU time. Under light load (a few exports per
+ * second), they get a third.
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -13,13 +14,13 @@ export interface QueryThrottleOptions {
   readonly clock: Clock;
   readonly executor: Executor;
   /** Returns a counter of the node's work other than queries. */
-  readonly otherWork: () => number;
+  readonly countOtherWork: () => number;
 }
 
 /** How long a query runs between checks of the load. */
 const quantumMs = 1;
-/** The share of time that queries get on a busy node. */
-const busyTimeShare = 0.08;
+/** The fraction of time that queries get on a busy node. */
+const busyTimeFraction = 0.08;
 /**
  * Slices are measured in elapsed time, and on an overloaded machine a 1 ms slice can take 50 ms. Without this cap,
  * queries would be charged for other processes and never finish.
@@ -52,11 +53,11 @@ export class QueryThrottle {
     const { clock, executor } = this.#options;
     for (;;) {
       const { step, workedMs } = await executor.run(runQuantum(job, clock), { sliceMs: quantumMs });
-      this.#spend(workedMs);
+      this.#chargeTime(workedMs);
       if (step.done === true) return step.value;
       const load = this.#load;
       // Leave half of the time to other work even while there is credit.
-      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -this.#creditMs / busyTimeShare));
+      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -this.#creditMs / busyTimeFraction));
       else {
         // The time was not needed for other work, so cancel any debt.
         this.#creditMs = Math.max(0, this.#creditMs);
@@ -65,23 +66,27 @@ export class QueryThrottle {
     }
   }
 
-  #spend(workedMs: number): void {
+  #chargeTime(workedMs: number): void {
     const nowMs = this.#options.clock.monotonicMs();
-    const earnedMs = (nowMs - this.#lastRefillMs) * busyTimeShare;
+    const earnedMs = (nowMs - this.#lastRefillMs) * busyTimeFraction;
     const creditMs = Math.min(limits.searchFreeMs, this.#creditMs + earnedMs) - workedMs;
-    this.#creditMs = Math.max(creditMs, -maxDelayMs * busyTimeShare);
+    this.#creditMs = Math.max(creditMs, -maxDelayMs * busyTimeFraction);
     this.#lastRefillMs = nowMs;
   }
 
   get #load(): 'none' | 'light' | 'heavy' {
     const nowMs = this.#options.clock.monotonicMs();
-    const work = this.#options.otherWork();
-    if (work !== this.#lastActivity.work) this.#lastActivity = { work, atMs: nowMs };
+    const workCount = this.#options.countOtherWork();
+    if (workCount !== this.#lastActivity.work) this.#lastActivity = { work: workCount, atMs: nowMs };
     const elapsedMs = nowMs - this.#interval.atMs;
     if (elapsedMs >= loadIntervalMs)
-      this.#interval = { work, atMs: nowMs, previousWork: ((work - this.#interval.work) * loadIntervalMs) / elapsedMs };
+      this.#interval = {
+        work: workCount,
+        atMs: nowMs,
+        previousWork: ((workCount - this.#interval.work) * loadIntervalMs) / elapsedMs,
+      };
     if (nowMs - this.#lastActivity.atMs >= idleAfterMs) return 'none';
-    return Math.max(work - this.#interval.work, this.#interval.previousWork) > maxLightLoad ? 'heavy' : 'light';
+    return Math.max(workCount - this.#interval.work, this.#interval.previousWork) > maxLightLoad ? 'heavy' : 'light';
   }
 
   #sleep(delayMs: number): Promise<void> {

@@ -1,7 +1,7 @@
 /**
- * The time steps of a chart. A span counts in the minute of its start (rule S5), as in a search, so a chart has as many
- * spans as the list below it. The index has counts for whole minutes. If a time range starts or ends within a minute,
- * the spans of that minute are scanned.
+ * The time steps of a chart. A span counts in the minute of its start (rule S5 in docs/protocol.md), so a chart and a
+ * search of the same range cover the same spans. The index has counts for whole minutes. If a time range starts or ends
+ * within a minute, the spans of that minute are scanned.
  */
 import { hourMs, minuteMs, nsPerMinute, nsPerMs } from '../../common/units.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -69,9 +69,9 @@ const msToNs = (ms: number): bigint => BigInt(Math.floor(ms)) * nsPerMs;
 
 /** Classifies minutes as fully covered by a time range, partially covered (edges), or outside it. */
 export class MinuteCoverage {
-  /** The minutes in [first, end) are fully covered. */
-  readonly #first: number;
-  readonly #end: number;
+  /** The minutes in [firstMinute, endMinute) are fully covered. */
+  readonly #firstMinute: number;
+  readonly #endMinute: number;
   /** The covered part of each partially covered minute. */
   readonly edges: readonly TimeRangeNs[];
   readonly #edgeMinutes: readonly number[];
@@ -79,26 +79,26 @@ export class MinuteCoverage {
   constructor({ fromNs, toNs }: TimeRangeNs) {
     const first = (fromNs + nsPerMinute - 1n) / nsPerMinute;
     const end = (toNs + 1n) / nsPerMinute;
-    this.#first = Number(first);
-    this.#end = Number(end);
-    const parts =
+    this.#firstMinute = Number(first);
+    this.#endMinute = Number(end);
+    const edgeRanges =
       first > end
         ? [{ fromNs, toNs }]
         : [
             { fromNs, toNs: first * nsPerMinute - 1n },
             { fromNs: end * nsPerMinute, toNs },
           ];
-    this.edges = parts.filter((part) => part.fromNs <= part.toNs);
-    this.#edgeMinutes = this.edges.map((part) => Number(part.fromNs / nsPerMinute));
+    this.edges = edgeRanges.filter((range) => range.fromNs <= range.toNs);
+    this.#edgeMinutes = this.edges.map((range) => Number(range.fromNs / nsPerMinute));
   }
 
   /** The range of the fully covered minutes. */
-  get whole(): TimeRangeNs {
-    return { fromNs: BigInt(this.#first) * nsPerMinute, toNs: BigInt(this.#end) * nsPerMinute - 1n };
+  get wholeRange(): TimeRangeNs {
+    return { fromNs: BigInt(this.#firstMinute) * nsPerMinute, toNs: BigInt(this.#endMinute) * nsPerMinute - 1n };
   }
 
   isWhole(minute: number): boolean {
-    return minute >= this.#first && minute < this.#end;
+    return minute >= this.#firstMinute && minute < this.#endMinute;
   }
 
   isEdge(minute: number): boolean {

@@ -1,4 +1,6 @@
-/** Reads the deduplicated spans of one trace. They are the spans of a lookup, but are not assembled into a response. */
+/**
+ * Reads the deduplicated spans of one trace: the same spans that a lookup returns, but not assembled into a response.
+ */
 import { SpanCollection } from '../../otlp/span-collection.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
@@ -49,24 +51,24 @@ function* extractFromBlocks(
   visibility: Visibility,
 ): Generator<void, SpanSlice[], void> {
   const spans: SpanSlice[] = [];
-  const ids = new Set<number>();
+  const spanIdHashes = new Set<number>();
   const collect = ({ scope, bytes, fields: { start, end, spanIdOffset } }: StoredSpan): void => {
     // 52 bits of the ID. A collision only costs time: the merge below compares whole IDs.
     const high = getUint32(bytes, spanIdOffset);
-    ids.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdOffset + 4));
+    spanIdHashes.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdOffset + 4));
     spans.push({ scope, bytes, start, end });
   };
   for (const block of blocks) yield* visitTraceSpans(block.reader, { traceId, visibility }, collect, block);
-  if (ids.size === spans.length) return spans;
+  if (spanIdHashes.size === spans.length) return spans;
   // Spans with the same ID may be resent copies. Only the merge that lookups use can distinguish them.
-  const table = new SpanCollection();
+  const collection = new SpanCollection();
   const fields = new SpanFields();
   for (const { scope, bytes, start, end } of spans) {
     fields.read(bytes, start, end);
-    table.addCopy(scope, bytes, fields);
-    if (table.length % spansPerYield === 0) yield;
+    collection.addCopy(scope, bytes, fields);
+    if (collection.length % spansPerYield === 0) yield;
   }
-  return yield* deduplicate(table);
+  return yield* deduplicate(collection);
 }
 
 /** Extracts the visible spans of a trace from TracesData messages. */
@@ -78,14 +80,14 @@ export function* extractFromMessages(
   return yield* deduplicate(yield* collectSpans(messages, traceId, visibility.allowsScope));
 }
 
-function* deduplicate(table: SpanCollection): Generator<void, SpanSlice[], void> {
-  const resources = yield* groupByScope(table);
+function* deduplicate(collection: SpanCollection): Generator<void, SpanSlice[], void> {
+  const resources = yield* groupByScope(collection);
   return resources.flat().flatMap(({ scope, rows }) =>
     rows.map((row) => ({
       scope,
-      bytes: table.getSlice(row),
-      start: table.start[row] as number,
-      end: table.end[row] as number,
+      bytes: collection.getSlice(row),
+      start: collection.start[row] as number,
+      end: collection.end[row] as number,
     })),
   );
 }

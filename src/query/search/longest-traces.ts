@@ -1,6 +1,7 @@
 /**
- * Finds the traces with the longest matching spans. A search returns results by time, so this one is restricted to
- * spans above a duration threshold, which the duration histogram from the index provides.
+ * Finds the traces with the longest matching spans. A search returns results in time order, so it is restricted to
+ * spans above a duration threshold, and its results are then sorted. The threshold comes from the index's duration
+ * histogram.
  */
 import { type DurationHistogram, findTailThresholdNs } from '../../common/duration-histogram.ts';
 import { narrowQuery } from '../language/query-rewrites.ts';
@@ -23,16 +24,16 @@ export async function findLongestTraces(
   durations: DurationHistogram,
   options: SearchOptions,
 ): Promise<OrderedTraces> {
-  for (let spans = limit; ; spans *= growthFactor) {
-    const overNs = findTailThresholdNs(durations, spans);
+  for (let tailSpanCount = limit; ; tailSpanCount *= growthFactor) {
+    const thresholdNs = findTailThresholdNs(durations, tailSpanCount);
     const longQuery =
-      overNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', compare: '>', ns: BigInt(overNs) });
+      thresholdNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', compare: '>', ns: BigInt(thresholdNs) });
     const result = await findScoredTraces(
       { traces: longQuery, time, limit: Infinity },
       (span) => span.durationNs,
       options,
     );
-    if (result.isTruncated || overNs === 0 || result.traces.length >= limit)
+    if (result.isTruncated || thresholdNs === 0 || result.traces.length >= limit)
       return { isTruncated: result.isTruncated, traces: result.traces.slice(0, limit) };
   }
 }

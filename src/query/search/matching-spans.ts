@@ -67,7 +67,7 @@ export class MatchingSpanCollector {
 
   *#collect(traceId: string, spans: readonly SpanSlice[], { fromNs, toNs }: TimeRangeNs): Generator<void, void, void> {
     const fields = this.#fields;
-    const top: (Ranked & { readonly slice: SpanSlice })[] = [];
+    const topSpans: (Ranked & { readonly slice: SpanSlice })[] = [];
     let count = 0;
     for (const [index, slice] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
@@ -76,11 +76,11 @@ export class MatchingSpanCollector {
       if (fields.startNs < fromNs || fields.startNs > toNs) continue;
       if (!this.#matcher.forScope(scope).matches(bytes, fields)) continue;
       count += 1;
-      top.push({ rank: this.#computeRank(fields), slice });
-      if (top.length >= 2 * this.#maxSpansPerTrace) keepTop(top, this.#maxSpansPerTrace);
+      topSpans.push({ rank: this.#computeRank(fields), slice });
+      if (topSpans.length >= 2 * this.#maxSpansPerTrace) keepTop(topSpans, this.#maxSpansPerTrace);
     }
-    keepTop(top, this.#maxSpansPerTrace);
-    this.#retain(traceId, { spans: top.map(({ rank, slice }) => ({ rank, span: this.#read(slice) })), count });
+    keepTop(topSpans, this.#maxSpansPerTrace);
+    this.#retain(traceId, { spans: topSpans.map(({ rank, slice }) => ({ rank, span: this.#read(slice) })), count });
   }
 
   #read({ scope, bytes, start, end }: SpanSlice): MatchingSpan {
@@ -103,9 +103,9 @@ export class MatchingSpanCollector {
     this.#retainedSpans += matches.spans.length - (this.#matchesByTrace.get(traceId)?.spans.length ?? 0);
     this.#matchesByTrace.set(traceId, matches);
     if (this.#retainedSpans <= 2 * maxRetainedSpans) return;
-    const all = [...this.#matchesByTrace.values()].flatMap(({ spans }) => spans);
-    keepTop(all, maxRetainedSpans);
-    const retained = new Set(all);
+    const allSpans = [...this.#matchesByTrace.values()].flatMap(({ spans }) => spans);
+    keepTop(allSpans, maxRetainedSpans);
+    const retained = new Set(allSpans);
     this.#retainedSpans = retained.size;
     for (const [id, { spans, count }] of this.#matchesByTrace)
       this.#matchesByTrace.set(id, { spans: spans.filter((entry) => retained.has(entry)), count });

@@ -17,15 +17,15 @@ export async function findOldestTraces(
   { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
   options: SearchOptions,
 ): Promise<OrderedTraces> {
-  const computeAge = ({ startNs }: { readonly startNs: bigint }): number => Number(time.fromNs - startNs);
+  const computeScore = ({ startNs }: { readonly startNs: bigint }): number => Number(time.fromNs - startNs);
   const earliestNs = findEarliestStart(time, options);
   /** The prefix up to `lowNs` has too few traces, and the prefix up to `highNs` too many. */
   let [lowNs, highNs, toNs] = [earliestNs - 1n, time.toNs, time.toNs];
   for (;;) {
     // A single instant cannot be subdivided, so read all of its traces.
     const maxTraces = highNs - lowNs <= 1n ? Infinity : overfetchFactor * limit;
-    const slice = { traces, time: { fromNs: time.fromNs, toNs }, limit: maxTraces };
-    const { searchedToNs, isTruncated, ...result } = await findScoredTraces(slice, computeAge, options);
+    const prefixRequest = { traces, time: { fromNs: time.fromNs, toNs }, limit: maxTraces };
+    const { searchedToNs, isTruncated, ...result } = await findScoredTraces(prefixRequest, computeScore, options);
     const isComplete = searchedToNs === null;
     if (isTruncated || (isComplete && (result.traces.length >= limit || toNs === time.toNs)))
       return { isTruncated, traces: result.traces.slice(0, limit) };

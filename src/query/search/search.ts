@@ -1,7 +1,7 @@
 /**
- * Finds the traces that match a query, newest first (rules S1 to S4), by best-first search. One priority queue holds
- * windows, blocks, traces and results, each with an upper bound on the rank that it can produce. The item with the
- * highest bound is expanded next:
+ * Finds the traces that match a query, newest first (rules S1 to S4 in docs/protocol.md), by best-first search. One
+ * priority queue holds windows, blocks, traces and results, each with an upper bound on the rank that it can produce.
+ * The item with the highest bound is expanded next:
  *
  *   window -> candidate blocks -> traces of the matching spans -> results -> the caller
  *
@@ -74,28 +74,28 @@ export interface SearchEnd {
   readonly isTruncated: boolean;
 }
 
-interface Item {
+interface QueueItemBase {
   readonly boundNs: bigint;
-  readonly order: string;
+  readonly tieBreaker: string;
 }
-interface WindowItem extends Item {
+interface WindowItem extends QueueItemBase {
   readonly kind: 'window';
   readonly window: ScanWindow;
 }
-interface BlockItem extends Item {
+interface BlockItem extends QueueItemBase {
   readonly kind: 'block';
   readonly block: CandidateBlock;
 }
-interface RemoteItem extends Item {
+interface RemoteItem extends QueueItemBase {
   readonly kind: 'remote';
   readonly pages: AsyncGenerator<TraceIdPage, void, void>;
 }
-interface TraceItem extends Item {
+interface TraceItem extends QueueItemBase {
   readonly kind: 'trace';
   /** The 16 bytes of the trace ID as a latin1 string. */
   readonly id: string;
 }
-interface ResultItem extends Item {
+interface ResultItem extends QueueItemBase {
   readonly kind: 'result';
   readonly summary: TraceSummary;
   /** The start time of the newest span that met the driving predicate. */
@@ -143,11 +143,11 @@ async function chooseDrivingPredicate(
   { windows, executor }: ReadView,
 ): Promise<DrivingPredicate> {
   const costs = new Map<SpanCondition, number>();
-  const first = findCheapestPredicate(condition, (spans) => {
+  const defaultPredicate = findCheapestPredicate(condition, (spans) => {
     costs.set(spans, 0);
     return 0;
   });
-  if (first.operandIndexes.length === 0) return first;
+  if (defaultPredicate.operandIndexes.length === 0) return defaultPredicate;
   const summaries = await Promise.all(
     windows(time)
       .slice(-costSampleWindows)
@@ -155,12 +155,12 @@ async function chooseDrivingPredicate(
   );
   for (const spans of costs.keys()) {
     const pruner = compilePruner(spans);
-    let blocks = 0;
+    let blockCount = 0;
     for (const summary of summaries)
-      if (summary !== null) blocks += (await executor.run(pruner.findCandidates(summary, null))).length;
-    if (splitByTraceIds(spans).rest === null) blocks = -1;
+      if (summary !== null) blockCount += (await executor.run(pruner.findCandidates(summary, null))).length;
+    if (splitByTraceIds(spans).rest === null) blockCount = -1;
     // Break ties in favor of attributes, which are usually more selective than conditions such as `root`.
-    costs.set(spans, requiresAttribute(spans) ? blocks : blocks + 0.5);
+    costs.set(spans, requiresAttribute(spans) ? blockCount : blockCount + 0.5);
   }
   return findCheapestPredicate(condition, (spans) => costs.get(spans) ?? 0);
 }
@@ -184,11 +184,11 @@ class Search {
   readonly #pruner: Pruner;
   readonly #scan: BlockScan;
   readonly #traceMatcher: TraceMatcher;
-  readonly #blocks: OpenBlockCache;
+  readonly #blockCache: OpenBlockCache;
   readonly #queue = new BestFirstQueue<QueueItem>();
   /** The highest bound with which each trace ID has been queued. */
-  readonly #bestBounds = new Map<string, bigint>();
-  readonly #evaluated = new Set<string>();
+  readonly #highestBounds = new Map<string, bigint>();
+  readonly #evaluatedTraceIds = new Set<string>();
 
   constructor(
     condition: TraceCondition,
@@ -210,14 +210,14 @@ class Search {
     this.#pruner = compilePruner(spans);
     this.#scan = new BlockScan(spans, this.#scanTime);
     this.#traceMatcher = new TraceMatcher(condition, time);
-    this.#blocks = new OpenBlockCache(options.codec);
+    this.#blockCache = new OpenBlockCache(options.codec);
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
     if (rest === null) return;
     for (const window of options.windows(this.#scanTime))
-      this.#queue.push({ kind: 'window', order: kindOrder.window, boundNs: window.boundNs, window });
+      this.#queue.push({ kind: 'window', tieBreaker: kindOrder.window, boundNs: window.boundNs, window });
     for (const find of options.remote?.finders ?? []) {
       const pages = find(rest, this.#scanTime);
-      this.#queue.push({ kind: 'remote', order: kindOrder.remote, boundNs: this.#scanTime.toNs, pages });
+      this.#queue.push({ kind: 'remote', tieBreaker: kindOrder.remote, boundNs: this.#scanTime.toNs, pages });
     }
   }
 
@@ -227,14 +227,14 @@ class Search {
     // A truncated page must advance beyond the previous one, or the next page would repeat the same work.
     const firstNs = queue.first?.boundNs ?? 0n;
     const pageStartNs = after !== null && after.rankNs < firstNs ? after.rankNs : firstNs;
-    let last = after;
-    let results = 0;
+    let lastPosition = after;
+    let resultCount = 0;
     let windowConcurrency = 1;
     for (let top = queue.first; top !== undefined; top = queue.first) {
-      const endNs = this.#getReportableBound(top.boundNs, results === 0 ? null : last);
-      const isTruncated = this.#isPastDeadline(results > 0) && (results > 0 || endNs < pageStartNs);
-      if (results === limit || isTruncated)
-        return { ...this.#endPage(endNs, last), isTruncated: isTruncated && results < limit };
+      const endNs = this.#getReportableBound(top.boundNs, resultCount === 0 ? null : lastPosition);
+      const isTruncated = this.#isPastDeadline(resultCount > 0) && (resultCount > 0 || endNs < pageStartNs);
+      if (resultCount === limit || isTruncated)
+        return { ...this.#endPage(endNs, lastPosition), isTruncated: isTruncated && resultCount < limit };
       switch (top.kind) {
         case 'window':
           // Most searches end in the first window. Longer ones would spend half their time waiting for sequential
@@ -249,12 +249,12 @@ class Search {
           await this.#expandBlocks(this.#popBatch('block', readConcurrency));
           break;
         case 'trace':
-          await this.#expandTraces(this.#popBatch('trace', Math.min(this.#traceConcurrency, limit - results)));
+          await this.#expandTraces(this.#popBatch('trace', Math.min(this.#traceConcurrency, limit - resultCount)));
           break;
         default:
           queue.pop();
-          results += 1;
-          last = { rankNs: top.boundNs, traceId: top.summary.traceId, scanToNs: 0n, operandIndexes: [] };
+          resultCount += 1;
+          lastPosition = { rankNs: top.boundNs, traceId: top.summary.traceId, scanToNs: 0n, operandIndexes: [] };
           if (!this.#options.isDeleted(top.summary.traceId)) yield { ...top.summary, rankNs: top.boundNs };
       }
     }
@@ -274,20 +274,20 @@ class Search {
    * Returns the bound to report for a page that is complete down to `boundNs`. For a restricted client it must not
    * reveal the times of hidden spans, so it is the rank of the page's last result, or a whole minute.
    */
-  #getReportableBound(boundNs: bigint, last: SearchPosition | null): bigint {
+  #getReportableBound(boundNs: bigint, lastPosition: SearchPosition | null): bigint {
     const { visibility } = this.#options;
-    return visibility.isRestricted && last !== null ? last.rankNs : visibility.roundProgress(boundNs);
+    return visibility.isRestricted && lastPosition !== null ? lastPosition.rankNs : visibility.roundProgress(boundNs);
   }
 
   /** Builds the end of a page that contains all results above `boundNs`. */
-  #endPage(boundNs: bigint, last: SearchPosition | null): Omit<SearchEnd, 'isTruncated'> {
-    const endsAtLastResult = last !== null && last.rankNs <= boundNs;
+  #endPage(boundNs: bigint, lastPosition: SearchPosition | null): Omit<SearchEnd, 'isTruncated'> {
+    const endsAtLastResult = lastPosition !== null && lastPosition.rankNs <= boundNs;
     let scanToNs = boundNs;
     for (const item of this.#queue.items)
       if (item.kind === 'result' && item.newestMatchNs > scanToNs) scanToNs = item.newestMatchNs;
     const next = {
-      rankNs: endsAtLastResult ? last.rankNs : boundNs,
-      traceId: endsAtLastResult ? last.traceId : '',
+      rankNs: endsAtLastResult ? lastPosition.rankNs : boundNs,
+      traceId: endsAtLastResult ? lastPosition.traceId : '',
       scanToNs,
       operandIndexes: this.#drivingPredicate.operandIndexes,
     };
@@ -305,7 +305,7 @@ class Search {
   /** Queues the candidate blocks of a window. */
   async #expandWindow({ window }: WindowItem): Promise<void> {
     for (const block of await findCandidateBlocks(window, this.#pruner, this.#scanTime, this.#options.executor))
-      this.#queue.push({ kind: 'block', order: kindOrder.block, boundNs: block.boundNs, block });
+      this.#queue.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs: block.boundNs, block });
   }
 
   /** Queues the next page of traces from another cluster. */
@@ -317,40 +317,42 @@ class Search {
   }
 
   async #expandBlocks(items: readonly BlockItem[]): Promise<void> {
-    const blocks = await Promise.all(items.map(({ block }) => this.#blocks.open(block.window, block.index)));
+    const blocks = await Promise.all(items.map(({ block }) => this.#blockCache.open(block.window, block.index)));
     await this.#options.executor.run(this.#scanBlocks(items, blocks));
   }
 
   *#scanBlocks(items: readonly BlockItem[], blocks: readonly (OpenBlock | null)[]): Generator<void, void, void> {
     for (const [index, block] of blocks.entries())
-      if (block !== null) yield* this.#scanBlock(block, (items[index] as BlockItem).block.frames);
+      if (block !== null) yield* this.#scanBlock(block, (items[index] as BlockItem).block.frameMask);
   }
 
-  *#scanBlock(block: OpenBlock, frames: number): Generator<void, void, void> {
-    const newest = new Map<string, bigint>();
+  *#scanBlock(block: OpenBlock, frameMask: number): Generator<void, void, void> {
+    const newestNsByTrace = new Map<string, bigint>();
     let id = '';
-    yield* this.#scan.scan(block, frames, (_, bytes, { traceIdOffset, startNs }) => {
+    yield* this.#scan.scan(block, frameMask, (_, bytes, { traceIdOffset, startNs }) => {
       // The spans of a trace are adjacent, so most of them can reuse the previous ID.
       if (!hasTraceIdAt(id, bytes, traceIdOffset))
         id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
-      if (startNs > (newest.get(id) ?? -1n)) newest.set(id, startNs);
+      if (startNs > (newestNsByTrace.get(id) ?? -1n)) newestNsByTrace.set(id, startNs);
     });
-    for (const [traceId, boundNs] of newest) this.#addTrace(traceId, boundNs);
+    for (const [traceId, boundNs] of newestNsByTrace) this.#addTrace(traceId, boundNs);
   }
 
   #addTrace(id: string, boundNs: bigint): void {
-    if (this.#evaluated.has(id) || boundNs <= (this.#bestBounds.get(id) ?? -1n)) return;
-    this.#bestBounds.set(id, boundNs);
-    this.#queue.push({ kind: 'trace', order: kindOrder.trace, boundNs, id });
+    if (this.#evaluatedTraceIds.has(id) || boundNs <= (this.#highestBounds.get(id) ?? -1n)) return;
+    this.#highestBounds.set(id, boundNs);
+    this.#queue.push({ kind: 'trace', tieBreaker: kindOrder.trace, boundNs, id });
   }
 
   /** Reads whole traces, and queues those that match as results. */
   async #expandTraces(items: readonly TraceItem[]): Promise<void> {
     // Skip stale items: a trace that was found again through a newer span was queued again with a higher bound.
-    const pending = items.filter(({ id, boundNs }) => !this.#evaluated.has(id) && this.#bestBounds.get(id) === boundNs);
-    for (const { id } of pending) this.#evaluated.add(id);
+    const pending = items.filter(
+      ({ id, boundNs }) => !this.#evaluatedTraceIds.has(id) && this.#highestBounds.get(id) === boundNs,
+    );
+    for (const { id } of pending) this.#evaluatedTraceIds.add(id);
     const spans = await Promise.all(
-      pending.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blocks)),
+      pending.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blockCache)),
     );
     await this.#options.executor.run(this.#evaluateTraces(pending, spans));
   }
@@ -370,7 +372,7 @@ class Search {
       if ((yield* this.#options.visit?.(summary.traceId, spans, boundNs, this.#request.time) ?? []) === false) continue;
       this.#queue.push({
         kind: 'result',
-        order: `${kindOrder.result}${summary.traceId}`,
+        tieBreaker: `${kindOrder.result}${summary.traceId}`,
         boundNs,
         summary,
         newestMatchNs,

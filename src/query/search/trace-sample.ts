@@ -27,7 +27,8 @@ export const sampleSliceCount = 16;
 /** The number of traces per slice and round. Small batches keep the sample even, however early it ends. */
 const batchSize = 4;
 /**
- * Larger, because each batch takes several requests to other clusters. It equals the concurrency of a remote search.
+ * Larger than `batchSize`, because each batch takes several requests to other clusters. It equals the concurrency of a
+ * remote search.
  */
 const remoteBatchSize = 16;
 
@@ -36,10 +37,10 @@ export async function sampleTraces(
   { traces, time, maxTraces, visit }: TraceSampleRequest,
   options: Omit<SearchOptions, 'visit'>,
 ): Promise<TraceSample> {
-  const seen = new Set<string>();
+  const seenTraceIds = new Set<string>();
   const visitOnce = (traceId: string, spans: readonly SpanSlice[]): Iterable<void> => {
-    if (seen.has(traceId)) return [];
-    seen.add(traceId);
+    if (seenTraceIds.has(traceId)) return [];
+    seenTraceIds.add(traceId);
     return visit(spans, traceId);
   };
   const slices = splitTimeRange(time, options);
@@ -49,17 +50,17 @@ export async function sampleTraces(
     slices.length,
   ).map((index) => ({ scanTime: slices[index] as TimeRangeNs, after: null }));
   for (let slice = pending.shift(); slice !== undefined; slice = pending.shift()) {
-    // The remaining slices make up for those that have too few traces.
-    const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seen.size) / (pending.length + 1)));
+    // The remaining slices compensate for slices that have too few traces.
+    const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seenTraceIds.size) / (pending.length + 1)));
     if (limit <= 0 || options.clock.monotonicMs() >= options.deadlineMs)
-      return { traces: seen.size, isComplete: false };
+      return { traces: seenTraceIds.size, isComplete: false };
     const results = search({ traces, time, limit, ...slice }, { ...options, visit: visitOnce });
     let step = await results.next();
     while (step.done !== true) step = await results.next();
     const { next } = step.value;
     if (next !== null) pending.push({ ...slice, after: next });
   }
-  return { traces: seen.size, isComplete: true };
+  return { traces: seenTraceIds.size, isComplete: true };
 }
 
 /** Splits the time range into slices, evenly over the part in which the index has spans. */

@@ -1,9 +1,9 @@
 /** TraceQL patterns, which must match the whole string. */
-import { compilePattern, weighPattern } from '../language/pattern.ts';
+import { compilePattern, computePatternCost } from '../language/pattern.ts';
 import type { AnchoredPattern } from './ast.ts';
 
-export const weighAnchoredPattern = (source: string): number =>
-  parseLiterals(source) === null ? weighPattern(`^(?:${source})$`) : 0;
+export const computeAnchoredPatternCost = (source: string): number =>
+  parseLiterals(source) === null ? computePatternCost(`^(?:${source})$`) : 0;
 
 /** Throws a PatternError if the pattern is invalid or too large. */
 export function compileAnchoredPattern(source: string): AnchoredPattern {

@@ -50,11 +50,11 @@ export async function compareSpans(
 ): Promise<CompareResult> {
   const counts = new ValueCounts(grid, comparison.maxValues);
   const filter = stage.kind === 'filter' ? toExactCondition(stage.of) : null;
-  const selected = toExactCondition(comparison.selection);
+  const selectionCondition = toExactCondition(comparison.selection);
   const isRemote = options.remote !== undefined;
   const isSmall = !isRemote && estimateScanBytes(getGridTimeRange(grid), options) <= maxFullScanBytes;
   const isSample =
-    isSmall || isRemote || filter === null || selected === null
+    isSmall || isRemote || filter === null || selectionCondition === null
       ? await countTraces(
           stage,
           comparison,
@@ -63,38 +63,38 @@ export async function compareSpans(
           options,
           counts,
         )
-      : await countSpans(filter, selected, comparison.time, getGridTimeRange(grid), options, counts);
+      : await countSpans(filter, selectionCondition, comparison.time, getGridTimeRange(grid), options, counts);
   return { series: counts.result(), hasMore: counts.hasMore, isSample };
 }
 
 /** Resolves with true if only a sample was counted. */
 async function countSpans(
   filter: SpanCondition,
-  selected: SpanCondition,
+  selectionCondition: SpanCondition,
   selectedTime: TimeRangeNs | null,
   time: TimeRangeNs,
   options: SearchOptions,
   counts: ValueCounts,
 ): Promise<boolean> {
   const selectionRange = selectedTime === null ? time : intersectRanges(time, selectedTime);
-  const parts = [
-    { side: 'selection', of: [filter, selected], time: selectionRange },
-    { side: 'baseline', of: [filter, { kind: 'not', of: selected }], time: selectionRange },
+  const segments = [
+    { side: 'selection', of: [filter, selectionCondition], time: selectionRange },
+    { side: 'baseline', of: [filter, { kind: 'not', of: selectionCondition }], time: selectionRange },
     { side: 'baseline', of: [filter], time: { fromNs: time.fromNs, toNs: selectionRange.fromNs - 1n } },
     { side: 'baseline', of: [filter], time: { fromNs: selectionRange.toNs + 1n, toNs: time.toNs } },
   ] as const;
   let isSample = false;
-  for (const part of parts) {
-    if (part.time.fromNs > part.time.toNs) continue;
+  for (const segment of segments) {
+    if (segment.time.fromNs > segment.time.toNs) continue;
     const sampled: { readonly span: DecodedSpan; readonly weight: number }[] = [];
-    const condition: SpanCondition = { kind: 'and', of: part.of };
-    const request = { condition, time: part.time, maxSpans: limits.comparedSpansMax };
+    const condition: SpanCondition = { kind: 'and', of: segment.of };
+    const request = { condition, time: segment.time, maxSpans: limits.comparedSpansMax };
     const deadlineMs = Math.min(options.deadlineMs, options.clock.monotonicMs() + limits.sampleMs);
-    const share = await sampleSpans(request, { ...options, deadlineMs }, (span, weight) =>
+    const sampledFraction = await sampleSpans(request, { ...options, deadlineMs }, (span, weight) =>
       sampled.push({ span: decodeStoredSpan(span), weight }),
     );
-    isSample ||= share < 1 || sampled.some(({ weight }) => weight > 1);
-    for (const { span, weight } of sampled) counts.add(part.side, span, null, weight / share);
+    isSample ||= sampledFraction < 1 || sampled.some(({ weight }) => weight > 1);
+    for (const { span, weight } of sampled) counts.add(segment.side, span, null, weight / sampledFraction);
   }
   return isSample;
 }
@@ -108,24 +108,24 @@ async function countTraces(
   options: SearchOptions,
   counts: ValueCounts,
 ): Promise<boolean> {
-  const [run, matchesSelection] = [compileStages(stage), compileExpressionPredicate(selection)];
+  const [runStages, matchesSelection] = [compileStages(stage), compileExpressionPredicate(selection)];
   const isSelected = (span: DecodedSpan, treeSpan: TreeSpan): boolean =>
     (selectedTime === null || isInRange(selectedTime, treeSpan.startNs)) && matchesSelection(span, treeSpan);
-  const sample = (side: Side, sampledStage: Stage, within: TimeRangeNs): Promise<TraceSample> => {
+  const sampleSide = (side: Side, sampledStage: Stage, timeRange: TimeRangeNs): Promise<TraceSample> => {
     const visit = function* (spans: readonly SpanSlice[]): Generator<void, void, void> {
-      for (const set of yield* run(yield* buildSpanTree(spans)))
+      for (const set of yield* runStages(yield* buildSpanTree(spans)))
         for (const [index, treeSpan] of set.spans.entries()) {
           if (index % spansPerYield === 0) yield;
           const span = decodeStoredSpan(treeSpan.slice);
           if (isSelected(span, treeSpan) === (side === 'selection')) counts.add(side, span, treeSpan, 1);
         }
     };
-    return sampleTraces({ traces: toCandidateCondition(sampledStage), time: within, maxTraces, visit }, options);
+    return sampleTraces({ traces: toCandidateCondition(sampledStage), time: timeRange, maxTraces, visit }, options);
   };
-  const selected: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', of: selection }] };
+  const selectedStage: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', of: selection }] };
   const samples = await Promise.all([
-    sample('selection', selected, selectedTime === null ? time : intersectRanges(time, selectedTime)),
-    sample('baseline', stage, time),
+    sampleSide('selection', selectedStage, selectedTime === null ? time : intersectRanges(time, selectedTime)),
+    sampleSide('baseline', stage, time),
   ]);
   return samples.some(({ isComplete }) => !isComplete);
 }
@@ -142,11 +142,11 @@ interface Counter {
   /** The sum over all steps. */
   total: number;
   /** Indexed by step. */
-  readonly spans: number[];
+  readonly spanCounts: number[];
 }
 
 interface AttributeCounters {
-  readonly all: Counter;
+  readonly allValues: Counter;
   readonly values: Map<string, Counter>;
 }
 
@@ -157,7 +157,7 @@ class ValueCounts {
     baseline: new Map(),
     selection: new Map(),
   };
-  #distinctValues = 0;
+  #distinctValueCount = 0;
   hasMore = false;
 
   constructor(grid: SampleGrid, maxValues: number) {
@@ -171,7 +171,7 @@ class ValueCounts {
     if (step === null) return;
     for (const [name, values] of collectValues(span, treeSpan)) {
       const attribute = this.#getAttribute(side, name);
-      increment(attribute.all, step, weight);
+      increment(attribute.allValues, step, weight);
       for (const value of values) {
         const counter = this.#getValueCounter(attribute, name, value);
         if (counter !== undefined) increment(counter, step, weight);
@@ -183,7 +183,7 @@ class ValueCounts {
     const existing = this.#sides[side].get(name);
     if (existing !== undefined) return existing;
     const attribute: AttributeCounters = {
-      all: createCounter({ name, value: undefined, type: 'nil' }),
+      allValues: createCounter({ name, value: undefined, type: 'nil' }),
       values: new Map(),
     };
     this.#sides[side].set(name, attribute);
@@ -194,11 +194,11 @@ class ValueCounts {
     const key = `${typeof value} ${String(value)}`;
     let counter = values.get(key);
     if (counter !== undefined) return counter;
-    if (this.#distinctValues >= limits.statisticsCellsMax / this.#grid.count) {
+    if (this.#distinctValueCount >= limits.statisticsCellsMax / this.#grid.count) {
       this.hasMore = true;
       return undefined;
     }
-    this.#distinctValues += 1;
+    this.#distinctValueCount += 1;
     values.set(key, (counter = createCounter({ name, value, type: 'any' })));
     return counter;
   }
@@ -206,8 +206,8 @@ class ValueCounts {
   /** Returns, for each side and attribute, the number of spans that have the attribute and its most frequent values. */
   result(): Series[] {
     return (['baseline', 'selection'] as const).flatMap((side) =>
-      [...this.#sides[side].values()].flatMap(({ all, values }) => [
-        this.#toSeries(`${side}_total`, all),
+      [...this.#sides[side].values()].flatMap(({ allValues, values }) => [
+        this.#toSeries(`${side}_total`, allValues),
         ...[...values.values()]
           .toSorted((a, b) => b.total - a.total || (String(a.label.value) < String(b.label.value) ? -1 : 1))
           .slice(0, this.#maxValues)
@@ -216,23 +216,23 @@ class ValueCounts {
     );
   }
 
-  #toSeries(group: string, { label, spans }: Counter): Series {
-    const { firstNs, stepNs, count: samples } = this.#grid;
+  #toSeries(group: string, { label, spanCounts }: Counter): Series {
+    const { firstNs, stepNs, count: sampleCount } = this.#grid;
     return {
       labels: [{ name: '__meta_type', value: group, type: 'string' }, label],
-      samples: Array.from({ length: samples }, (_, step) => ({
+      samples: Array.from({ length: sampleCount }, (_, step) => ({
         atNs: firstNs + stepNs * BigInt(step),
-        value: Math.round(spans[step] ?? 0),
+        value: Math.round(spanCounts[step] ?? 0),
       })),
     };
   }
 }
 
-const createCounter = (label: TypedAttribute): Counter => ({ label, total: 0, spans: [] });
+const createCounter = (label: TypedAttribute): Counter => ({ label, total: 0, spanCounts: [] });
 
-function increment(counter: Counter, step: number, spans: number): void {
-  counter.total += spans;
-  counter.spans[step] = (counter.spans[step] ?? 0) + spans;
+function increment(counter: Counter, step: number, spanCount: number): void {
+  counter.total += spanCount;
+  counter.spanCounts[step] = (counter.spanCounts[step] ?? 0) + spanCount;
 }
 
 /**

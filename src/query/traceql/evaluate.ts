@@ -175,7 +175,7 @@ export function toTraceqlValue(value: AttributeValue | undefined): Value {
     : undefined;
 }
 
-const readTreeField =
+const createTreeFieldReader =
   (name: 'left' | 'right' | 'parent' | 'children') =>
   ({ treeSpan }: EvalContext): Value =>
     treeSpan === null ? undefined : BigInt(treeSpan[name]);
@@ -189,13 +189,13 @@ const intrinsicReaders: Readonly<Record<IntrinsicName, (context: EvalContext) =>
   rootName: ({ treeSpan }) => treeSpan?.trace.rootName,
   rootServiceName: ({ treeSpan }) => treeSpan?.trace.rootService,
   traceDuration: ({ treeSpan }) => treeSpan?.trace.durationNs,
-  nestedSetLeft: readTreeField('left'),
-  nestedSetRight: readTreeField('right'),
-  nestedSetParent: readTreeField('parent'),
+  nestedSetLeft: createTreeFieldReader('left'),
+  nestedSetRight: createTreeFieldReader('right'),
+  nestedSetParent: createTreeFieldReader('parent'),
   'trace:id': ({ span }) => span.traceId,
   'span:id': ({ span }) => span.spanId,
   'span:parentID': ({ span }) => span.parentSpanId,
-  'span:childCount': readTreeField('children'),
+  'span:childCount': createTreeFieldReader('children'),
   'event:name': ({ event }) => event?.name,
   'event:timeSinceStart': ({ span, event }) => event?.timeUnixNano && event.timeUnixNano - span.startTimeUnixNano,
   'link:traceID': ({ link }) => link?.traceId,

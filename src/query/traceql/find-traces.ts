@@ -54,8 +54,8 @@ export async function findTraces(
     projections.delete(step.value.traceId);
     traces.push({ summary: step.value, sets });
     // A trace cannot start after its rank, and all later results rank lower.
-    const last = query.isMostRecent ? sortNewestFirst()[limit - 1] : undefined;
-    if (last === undefined || rankNs > last.summary.startNs) continue;
+    const lastOnPage = query.isMostRecent ? sortNewestFirst()[limit - 1] : undefined;
+    if (lastOnPage === undefined || rankNs > lastOnPage.summary.startNs) continue;
     await results.return({ searchedToNs: null });
     return { traces: traces.slice(0, limit), searchedToNs: null };
   }
@@ -68,13 +68,13 @@ export async function* searchTraces(
   options: SearchOptions,
   visit: (traceId: string, sets: readonly SpanSet[], rankNs: bigint) => Generator<void, void, void>,
 ): AsyncGenerator<TraceSummary, SearchProgress, void> {
-  const run = compileStages(stage);
+  const runStages = compileStages(stage);
   const { isTruncated, searchedToNs } = yield* search(
     { traces: toCandidateCondition(stage), time, limit, after: null },
     {
       ...options,
       visit: function* (traceId, spans, rankNs) {
-        const sets = yield* run(yield* buildSpanTree(spans));
+        const sets = yield* runStages(yield* buildSpanTree(spans));
         if (sets.length === 0) return false;
         yield* visit(traceId, sets, rankNs);
         return true;

@@ -36,8 +36,8 @@ function findFirstFilter(stage: Stage): Expression | null {
 function tokenizePrefix(text: string): Token[] {
   try {
     const tokens = tokenizeTraceql(text);
-    const pipe = tokens.findIndex((token) => getSymbol(token) === '|');
-    return pipe < 0 ? tokens : tokens.slice(0, pipe + 1);
+    const pipeIndex = tokens.findIndex((token) => getSymbol(token) === '|');
+    return pipeIndex < 0 ? tokens : tokens.slice(0, pipeIndex + 1);
   } catch (error) {
     if (error instanceof TraceqlError && error.offset < text.length) return tokenizePrefix(text.slice(0, error.offset));
     throw error;

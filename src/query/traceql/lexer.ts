@@ -56,15 +56,15 @@ export function parseTraceqlDuration(raw: string): bigint {
 /** Throws a TraceqlError. */
 export function tokenizeTraceql(query: string): Token[] {
   const tokens: Token[] = [];
-  const read = (pattern: RegExp): RegExpExecArray | null => {
+  const matchAtOffset = (pattern: RegExp): RegExpExecArray | null => {
     pattern.lastIndex = offset;
     return pattern.exec(query);
   };
   let offset = 0;
   for (;;) {
-    offset += read(whitespacePattern)?.[0].length ?? 0;
+    offset += matchAtOffset(whitespacePattern)?.[0].length ?? 0;
     if (offset >= query.length) return [...tokens, { kind: 'end', offset }];
-    const [token, length] = readToken(query, offset, read);
+    const [token, length] = readToken(query, offset, matchAtOffset);
     tokens.push(token);
     offset += length;
   }
@@ -73,13 +73,14 @@ export function tokenizeTraceql(query: string): Token[] {
 function readToken(
   query: string,
   offset: number,
-  read: (pattern: RegExp) => RegExpExecArray | null,
+  matchAtOffset: (pattern: RegExp) => RegExpExecArray | null,
 ): [Token, length: number] {
-  const constant = (type: Constant['type'], value: Constant['value'], [matched]: RegExpExecArray): [Token, number] => [
-    { kind: 'constant', constant: { kind: 'constant', type, value }, offset },
-    matched.length,
-  ];
-  let match = read(stringPattern);
+  const toConstantToken = (
+    type: Constant['type'],
+    value: Constant['value'],
+    [matched]: RegExpExecArray,
+  ): [Token, number] => [{ kind: 'constant', constant: { kind: 'constant', type, value }, offset }, matched.length];
+  let match = matchAtOffset(stringPattern);
   if (match !== null) {
     const [raw] = match;
     if (raw.startsWith('"') && raw.includes('\n'))
@@ -87,21 +88,21 @@ function readToken(
         'a line break in a text must be written as \\n, or the text must stand in backticks',
         offset,
       );
-    return constant('string', unquoteString(raw, offset), match);
+    return toConstantToken('string', unquoteString(raw, offset), match);
   }
-  match = read(durationPattern);
-  if (match !== null) return constant('duration', parseTraceqlDuration(match[0]), match);
-  match = read(floatPattern);
-  if (match !== null) return constant('float', Number(match[0]), match);
-  match = read(integerPattern);
-  if (match !== null) return constant('int', BigInt(match[0]), match);
-  match = read(attributePattern);
+  match = matchAtOffset(durationPattern);
+  if (match !== null) return toConstantToken('duration', parseTraceqlDuration(match[0]), match);
+  match = matchAtOffset(floatPattern);
+  if (match !== null) return toConstantToken('float', Number(match[0]), match);
+  match = matchAtOffset(integerPattern);
+  if (match !== null) return toConstantToken('int', BigInt(match[0]), match);
+  match = matchAtOffset(attributePattern);
   if (match !== null) {
     const [{ length }, level = '', name = ''] = match;
     const fullName = name.replaceAll(new RegExp(quotedSource, 'g'), (part) => unquoteString(part, offset));
     return [{ kind: 'attribute', level: level as AttributeLevel | 'parent', name: fullName, offset }, length];
   }
-  match = read(wordPattern);
+  match = matchAtOffset(wordPattern);
   if (match !== null) return [{ kind: 'word', word: match[0], offset }, match[0].length];
   const symbol = symbols.find((candidate) => query.startsWith(candidate, offset));
   if (symbol === undefined) {
@@ -132,14 +133,14 @@ const escapePattern = /((?:\\x[\da-fA-F]{2}|\\[0-3][0-7]{2})+)|\\u([\da-fA-F]{4}
 
 /** Follows the rules of Go string literals, as Tempo's clients do. Also accepts JSON's `\/` and surrogate halves. */
 export function unquoteString(raw: string, offset: number): string {
-  const inside = raw.slice(1, -1);
-  if (raw.startsWith('`')) return inside;
-  return inside.replaceAll(
+  const content = raw.slice(1, -1);
+  if (raw.startsWith('`')) return content;
+  return content.replaceAll(
     escapePattern,
-    (sequence, bytes?: string, short?: string, long?: string, letter: string = '') => {
+    (sequence, bytes?: string, shortCodePoint?: string, longCodePoint?: string, letter: string = '') => {
       if (bytes !== undefined) return Buffer.from(parseByteEscapes(bytes)).toString();
-      const code = Number.parseInt(short ?? long ?? '', 16);
-      if (short !== undefined) return String.fromCharCode(code);
+      const code = Number.parseInt(shortCodePoint ?? longCodePoint ?? '', 16);
+      if (shortCodePoint !== undefined) return String.fromCharCode(code);
       const character = code <= 0x10_ff_ff ? String.fromCodePoint(code) : escapes[letter];
       if (character !== undefined) return character;
       // Grafana's regex format escapes punctuation for the pattern, but not for the quotes around it.

@@ -85,7 +85,7 @@ export async function sampleMetric(
   condition: SpanCondition,
   metric: Metric,
   grid: SampleGrid,
-  options: ReadView,
+  view: ReadView,
 ): Promise<{ readonly sampled: { readonly series: MetricSeries; readonly isSample: boolean } | null }> {
   const series = new MetricSeries(metric, grid);
   const add = createSpanAdder(metric, series);
@@ -96,13 +96,13 @@ export async function sampleMetric(
     maxSpansPerBlock: maxSampledSpansPerBlock,
   };
   let isSample = false;
-  const share = await sampleSpans(request, options, (slice, weight) => {
+  const sampledFraction = await sampleSpans(request, view, (slice, weight) => {
     isSample ||= weight > 1;
     add({ span: decodeStoredSpan(slice), treeSpan: null, event: null, link: null }, weight);
   });
-  if (share === 0) return { sampled: null };
-  series.scaleFromSample(share);
-  return { sampled: { series, isSample: isSample || share < 1 } };
+  if (sampledFraction === 0) return { sampled: null };
+  series.scaleFromSample(sampledFraction);
+  return { sampled: { series, isSample: isSample || sampledFraction < 1 } };
 }
 
 /** Returns the condition that selects the metric's spans, or null if the metric needs whole traces. */
@@ -135,10 +135,10 @@ async function scanTraces(
 function createSpanAdder(
   { of, by, isExtrapolated }: Metric,
   series: MetricSeries,
-): (context: EvalContext, spans?: number) => void {
+): (context: EvalContext, sampleWeight?: number) => void {
   const fields = by.map((field) => ({ field, name: formatLabelName(field), expand: createContextExpander([field]) }));
   const expandMeasured = of === null ? null : createContextExpander([of]);
-  return (context, spans = 1) => {
+  return (context, sampleWeight = 1) => {
     let value = 0;
     if (of !== null && expandMeasured !== null) {
       const [expanded = context] = expandMeasured(context);
@@ -153,7 +153,7 @@ function createSpanAdder(
         .find((candidate) => candidate !== undefined);
       return { name, value: fieldValue, type: field.type };
     });
-    const weight = isExtrapolated ? spans * computeAdjustedCount(context.span.traceState) : spans;
+    const weight = isExtrapolated ? sampleWeight * computeAdjustedCount(context.span.traceState) : sampleWeight;
     series.add(context.span.startTimeUnixNano, value, labels, weight);
   };
 }
@@ -171,7 +171,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   readonly #pruner: Pruner | null;
   readonly #labels: readonly { readonly field: Field; readonly read: ReturnType<typeof createLabelReader> }[];
   readonly addDecodedSpan: (context: EvalContext) => void;
-  spans = 0;
+  spanCount = 0;
 
   constructor(stage: Stage, metric: Metric, grid: SampleGrid) {
     const { kind, of, by, isExtrapolated } = metric;
@@ -206,7 +206,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
       value: labels === null ? undefined : read?.(labels),
       type: field.type,
     }));
-    this.spans += sumCounts(row.counts);
+    this.spanCount += sumCounts(row.counts);
     // A step includes its end, so a minute is assigned to the step that contains the minute's end.
     this.#series.addRow(BigInt(row.minute + 1) * nsPerMinute, row, seriesLabels);
     return true;
@@ -218,7 +218,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
 
   addSpan(scope: Scope, bytes: Buffer, fields: SpanFields): void {
     const { start, end } = fields;
-    this.spans += 1;
+    this.spanCount += 1;
     if (this.#needsOnlyTimes) this.#series.add(fields.startNs, fields.durationNs, []);
     else
       this.addDecodedSpan({

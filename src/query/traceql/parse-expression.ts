@@ -11,7 +11,7 @@ import {
   intrinsics,
   type ValueType,
 } from './ast.ts';
-import { compileAnchoredPattern, weighAnchoredPattern } from './anchored-pattern.ts';
+import { compileAnchoredPattern, computeAnchoredPatternCost } from './anchored-pattern.ts';
 import { type TokenSymbol, type Token, tokenizeTraceql, TraceqlError } from './lexer.ts';
 
 export const compareOperators: readonly string[] = ['=', '!=', '<', '<=', '>', '>='] satisfies CompareOperator[];
@@ -271,7 +271,7 @@ export class ExpressionParser {
   #buildMatch(of: Expression, token: Extract<Token, { kind: 'symbol' }>, pattern: Expression): Expression {
     if (pattern.kind !== 'constant' || typeof pattern.value !== 'string')
       return this.fail(`${token.symbol} needs a pattern in quotes`, token);
-    this.#patternCharacters += weighAnchoredPattern(pattern.value);
+    this.#patternCharacters += computeAnchoredPatternCost(pattern.value);
     if (this.#patternCharacters > limits.patternCharactersMax)
       this.fail(
         `all patterns together have at most ${limits.patternCharactersMax} characters: make them shorter`,

@@ -157,12 +157,12 @@ class TraceqlParser extends ExpressionParser {
     this.next();
     const { selection, numbers } = this.parseParenthesized(() => {
       const filter = this.#parseFilter();
-      const rest: bigint[] = [];
+      const integers: bigint[] = [];
       while (this.isSymbol(',')) {
         this.next();
-        rest.push(this.#parseInteger());
+        integers.push(this.#parseInteger());
       }
-      return { selection: filter.of, numbers: rest };
+      return { selection: filter.of, numbers: integers };
     });
     const [maxValues = defaultCompareValues, start = 0n, end = 0n, ...others] = numbers;
     if (maxValues < 1n) this.fail('compare() needs a number of values from 1 on', token);
@@ -267,17 +267,17 @@ class TraceqlParser extends ExpressionParser {
     const token = this.token;
     const of = this.parseParenthesized(() => (fn === 'count' ? null : this.#parseFieldExpression()));
     if (of !== null && !isNumericType(of.type)) this.fail(`${fn}() needs a number`, token);
-    const compare = this.next();
-    if (compare.kind !== 'symbol' || !compareOperators.includes(compare.symbol))
-      return this.fail(`compare ${fn}() with a number, for example ${fn}() > 1`, compare);
-    const right = this.token;
+    const operatorToken = this.next();
+    if (operatorToken.kind !== 'symbol' || !compareOperators.includes(operatorToken.symbol))
+      return this.fail(`compare ${fn}() with a number, for example ${fn}() > 1`, operatorToken);
+    const valueToken = this.token;
     const value = this.parseExpression(comparePrecedence);
-    if (value.kind !== 'constant' || !isNumericType(value.type)) return this.fail('expected a number', right);
+    if (value.kind !== 'constant' || !isNumericType(value.type)) return this.fail('expected a number', valueToken);
     return {
       kind: 'aggregate',
       fn,
       of,
-      operator: compare.symbol as CompareOperator,
+      operator: operatorToken.symbol as CompareOperator,
       value: value.value as bigint | number,
     };
   }

@@ -40,10 +40,10 @@ function compile(stage: Stage): CompiledStage {
     case 'filter':
       return compileFilter(stage.of);
     case 'pipeline': {
-      const runs = stage.stages.map(compile);
+      const compiledStages = stage.stages.map(compile);
       return function* (sets) {
         let current = sets;
-        for (const run of runs) current = yield* run(current);
+        for (const run of compiledStages) current = yield* run(current);
         return current;
       };
     }
@@ -106,11 +106,11 @@ function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related'
     for (const set of sets) {
       const leftSpans = collectSpans(yield* left([set]));
       const rightSpans = collectSpans(yield* right([set]));
-      const isMissing = stage.kind === 'both' && (leftSpans.length === 0 || rightSpans.length === 0);
+      const isEitherSideEmpty = stage.kind === 'both' && (leftSpans.length === 0 || rightSpans.length === 0);
       const spans =
         stage.kind === 'related'
           ? applyRelation(stage.relation, leftSpans, rightSpans)
-          : isMissing
+          : isEitherSideEmpty
             ? []
             : [...new Set([...leftSpans, ...rightSpans])];
       if (spans.length > 0) joined.push({ spans, attributes: set.attributes });
@@ -141,7 +141,7 @@ function* groupSets(sets: readonly SpanSet[], of: Expression): Job<SpanSet[]> {
 
 function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { kind: 'aggregate' }>): Job<SpanSet[]> {
   const { fn, of, operator, value: threshold } = stage;
-  const passing: SpanSet[] = [];
+  const matchingSets: SpanSet[] = [];
   for (const set of sets) {
     const accumulator = new NumberAccumulator();
     for (const [index, span] of set.spans.entries()) {
@@ -151,9 +151,9 @@ function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { ki
     const value = of === null ? BigInt(set.spans.length) : accumulator.result(fn, of.type === 'duration');
     if (value === undefined || !compareScalars(value, operator, threshold)) continue;
     const name = `${fn}(${of === null ? '' : formatExpression(of)})`;
-    passing.push({ spans: set.spans, attributes: [...set.attributes, { name, value, type: of?.type ?? 'int' }] });
+    matchingSets.push({ spans: set.spans, attributes: [...set.attributes, { name, value, type: of?.type ?? 'int' }] });
   }
-  return passing;
+  return matchingSets;
 }
 
 /** Aggregates numbers and ignores all other values. */

@@ -43,7 +43,7 @@ export function compileProjection(
   const references = listStageReferences(stage).filter(
     ({ field }) => field.kind === 'attribute' || !dedicatedFields.includes(field.name),
   );
-  const projected = references.map(({ field, comparison }) => ({
+  const projectedFields = references.map(({ field, comparison }) => ({
     field,
     comparison,
     name: field.name,
@@ -53,7 +53,7 @@ export function compileProjection(
     const span = decodeStoredSpan(treeSpan.slice);
     const context: EvalContext = { span, treeSpan, event: null, link: null };
     const attributes = new Map<string, TypedAttribute>();
-    for (const { field, comparison, name, expand } of projected)
+    for (const { field, comparison, name, expand } of projectedFields)
       for (const expanded of expand(context)) {
         const value = evaluateExpression(field, expanded);
         if (value === undefined || (comparison !== null && evaluateExpression(comparison, expanded) !== true)) continue;
@@ -77,8 +77,8 @@ export function compileProjection(
   return function* (sets) {
     const results: ProjectedSpanSet[] = [];
     for (const { spans, attributes } of sets) {
-      const first = yield* selectEarliest(spans, maxSpansPerSet);
-      results.push({ spans: first.map(projectSpan), matched: spans.length, attributes });
+      const earliestSpans = yield* selectEarliest(spans, maxSpansPerSet);
+      results.push({ spans: earliestSpans.map(projectSpan), matched: spans.length, attributes });
       yield;
     }
     return results;
@@ -97,16 +97,16 @@ function selectMatchingElement(value: Value, comparison: Expression): Value {
 }
 
 function* selectEarliest(spans: readonly TreeSpan[], count: number): Generator<void, TreeSpan[], void> {
-  const first: TreeSpan[] = [];
+  const earliestSpans: TreeSpan[] = [];
   for (const [index, span] of spans.entries()) {
     if (index % spansPerYield === 0) yield;
-    const last = first.at(-1);
-    if (first.length >= count && last !== undefined && last.startNs <= span.startNs) continue;
-    const position = first.findIndex(({ startNs }) => startNs > span.startNs);
-    first.splice(position < 0 ? first.length : position, 0, span);
-    if (first.length > count) first.pop();
+    const last = earliestSpans.at(-1);
+    if (earliestSpans.length >= count && last !== undefined && last.startNs <= span.startNs) continue;
+    const position = earliestSpans.findIndex(({ startNs }) => startNs > span.startNs);
+    earliestSpans.splice(position < 0 ? earliestSpans.length : position, 0, span);
+    if (earliestSpans.length > count) earliestSpans.pop();
   }
-  return first;
+  return earliestSpans;
 }
 
 function listStageReferences(stage: Stage): FieldReference[] {

@@ -47,9 +47,9 @@ function compileRelation(operator: Relation['operator'], others: readonly TreeSp
       const ancestors = Float64Array.from(connected, ({ left }) => left).sort();
       const rightByLeft = new Map(connected.map(({ left, right }) => [left, right]));
       // Intervals are nested or disjoint, so a span has an ancestor if an interval that starts before it ends after it.
-      let highest = 0;
-      const ends = ancestors.map((left) => (highest = Math.max(highest, rightByLeft.get(left) ?? 0)));
-      return ({ left }) => left > 0 && (ends[countBelow(ancestors, left) - 1] ?? 0) > left;
+      let maxRight = 0;
+      const maxRightByPrefix = ancestors.map((left) => (maxRight = Math.max(maxRight, rightByLeft.get(left) ?? 0)));
+      return ({ left }) => left > 0 && (maxRightByPrefix[countBelow(ancestors, left) - 1] ?? 0) > left;
     }
     default: {
       const descendants = Float64Array.from(connected, ({ left }) => left).sort();

@@ -67,12 +67,12 @@ const nsPerSecond = 1e9;
 
 const createStepAccumulator = (): StepAccumulator => ({ count: 0, sum: 0, min: Infinity, max: -Infinity, buckets: [] });
 
-function addToStep(step: StepAccumulator, bucket: number, value: number, spans: number): void {
-  step.count += spans;
-  step.sum += value * spans;
+function addToStep(step: StepAccumulator, bucket: number, value: number, weight: number): void {
+  step.count += weight;
+  step.sum += value * weight;
   step.min = Math.min(step.min, value);
   step.max = Math.max(step.max, value);
-  step.buckets[bucket] = (step.buckets[bucket] ?? 0) + spans;
+  step.buckets[bucket] = (step.buckets[bucket] ?? 0) + weight;
 }
 
 function mergeStep(
@@ -103,22 +103,22 @@ export class MetricSeries {
     this.#maxSeries = Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / grid.count));
   }
 
-  /** Adds a span with the weight `spans`. `value` is the measured value, in ns for a duration. */
-  add(startNs: bigint, value: number, by: readonly TypedAttribute[], spans = 1): void {
-    const step = this.#getStep(startNs, by);
-    if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(value)), value, spans);
+  /** Adds a span that counts `weight` times. `value` is the measured value, in ns for a duration. */
+  add(startNs: bigint, value: number, labels: readonly TypedAttribute[], weight = 1): void {
+    const step = this.#getStep(startNs, labels);
+    if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(value)), value, weight);
   }
 
-  /** Scales the counts up from a sample that covers `share` of the spans, and rounds them. */
-  scaleFromSample(share: number): void {
+  /** Scales the counts up from a sample that covers `sampledFraction` of the spans, and rounds them. */
+  scaleFromSample(sampledFraction: number): void {
     for (const { steps } of this.#series.values())
       for (const step of steps) {
         if (step === undefined) continue;
-        const scaledCount = Math.max(1, Math.round(step.count / share));
+        const scaledCount = Math.max(1, Math.round(step.count / sampledFraction));
         step.sum *= scaledCount / step.count;
         step.count = scaledCount;
         for (const bucket of Object.keys(step.buckets).map(Number))
-          step.buckets[bucket] = Math.round((step.buckets[bucket] ?? 0) / share);
+          step.buckets[bucket] = Math.round((step.buckets[bucket] ?? 0) / sampledFraction);
       }
   }
 
@@ -126,9 +126,9 @@ export class MetricSeries {
   addRow(
     startNs: bigint,
     { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>,
-    by: readonly TypedAttribute[],
+    labels: readonly TypedAttribute[],
   ): void {
-    const step = this.#getStep(startNs, by);
+    const step = this.#getStep(startNs, labels);
     if (step === undefined) return;
     // An indexed loop, because `entries` would allocate for each of the millions of buckets in a week.
     for (let i = 0; i < buckets.length; i += 1) {
@@ -144,7 +144,7 @@ export class MetricSeries {
       cells: steps.flatMap((step, index) => {
         if (step === undefined) return [];
         const { count, sum, min, max, buckets } = step;
-        const pairs = isByBucket ? Object.entries(buckets).flatMap(([bucket, spans]) => [Number(bucket), spans]) : [];
+        const pairs = isByBucket ? Object.entries(buckets).flatMap(([bucket, weight]) => [Number(bucket), weight]) : [];
         return [[index, count, sum, min, max, ...pairs]];
       }),
     }));
@@ -160,10 +160,10 @@ export class MetricSeries {
     }
   }
 
-  #getStep(startNs: bigint, by: readonly TypedAttribute[]): StepAccumulator | undefined {
+  #getStep(startNs: bigint, labels: readonly TypedAttribute[]): StepAccumulator | undefined {
     const index = findSampleIndex(this.#grid, startNs);
     if (index === null) return undefined;
-    const { steps } = this.#getSeries(by) ?? {};
+    const { steps } = this.#getSeries(labels) ?? {};
     return steps && (steps[index] ??= createStepAccumulator());
   }
 
@@ -265,20 +265,21 @@ const withDefaultName = (labels: readonly TypedAttribute[], name: string): reado
  * bucket. Ignores bucket 0.
  */
 function estimateQuantile(buckets: readonly number[], quantile: number): number {
-  const filled = Object.keys(buckets)
+  const nonEmptyBuckets = Object.keys(buckets)
     .map(Number)
     .filter((bucket) => bucket > 0);
-  const [lowest] = filled;
+  const [lowest] = nonEmptyBuckets;
   if (lowest === undefined) return 0;
   const getCount = (bucket: number): number => buckets[bucket] ?? 0;
-  let remaining = Math.max(1, Math.ceil(quantile * filled.reduce((sum, bucket) => sum + getCount(bucket), 0)));
-  let from = lowest - 1;
-  for (const bucket of filled) {
-    if (remaining <= getCount(bucket)) return 2 ** (from + (bucket - from) * (remaining / getCount(bucket)));
+  let remaining = Math.max(1, Math.ceil(quantile * nonEmptyBuckets.reduce((sum, bucket) => sum + getCount(bucket), 0)));
+  let previousBucket = lowest - 1;
+  for (const bucket of nonEmptyBuckets) {
+    if (remaining <= getCount(bucket))
+      return 2 ** (previousBucket + (bucket - previousBucket) * (remaining / getCount(bucket)));
     remaining -= getCount(bucket);
-    from = bucket;
+    previousBucket = bucket;
   }
-  return 2 ** from;
+  return 2 ** previousBucket;
 }
 
 /** Filters each step independently, so the resulting series can have gaps. */
@@ -293,15 +294,15 @@ export function applySeriesFilter(series: readonly Series[], filter: SeriesFilte
   for (const item of series) {
     const title = item.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
     for (const { atNs, value } of item.samples) {
-      const others = byTime.get(atNs);
-      if (others === undefined) byTime.set(atNs, [{ item, value, title }]);
-      else others.push({ item, value, title });
+      const entriesAtTime = byTime.get(atNs);
+      if (entriesAtTime === undefined) byTime.set(atNs, [{ item, value, title }]);
+      else entriesAtTime.push({ item, value, title });
     }
   }
   const retained = new Map<bigint, ReadonlySet<Series>>();
   for (const [atNs, entries] of byTime) {
-    const best = entries.toSorted((a, b) => sign * (a.value - b.value) || (a.title < b.title ? sign : -sign));
-    retained.set(atNs, new Set(best.slice(0, filter.count).map(({ item }) => item)));
+    const rankedEntries = entries.toSorted((a, b) => sign * (a.value - b.value) || (a.title < b.title ? sign : -sign));
+    retained.set(atNs, new Set(rankedEntries.slice(0, filter.count).map(({ item }) => item)));
   }
   return series.map((item) => ({
     labels: item.labels,

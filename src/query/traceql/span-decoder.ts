@@ -37,9 +37,9 @@ export function decodeShortFields(stored: EncodedSpan): DecodedSpan {
   if (end - start <= maxShortFieldBytes) return decodeStoredSpan(stored);
   const reader = new WireReader(bytes, start, end);
   const shortFields: Uint8Array[] = [];
-  for (let from = start; from < end; from = reader.offset) {
+  for (let fieldStart = start; fieldStart < end; fieldStart = reader.offset) {
     reader.skip(reader.readTag());
-    if (reader.offset - from <= maxShortFieldBytes) shortFields.push(bytes.subarray(from, reader.offset));
+    if (reader.offset - fieldStart <= maxShortFieldBytes) shortFields.push(bytes.subarray(fieldStart, reader.offset));
   }
   const trimmed = Buffer.concat(shortFields);
   return readSpan(decodeScopeCached(scope), trimmed, 0, trimmed.length);

@@ -72,9 +72,9 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
       : bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
     const node = { treeSpan, id, parentId, kind, children: [] };
     nodes.push(node);
-    const sameId = byId.get(id);
-    if (sameId === undefined) byId.set(id, [node]);
-    else sameId.push(node);
+    const nodesWithSameId = byId.get(id);
+    if (nodesWithSameId === undefined) byId.set(id, [node]);
+    else nodesWithSameId.push(node);
     if (parentId !== '' || (root !== null && root.treeSpan.startNs <= treeSpan.startNs)) continue;
     root = node;
     trace.rootName = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
@@ -96,9 +96,9 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
  * gets the server.
  */
 function chooseParent(node: TreeNode, parents: readonly TreeNode[]): TreeNode | undefined {
-  const [only] = parents;
+  const [firstParent] = parents;
   return parents.length === 1
-    ? only
+    ? firstParent
     : parents.find(({ kind }) => kind === (node.kind === serverKind ? clientKind : serverKind));
 }
 

@@ -13,12 +13,15 @@ import { decodeStoredSpan } from './span-decoder.ts';
 const tagLevels = ['event', 'instrumentation', 'link', 'resource', 'span'] as const;
 export type TagLevel = (typeof tagLevels)[number];
 
-/** The batches of blocks that are scanned for any names, and then for specific names that the first scan missed. */
+/**
+ * Maximum number of block batches for the first scan, which collects any names, and for the second, which searches for
+ * specific names that the first one missed.
+ */
 const maxInitialBatches = 5;
 const maxTargetedBatches = 20;
 /** Spans with the same service, name and status nearly always have the same attributes. */
 const maxSimilarSpans = 4;
-/** Up to this many spans are all decoded, so that the list for a small store is complete. */
+/** The first this many spans are always decoded, so that the list for a small store is complete. */
 const maxUnsampledSpans = 2_000;
 /** Maximum number of names that the second scan searches for. */
 const maxTargetedNames = 200;
@@ -41,30 +44,30 @@ export async function listTagNames(
     maxBatches: number,
     isDone: () => boolean,
   ): Promise<boolean> => {
-    const seen = new Map<Scope, Map<string, number>>();
-    let batches = 0;
-    let spans = 0;
+    const countsByScope = new Map<Scope, Map<string, number>>();
+    let batchCount = 0;
+    let spanCount = 0;
     let isSample = false;
     const { searchedToNs } = await scanSpans(
       { condition: spanCondition, time: range },
       view,
       (scope, bytes, fields) => {
-        let countsInScope = seen.get(scope);
-        if (countsInScope === undefined) seen.set(scope, (countsInScope = new Map<string, number>()));
+        let countsInScope = countsByScope.get(scope);
+        if (countsInScope === undefined) countsByScope.set(scope, (countsInScope = new Map<string, number>()));
         const signature = `${fields.statusCode} ${decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength)}`;
-        const similar = countsInScope.get(signature) ?? 0;
-        countsInScope.set(signature, similar + 1);
-        spans += 1;
-        if (similar < maxSimilarSpans || spans <= maxUnsampledSpans)
+        const similarCount = countsInScope.get(signature) ?? 0;
+        countsInScope.set(signature, similarCount + 1);
+        spanCount += 1;
+        if (similarCount < maxSimilarSpans || spanCount <= maxUnsampledSpans)
           collectNames(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), names);
         else isSample = true;
       },
       () => {
-        batches += 1;
-        return batches >= maxBatches || isDone();
+        batchCount += 1;
+        return batchCount >= maxBatches || isDone();
       },
     );
-    return !isSample && searchedToNs === null && batches < maxBatches;
+    return !isSample && searchedToNs === null && batchCount < maxBatches;
   };
   if (condition !== null) {
     if (!(await scanNames(condition, time, maxTargetedBatches, () => false))) onPartial('sample');
@@ -78,17 +81,17 @@ export async function listTagNames(
     return names;
   }
   const isKnown = (name: string): boolean => [...names.values()].some((levelNames) => levelNames.has(name));
-  const unseen = (await listIndexedNames(time, view, readNames, isComplete ? null : onPartial)).filter(
+  const unseenNames = (await listIndexedNames(time, view, readNames, isComplete ? null : onPartial)).filter(
     (name) => !isKnown(name),
   );
-  const targets = unseen
+  const targets = unseenNames
     .slice(0, maxTargetedNames)
     .map((key): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } }));
   if (targets.length > 0)
     await scanNames({ kind: 'or', of: targets }, range, maxTargetedBatches, () =>
-      unseen.slice(0, maxTargetedNames).every(isKnown),
+      unseenNames.slice(0, maxTargetedNames).every(isKnown),
     );
-  for (const name of unseen) if (!isKnown(name)) names.get('span')?.add(name);
+  for (const name of unseenNames) if (!isKnown(name)) names.get('span')?.add(name);
   return names;
 }
 

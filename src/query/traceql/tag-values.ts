@@ -71,24 +71,24 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
     await traces.return({ searchedToNs: null });
     return [...values.values()];
   }
-  let batches = 0;
+  let batchCount = 0;
   const { searchedToNs } = await scanSpans(
-    { condition: { kind: 'and', of: [condition, ...requireAttribute(field)] }, time },
+    { condition: { kind: 'and', of: [condition, ...buildExistenceConditions(field)] }, time },
     options,
     (scope, bytes, { start, end }) =>
       add({ span: decodeStoredSpan({ scope, bytes, start, end }), treeSpan: null, event: null, link: null }),
     () => {
-      batches += 1;
-      return batches >= maxBatches || values.size >= limit;
+      batchCount += 1;
+      return batchCount >= maxBatches || values.size >= limit;
     },
   );
   if (searchedToNs !== null) onPartial?.('time');
   else if (values.size >= limit) onPartial?.('limit');
-  else if (batches >= maxBatches) onPartial?.('sample');
+  else if (batchCount >= maxBatches) onPartial?.('sample');
   return [...values.values()];
 }
 
-const requireAttribute = ({ kind, name }: Field): SpanCondition[] =>
+const buildExistenceConditions = ({ kind, name }: Field): SpanCondition[] =>
   kind === 'attribute' && name !== 'service.name' ? [{ kind: 'attribute', key: name, test: { kind: 'exists' } }] : [];
 
 /** Reads service or span names from the window summaries. Returns null if the summaries cannot provide the result. */

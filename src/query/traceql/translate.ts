@@ -56,9 +56,9 @@ export function translateTraceqlExpression(expression: Expression): Translation 
   }
   const native = toNativeCondition(expression);
   if (native !== null) return toExact(native);
-  const of = deriveImpliedCondition(expression);
-  if (listFields(expression).some(isTraceLevelField)) return { condition: of, isExact: false };
-  return toExact(withResidualPredicate(of, expression));
+  const impliedCondition = deriveImpliedCondition(expression);
+  if (listFields(expression).some(isTraceLevelField)) return { condition: impliedCondition, isExact: false };
+  return toExact(withResidualPredicate(impliedCondition, expression));
 }
 
 /** Returns a condition that matches exactly the same spans, or null if the expression needs the whole trace. */
@@ -174,10 +174,10 @@ function deriveImpliedCondition(expression: Expression): SpanCondition {
   // Apart from nil checks and negations, a test fails if its attribute is missing.
   return canHoldWithoutAttribute(expression)
     ? everySpan
-    : { kind: 'and', of: listFields(expression).flatMap(requireAttribute) };
+    : { kind: 'and', of: listFields(expression).flatMap(buildExistenceConditions) };
 }
 
-function requireAttribute(field: Field): SpanCondition[] {
+function buildExistenceConditions(field: Field): SpanCondition[] {
   if (field.kind !== 'attribute' || field.name === 'service.name') return [];
   return [{ kind: 'attribute', key: field.name, test: { kind: 'exists' } }];
 }
@@ -228,8 +228,8 @@ export function toCandidateCondition(stage: Stage): TraceCondition {
         .map(toCandidateCondition);
       if (conditions.length > 0 || operands.length === 0)
         operands.push({ kind: 'some', spans: { kind: 'and', of: conditions } });
-      const [only] = operands;
-      return only !== undefined && operands.length === 1 ? only : { kind: 'and', of: operands };
+      const [firstOperand] = operands;
+      return firstOperand !== undefined && operands.length === 1 ? firstOperand : { kind: 'and', of: operands };
     }
     default:
       return { kind: 'some', spans: everySpan };

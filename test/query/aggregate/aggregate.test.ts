@@ -72,8 +72,8 @@ const isCall = ({ kind, parentSpanId }: NaiveSpan): boolean => kind === 2 || kin
 const sumAll = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
 
 async function getCallSeries(grouping: Grouping): Promise<CallSeries[]> {
-  const { uncounted, ...result } = await countCalls(createTestView(windows), steps, grouping);
-  expect({ hasMore: result.hasMore, uncounted }).toEqual({ hasMore: false, uncounted: [] });
+  const { uncountedWindows, ...result } = await countCalls(createTestView(windows), steps, grouping);
+  expect({ hasMore: result.hasMore, uncounted: uncountedWindows }).toEqual({ hasMore: false, uncounted: [] });
   return result.series;
 }
 
@@ -273,7 +273,7 @@ describe('span histogram', () => {
     const expected = naiveCounts(createPredicate('user.tier=gold'));
     let previousFromMs = Infinity;
     for (const partial of [...partialResults, result]) {
-      const fromMs = computeCompleteFromMs(partial.uncounted) ?? 0;
+      const fromMs = computeCompleteFromMs(partial.uncountedWindows) ?? 0;
       expect(fromMs).toBeLessThanOrEqual(previousFromMs);
       previousFromMs = fromMs;
       const first = Math.max(0, Math.ceil((fromMs - steps.fromMs) / steps.stepMs));
@@ -288,14 +288,14 @@ describe('span histogram', () => {
     const { traces } = parseQuery('');
     const result = await computeSpanHistogram(createTestView([newest, uncountedWindow, ...rest]), traces, steps);
     const withoutWindow = await computeSpanHistogram(createTestView([newest, ...rest]), traces, steps);
-    expect(result).toEqual({ ...withoutWindow, uncounted: [uncountedWindow] });
-    const fromMs = computeCompleteFromMs(result.uncounted) ?? 0;
+    expect(result).toEqual({ ...withoutWindow, uncountedWindows: [uncountedWindow] });
+    const fromMs = computeCompleteFromMs(result.uncountedWindows) ?? 0;
     expect(fromMs % minuteMs).toBe(0);
     const spans = exports.filter(({ timeMs }) => timeMs <= old.timeMs).flatMap((stored) => stored.spans);
     expect(spans.every((span) => getStartNs(span) < BigInt(fromMs) * 1_000_000n)).toBe(true);
     // A window that has expired in the meantime is not reported as uncounted.
     const expired = { ...uncountedWindow, summary: async () => null };
-    expect((await computeSpanHistogram(createTestView([expired]), traces, steps)).uncounted).toEqual([]);
+    expect((await computeSpanHistogram(createTestView([expired]), traces, steps)).uncountedWindows).toEqual([]);
   });
 
   test('counts a resent span once when spans are scanned', async () => {
@@ -359,14 +359,16 @@ describe('sampling', () => {
     let nowMs = 0;
     const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / 20) };
     const query = parseQuery('thread>=0').traces;
-    const { counts, uncounted } = await computeSpanHistogram(
+    const { counts, uncountedWindows } = await computeSpanHistogram(
       createTestView(blocks.windows, { ...platform, clock }),
       query,
       alignedSteps,
     );
     const complete = await computeSpanHistogram(createTestView(blocks.windows), query, alignedSteps);
     expect(sumAll(complete.counts)).toBe(spans.filter(createPredicate('thread>=0')).length);
-    const first = Math.ceil(((computeCompleteFromMs(uncounted) ?? 0) - alignedSteps.fromMs) / alignedSteps.stepMs);
+    const first = Math.ceil(
+      ((computeCompleteFromMs(uncountedWindows) ?? 0) - alignedSteps.fromMs) / alignedSteps.stepMs,
+    );
     expect(first).toBeGreaterThan(0);
     expect(first).toBeLessThan(alignedSteps.count);
     expect(counts.slice(first)).toEqual(complete.counts.slice(first));

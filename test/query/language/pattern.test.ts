@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
-import { compilePattern, weighPattern } from '../../../src/query/language/pattern.ts';
+import { compilePattern, computePatternCost } from '../../../src/query/language/pattern.ts';
 
 const name = fc
   .array(fc.constantFrom('a', 'B', '.', String.raw`\.`, String.raw`\|`, String.raw`\\`, '-', '/', 'é', '😀'), {
@@ -23,7 +23,7 @@ test('matches the same strings as RE2 for a list of names', () => {
       fc.array(text, { minLength: 30, maxLength: 30 }),
       (names, form, texts) => {
         const pattern = form.replace('X', () => names.join('|'));
-        expect(weighPattern(pattern)).toBe(0);
+        expect(computePatternCost(pattern)).toBe(0);
         const [list, reference] = [compilePattern(pattern), RE2JS.compile(pattern)];
         expect(texts.filter(list.test)).toEqual(texts.filter((input) => reference.test(input)));
       },
@@ -34,6 +34,6 @@ test('matches the same strings as RE2 for a list of names', () => {
 test.for(['^(a)|(b)$', '^(a+|b)$', '^(a|[bc])$', String.raw`^(a|\d)$`, String.raw`^(a|b\)$`])(
   'does not treat %s as a list of names',
   (pattern) => {
-    expect(weighPattern(pattern)).toBe(pattern.length);
+    expect(computePatternCost(pattern)).toBe(pattern.length);
   },
 );

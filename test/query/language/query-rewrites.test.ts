@@ -22,7 +22,7 @@ test.each([
 ])('extracts from %j the primary span condition %j, and narrows it by duration', (query, spans, narrowed) => {
   const { traces } = parseQuery(query);
   expect(formatCondition({ kind: 'some', spans: getPrimarySpanCondition(traces) })).toBe(spans);
-  const durationCondition = buildDurationCondition({ overNs: 5_000_000n, upToNs: 9_000_000n });
+  const durationCondition = buildDurationCondition({ exclusiveMinNs: 5_000_000n, inclusiveMaxNs: 9_000_000n });
   expect(durationCondition !== null && formatCondition(narrowQuery(traces, durationCondition))).toBe(narrowed);
 });
 

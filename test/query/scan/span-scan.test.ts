@@ -26,7 +26,12 @@ test('does not read resent exports that are outside the time range or cannot mat
   for (const id of [1, 1, 2, 2, 3, 3]) await node.append([createExport(id, nowMs - (id === 1 ? 5 * hourMs : 0))]);
   const blocksRead: number[] = [];
   const log = {
-    ...{ name: '', above: node.base, upTo: node.log.last.index, windows: node.indexer.searchableAbove(node.base) },
+    ...{
+      name: '',
+      afterIndex: node.base,
+      lastIndex: node.log.last.index,
+      windows: node.indexer.searchableAbove(node.base),
+    },
     lookup: () => Promise.resolve([]),
     read: (index: Parameters<typeof node.log.read>[0]) => {
       blocksRead.push(index);

@@ -30,7 +30,7 @@ class BusyNode {
         }
       },
     },
-    otherWork: () => Math.floor(this.#otherWork),
+    countOtherWork: () => Math.floor(this.#otherWork),
   });
 
   #advance(ms: number): void {

@@ -99,13 +99,13 @@ class Searcher {
     if (this.#random.below(8) === 0) await this.#machine.wait(this.#index.flush());
   }
 
-  #createView({ above, upTo, maxWork, services }: PageScope): SearchOptions {
+  #createView({ above: afterIndex, upTo: lastIndex, maxWork, services }: PageScope): SearchOptions {
     const { codec, executor } = this.#machine.platform;
     const log: PinnedLog = {
       name: '',
       windows: this.#index.searchable,
-      above,
-      upTo,
+      afterIndex,
+      lastIndex,
       read: async (index) => this.#log.entries[index - 1] ?? null,
       lookup: (fingerprint) => this.#index.lookup(fingerprint),
     };
