@@ -24,7 +24,7 @@ export interface BudgetRow {
   readonly target: string;
   readonly ours?: RoundStats;
   readonly theirs?: RoundStats;
-  /** Ratio of Quorate (`ours`) to etcd (`theirs`), computed per round. */
+  /** Ratio of Quorate to etcd, computed per round. */
   readonly ratio?: RoundStats;
   /** Whether the median meets the target. Absent if there is no target or no measurement. */
   readonly meetsTarget?: boolean;
@@ -54,15 +54,19 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
     name: string,
     pick: (phase: Phase) => number,
   ): Pick<BudgetRow, 'ours' | 'theirs' | 'ratio'> => {
-    const [ours, theirs] = [collect(name, 'Quorate', pick), collect(name, 'etcd', pick)];
-    return { ours: summarizeRounds(ours), theirs: summarizeRounds(theirs), ratio: summarizeRatios(ours, theirs) };
+    const [quorateValues, etcdValues] = [collect(name, 'Quorate', pick), collect(name, 'etcd', pick)];
+    return {
+      ours: summarizeRounds(quorateValues),
+      theirs: summarizeRounds(etcdValues),
+      ratio: summarizeRatios(quorateValues, etcdValues),
+    };
   };
-  const ours = (name: string, pick: (phase: Phase) => number): Pick<BudgetRow, 'ours'> => ({
+  const summarizeQuorate = (name: string, pick: (phase: Phase) => number): Pick<BudgetRow, 'ours'> => ({
     ours: summarizeRounds(collect(name, 'Quorate', pick)),
   });
-  const megabytes = (phase: Phase): number => phase.load.bytesPerSecond / 1e6;
-  const cpu = (phase: Phase): number => phase.cpuUsPerSpan;
-  const loopDelay = (phase: Phase): number => phase.leaderLoopDelayP99Ms;
+  const getMegabytesPerSecond = (phase: Phase): number => phase.load.bytesPerSecond / 1e6;
+  const getCpuUsPerSpan = (phase: Phase): number => phase.cpuUsPerSpan;
+  const getLoopDelayMs = (phase: Phase): number => phase.leaderLoopDelayP99Ms;
   const collectPeakMemory = (system: SystemName): number[] => {
     const byRound = Map.groupBy(
       (load?.phases ?? []).filter((phase) => phase.of === system),
@@ -73,24 +77,34 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
     );
   };
   const [inFlight] = peakConcurrencies;
-  const fdatasync = summarizeRounds(
+  const fdatasyncStats = summarizeRounds(
     (load?.disk ?? [])
       .flat()
       .filter(({ bytes }) => bytes === ackTargetProbeBytes)
       .map(({ p50Ms }) => p50Ms),
   );
-  const ackTargetMs = 3 * fdatasync.median + 3;
+  const ackTargetMs = 3 * fdatasyncStats.median + 3;
   const peakMemory = { ours: collectPeakMemory('Quorate'), theirs: collectPeakMemory('etcd') };
   const rows: BudgetRow[] = [
     ...peakConcurrencies.map((n): BudgetRow => ({
       label: `CP ingest, ${n} exports in flight`,
       unit: 'MB/s',
       target: '',
-      ...compareSystems(phaseNames.peak(n), megabytes),
+      ...compareSystems(phaseNames.peak(n), getMegabytesPerSecond),
     })),
-    buildUpperBoundRow('CPU a span, all nodes, at peak', 'us', 6, compareSystems(phaseNames.peak(inFlight), cpu)),
-    buildUpperBoundRow('CPU a span, at half of its own peak', 'us', 9, ours(phaseNames.half, cpu)),
-    buildUpperBoundRow('CPU a span, one serial writer', 'us', 12, compareSystems(phaseNames.serial, cpu)),
+    buildUpperBoundRow(
+      'CPU a span, all nodes, at peak',
+      'us',
+      6,
+      compareSystems(phaseNames.peak(inFlight), getCpuUsPerSpan),
+    ),
+    buildUpperBoundRow(
+      'CPU a span, at half of its own peak',
+      'us',
+      9,
+      summarizeQuorate(phaseNames.half, getCpuUsPerSpan),
+    ),
+    buildUpperBoundRow('CPU a span, one serial writer', 'us', 12, compareSystems(phaseNames.serial, getCpuUsPerSpan)),
     {
       ...buildUpperBoundRow(
         "ack p50 at half of etcd's peak",
@@ -102,22 +116,32 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
     },
     ((): BudgetRow => {
       const measurements = compareSystems(phaseNames.halfEtcd, ({ load: { ack } }) => ack.p99);
-      const meetsTarget = checkUpperBound(measurements.ratio, 0.5);
+      const verdict = checkUpperBound(measurements.ratio, 0.5);
       return {
         label: "ack p99 at half of etcd's peak",
         unit: 'ms',
         target: '<= 0.5 x etcd',
         ...measurements,
-        ...meetsTarget,
+        ...verdict,
       };
     })(),
-    buildUpperBoundRow("leader's loop delay p99, at peak", 'ms', 25, ours(phaseNames.peak(inFlight), loopDelay)),
-    buildUpperBoundRow("leader's loop delay p99, at half load", 'ms', 8, ours(phaseNames.half, loopDelay)),
+    buildUpperBoundRow(
+      "leader's loop delay p99, at peak",
+      'ms',
+      25,
+      summarizeQuorate(phaseNames.peak(inFlight), getLoopDelayMs),
+    ),
+    buildUpperBoundRow(
+      "leader's loop delay p99, at half load",
+      'ms',
+      8,
+      summarizeQuorate(phaseNames.half, getLoopDelayMs),
+    ),
     buildUpperBoundRow(
       "leader's loop delay p99, half load and a large read",
       'ms',
       8,
-      ours(phaseNames.largeRead, loopDelay),
+      summarizeQuorate(phaseNames.largeRead, getLoopDelayMs),
     ),
     buildUpperBoundRow('memory of a node, highest', 'MB', 200, {
       ours: summarizeRounds(peakMemory.ours),
@@ -135,18 +159,18 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
     spans !== undefined && spans < targetStoreSpans ? { note: 'the bar is meant for 10 M spans' } : {};
   const warm = storage?.warm ?? [];
   const cold = storage?.cold ?? [];
-  const p50 = (rounds: readonly { p50: number }[]): { ours: RoundStats } => ({
+  const summarizeP50 = (rounds: readonly { p50: number }[]): { ours: RoundStats } => ({
     ours: summarizeRounds(rounds.map((round) => round.p50)),
   });
-  const p99 = (rounds: readonly { p99: number }[]): { ours: RoundStats } => ({
+  const summarizeP99 = (rounds: readonly { p99: number }[]): { ours: RoundStats } => ({
     ours: summarizeRounds(rounds.map((round) => round.p99)),
   });
-  const perNode = (values: readonly number[]): { ours: RoundStats } => ({ ours: summarizeRounds(values) });
+  const summarizeValues = (values: readonly number[]): { ours: RoundStats } => ({ ours: summarizeRounds(values) });
   const rows: BudgetRow[] = [
-    { ...buildUpperBoundRow(`lookup p50, warm${sizeSuffix}`, 'ms', 3, p50(warm)), ...smallStoreNote },
-    { ...buildUpperBoundRow(`lookup p99, warm${sizeSuffix}`, 'ms', 15, p99(warm)), ...smallStoreNote },
+    { ...buildUpperBoundRow(`lookup p50, warm${sizeSuffix}`, 'ms', 3, summarizeP50(warm)), ...smallStoreNote },
+    { ...buildUpperBoundRow(`lookup p99, warm${sizeSuffix}`, 'ms', 15, summarizeP99(warm)), ...smallStoreNote },
     {
-      ...buildUpperBoundRow(`lookup p99, cold${sizeSuffix}`, 'ms', 50, p99(cold)),
+      ...buildUpperBoundRow(`lookup p99, cold${sizeSuffix}`, 'ms', 50, summarizeP99(cold)),
       ...smallStoreNote,
       ...(cold.length === 0 ? { note: 'needs a user who may write /proc/sys/vm/drop_caches' } : {}),
     },
@@ -154,26 +178,26 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
       'stored bytes of OTLP bytes, a node',
       '%',
       25.5,
-      perNode(storedBytes.map((bytes) => (100 * bytes) / otlpBytes)),
+      summarizeValues(storedBytes.map((bytes) => (100 * bytes) / otlpBytes)),
     ),
     buildUpperBoundRow(
       'bytes written for a stored byte, a node',
       'x',
       2.2,
-      perNode(storedBytes.map((bytes, node) => (writtenBytes[node] ?? Number.NaN) / bytes)),
+      summarizeValues(storedBytes.map((bytes, node) => (writtenBytes[node] ?? Number.NaN) / bytes)),
     ),
     buildUpperBoundRow(
       `memory of a node at rest${sizeSuffix}`,
       'MB',
       200,
-      perNode((storage?.memoryMiB ?? []).map(toMegabytes)),
+      summarizeValues((storage?.memoryMiB ?? []).map(toMegabytes)),
     ),
     {
       ...buildUpperBoundRow(
         `restart to ready, stopped${sizeSuffix}`,
         'ms',
         1_000,
-        perNode(storage?.restartMs.clean ?? []),
+        summarizeValues(storage?.restartMs.clean ?? []),
       ),
       ...smallStoreNote,
     },
@@ -182,7 +206,7 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
         `restart to ready, killed${sizeSuffix}`,
         'ms',
         1_000,
-        perNode(storage?.restartMs.killed ?? []),
+        summarizeValues(storage?.restartMs.killed ?? []),
       ),
       ...smallStoreNote,
     },
@@ -194,23 +218,23 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
 
 /** Returns the rows that compare space and write amplification. They have no targets. */
 export function buildAmplificationRows({ load, storage }: BenchResult): BudgetRow[] {
-  const etcd = load?.etcdDisk ?? [];
-  const ours = (bytes: readonly number[] | undefined): RoundStats =>
+  const etcdAmplification = load?.etcdDisk ?? [];
+  const summarizeAmplification = (bytes: readonly number[] | undefined): RoundStats =>
     summarizeRounds((bytes ?? []).map((nodeBytes) => nodeBytes / (storage?.otlpBytes ?? Number.NaN)));
   return [
     {
       label: 'stored for an OTLP byte, a node',
       unit: 'x',
       target: '',
-      ours: ours(storage?.storedBytes),
-      theirs: summarizeRounds(etcd.map(({ storedShare }) => storedShare)),
+      ours: summarizeAmplification(storage?.storedBytes),
+      theirs: summarizeRounds(etcdAmplification.map(({ storedShare }) => storedShare)),
     },
     {
       label: 'written for an OTLP byte, a node',
       unit: 'x',
       target: '',
-      ours: ours(storage?.writtenBytes),
-      theirs: summarizeRounds(etcd.map(({ writtenShare }) => writtenShare)),
+      ours: summarizeAmplification(storage?.writtenBytes),
+      theirs: summarizeRounds(etcdAmplification.map(({ writtenShare }) => writtenShare)),
     },
   ];
 }
@@ -219,9 +243,9 @@ function buildFailoverRow({ failover }: BenchResult): BudgetRow {
   const row = { label: 'leader killed (-9) to first ack, p99', unit: 'ms', target: '< 1,000' };
   if (failover === undefined) return { ...row, note: notRunNote };
   const { p50, p99, max } = summarizeLatency(failover.firstAckMs);
-  const ours = { median: p99, min: percentile(failover.firstAckMs, 0), max, rounds: failover.rounds.length };
+  const stats = { median: p99, min: percentile(failover.firstAckMs, 0), max, rounds: failover.rounds.length };
   const note = `${failover.rounds.length} kills, p50 ${formatFigure(p50)}; ${failover.missing} of ${failover.spans} acked spans missing`;
-  return { ...row, ours, meetsTarget: p99 < 1_000 && failover.missing === 0, note };
+  return { ...row, ours: stats, meetsTarget: p99 < 1_000 && failover.missing === 0, note };
 }
 
 const toMegabytes = (mebibytes: number): number => (mebibytes * MiB) / 1e6;

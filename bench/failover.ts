@@ -31,14 +31,14 @@ if (values.help) {
   process.exit(0);
 }
 const kills = parsePositiveInteger(values, 'kills');
-const nodes = parsePositiveInteger(values, 'nodes');
+const nodeCount = parsePositiveInteger(values, 'nodes');
 
-await Testbed.run({ parent: values.dir, nodes }, async (testbed) => {
+await Testbed.run({ parent: values.dir, nodes: nodeCount }, async (testbed) => {
   const machineInfo = getMachineInfo(testbed.directory);
-  let killCount = 0;
+  let completedKills = 0;
   const result = await killLeaders(await testbed.startCluster(), kills, (id, round) => {
-    killCount += 1;
-    if (values.verbose) console.log(`kill ${killCount} of ${id}: ${formatRound(round)}`);
+    completedKills += 1;
+    if (values.verbose) console.log(`kill ${completedKills} of ${id}: ${formatRound(round)}`);
   });
   console.log(formatReport(result, machineInfo));
   process.exitCode = result.missing.length === 0 ? 0 : 1;
@@ -50,19 +50,19 @@ function formatRound({ firstAckMs, noticedMs, electedMs, terms }: Failover): str
   return `noticed after ${noticedMs.toFixed(0)} ms, elected after ${electedMs.toFixed(0)} ms${termsSuffix}, ${acks.join(', ')}`;
 }
 
-function formatReport({ rounds, ...acked }: LeaderKillResult, machineInfo: MachineInfo): string {
-  const lastAckMs = ({ firstAckMs }: Failover): number => Math.max(...firstAckMs.values());
+function formatReport({ rounds, ...verification }: LeaderKillResult, machineInfo: MachineInfo): string {
+  const getLastAckMs = ({ firstAckMs }: Failover): number => Math.max(...firstAckMs.values());
   const rows: readonly [string, readonly number[]][] = [
     ['killed to first ack, through each survivor', rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()])],
-    ['... through the later of them', rounds.map(lastAckMs)],
+    ['... through the later of them', rounds.map(getLastAckMs)],
     ['ack of the export sent at the kill', rounds.flatMap(({ firstExportMs }) => [...firstExportMs.values()])],
     ['killed to noticed', rounds.map(({ noticedMs }) => noticedMs)],
     ['noticed to elected', rounds.map(({ noticedMs, electedMs }) => electedMs - noticedMs)],
-    ['elected to acks through all', rounds.map((round) => lastAckMs(round) - round.electedMs)],
+    ['elected to acks through all', rounds.map((round) => getLastAckMs(round) - round.electedMs)],
   ];
-  const splitVotes = rounds.filter(({ terms }) => terms > 1).length;
+  const splitVoteCount = rounds.filter(({ terms }) => terms > 1).length;
   return [
-    `${rounds.length} leaders of ${nodes} nodes killed (-9) under load; ${machineInfo.cpus} CPUs (${machineInfo.cpuModel}), shared by ` +
+    `${rounds.length} leaders of ${nodeCount} nodes killed (-9) under load; ${machineInfo.cpus} CPUs (${machineInfo.cpuModel}), shared by ` +
       `nodes and clients; ${machineInfo.fileSystem}; load average before the run ${machineInfo.loadAverage.toFixed(1)}`,
     '',
     ...formatTable(
@@ -70,9 +70,9 @@ function formatReport({ rounds, ...acked }: LeaderKillResult, machineInfo: Machi
       rows.map(([name, samples]) => [name, ...formatLatency(samples)]),
     ),
     '',
-    `elections that took more than one term   ${splitVotes}`,
-    `acked spans missing on some node         ${acked.missing.length} of ${acked.spans.toLocaleString('en')}`,
-    ...acked.missing.slice(0, 10).map((span) => `  ${span}`),
+    `elections that took more than one term   ${splitVoteCount}`,
+    `acked spans missing on some node         ${verification.missing.length} of ${verification.spans.toLocaleString('en')}`,
+    ...verification.missing.slice(0, 10).map((span) => `  ${span}`),
   ].join('\n');
 }
 

@@ -68,17 +68,17 @@ const rounds = parsePositiveInteger(values, 'rounds');
 const seconds = parsePositiveInteger(values, 'seconds');
 const spans = values.spans === undefined ? null : parsePositiveInteger(values, 'spans');
 const kills = parsePositiveInteger(values, 'kills');
-const nodes = parsePositiveInteger(values, 'nodes');
-const selected = values.only
+const nodeCount = parsePositiveInteger(values, 'nodes');
+const selectedSections = values.only
   .split(',')
   .map((name) => sections.find((section) => section === name) ?? rejectUnknownSection(name));
-const isSelected = (section: Section): boolean => selected.includes(section);
+const isSelected = (section: Section): boolean => selectedSections.includes(section);
 const startedAt = new Date().toISOString();
-const version = isSelected('load') ? getEtcdVersion() : undefined;
+const etcdVersion = isSelected('load') ? getEtcdVersion() : undefined;
 if (isSelected('ui') && isBrowserMissing())
   exitWithUsageError("Chromium is missing: install Debian's package chromium, or name the other parts with --only.");
 
-await Testbed.run({ parent: values.dir ?? tmpdir(), nodes }, async (testbed) => {
+await Testbed.run({ parent: values.dir ?? tmpdir(), nodes: nodeCount }, async (testbed) => {
   const result = await measure(testbed);
   const text = renderReport(result);
   console.log(`\n${text}`);
@@ -94,32 +94,32 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
   const conditions = { commit: getCommit(), startedAt, machine: getMachineInfo(directory), rounds, seconds };
   const options = { rounds, seconds, spans: spans ?? 2_000_000 };
   const largeStoreSpans = spans ?? 10_000_000;
-  const searchStore =
+  const searchStoreDirectory =
     values.dir === undefined ? join(directory, 'searches') : join(values.dir, `quorate-searches-${largeStoreSpans}`);
   // Runs first, because no other node may be running at the same time.
-  const searches = isSelected('search') ? await measureSearches(searchStore, largeStoreSpans) : undefined;
-  if (searches !== undefined && selected.every((section) => section === 'search')) {
+  const searches = isSelected('search') ? await measureSearches(searchStoreDirectory, largeStoreSpans) : undefined;
+  if (searches !== undefined && selectedSections.every((section) => section === 'search')) {
     const bytesPerSpan = searches.otlpBytes / searches.spans;
     return { ...conditions, nodes: 1, bytesPerSpan, spansPerBatch: spansPerBlock, searches };
   }
   const cells = isSelected('cells') ? await measureCells(directory, options) : undefined;
-  if (cells !== undefined && selected.length === 1)
+  if (cells !== undefined && selectedSections.length === 1)
     return { ...conditions, nodes: 3, bytesPerSpan: cells.bytesPerSpan, spansPerBatch, cells };
   const archive = isSelected('archive') ? await measureArchive(directory, largeStoreSpans) : undefined;
-  if (archive !== undefined && selected.length === 1)
+  if (archive !== undefined && selectedSections.length === 1)
     return { ...conditions, nodes: 0, bytesPerSpan: archive.otlpBytesPerSpan, spansPerBatch: spansPerBlock, archive };
   const besideArchive = isSelected('beside-archive') ? await measureBesideArchive(testbed, options) : undefined;
-  const traces = Math.min(limits.deletionTracesMax, Math.ceil(options.spans / 2));
-  const deletion = isSelected('deletion') ? await measureDeletion(testbed, traces) : undefined;
-  logProgress(`starting ${nodes} nodes in ${directory}`);
+  const traceCount = Math.min(limits.deletionTracesMax, Math.ceil(options.spans / 2));
+  const deletion = isSelected('deletion') ? await measureDeletion(testbed, traceCount) : undefined;
+  logProgress(`starting ${nodeCount} nodes in ${directory}`);
   const quorate = await testbed.startQuorate();
   await quorate.setBatchSize(spansPerBatch);
   const { bytesPerSpan } = quorate.generator;
   // The remaining sections share one cluster, and run in this order.
   return {
     ...conditions,
-    etcd: version,
-    nodes,
+    etcd: etcdVersion,
+    nodes: nodeCount,
     bytesPerSpan,
     spansPerBatch,
     searches,

@@ -92,7 +92,8 @@ function toEquivalentPuts(
 }
 
 function renderBudget(result: BenchResult): string[] {
-  const verdict = (row: BudgetRow): string => (row.meetsTarget === undefined ? '' : formatVerdict(row.meetsTarget));
+  const formatRowVerdict = (row: BudgetRow): string =>
+    row.meetsTarget === undefined ? '' : formatVerdict(row.meetsTarget);
   const rows = [...buildBudgetRows(result), ...buildAmplificationRows(result)].map((row) => [
     row.label,
     row.unit,
@@ -103,7 +104,7 @@ function renderBudget(result: BenchResult): string[] {
     formatRange(row.theirs),
     formatMedian(row.ratio),
     formatRange(row.ratio),
-    verdict(row),
+    formatRowVerdict(row),
     row.note ?? '',
   ]);
   return formatTable(['', '', 'bar', 'Quorate', 'min..max', 'etcd', 'min..max', 'ratio', 'min..max', '', ''], rows, 10);
@@ -145,16 +146,16 @@ function renderAnomalies({ load, matrix: matrixPhases = [], storage, badSearch }
   const phases = [...(load?.phases ?? []), ...matrixPhases, ...searchPhases];
   const sum = (pick: (phase: Phase) => number, subset = phases): number =>
     subset.reduce((total, phase) => total + pick(phase), 0);
-  const elections = (name: string): number =>
+  const countElections = (name: string): number =>
     sum(
       ({ elections: count }) => count,
       phases.filter((phase) => phase.of === name),
     );
   const formatCounts = (pick: (phase: Phase) => Readonly<Record<string, number>>): string => {
     const totals: Record<string, number> = {};
-    for (const { of, ...phase } of phases) {
-      for (const [key, count] of Object.entries(pick({ of, ...phase })))
-        totals[`${of}: ${key}`] = (totals[`${of}: ${key}`] ?? 0) + count;
+    for (const { of: system, ...phase } of phases) {
+      for (const [key, count] of Object.entries(pick({ of: system, ...phase })))
+        totals[`${system}: ${key}`] = (totals[`${system}: ${key}`] ?? 0) + count;
     }
     return (
       Object.entries(totals)
@@ -162,16 +163,16 @@ function renderAnomalies({ load, matrix: matrixPhases = [], storage, badSearch }
         .join(', ') || 'none'
     );
   };
-  const lookups =
+  const lookupCount =
     sum((phase) => phase.load.lookup.count) + (storage?.warm ?? []).reduce((total, { count }) => total + count, 0);
-  const wrongLookups = sum((phase) => phase.load.lookupsWrong) + (storage?.lookupsWrong ?? 0);
+  const wrongLookupCount = sum((phase) => phase.load.lookupsWrong) + (storage?.lookupsWrong ?? 0);
   const largeReads = summarizeLatency(load?.largeTraceReads ?? []);
   return [
-    `elections under load        Quorate ${elections('Quorate') + (storage?.elections ?? 0)}, etcd ${elections('etcd')}`,
+    `elections under load        Quorate ${countElections('Quorate') + (storage?.elections ?? 0)}, etcd ${countElections('etcd')}`,
     `sent again after            ${formatCounts((phase) => phase.load.retries)}`,
     `refused for good            ${formatCounts((phase) => phase.load.refused)}`,
     `errors                      ${formatCounts((phase) => phase.load.errors)}`,
-    `acked but not shown         ${wrongLookups} of ${lookups.toLocaleString('en')} lookups`,
+    `acked but not shown         ${wrongLookupCount} of ${lookupCount.toLocaleString('en')} lookups`,
     `open loop fell behind       ${sum((phase) => phase.load.skipped)} requests not begun`,
     ...(load === undefined
       ? []

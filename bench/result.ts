@@ -18,6 +18,7 @@ import type { SmallExportsResult } from './sections/small-exports.ts';
 import type { StorageResult } from './sections/storage.ts';
 import type { UiResult } from './sections/ui.ts';
 
+/** The values of `--only`. `lock` measures TLS and authentication overhead, and `door` measures authorization. */
 export const sections = [
   'load',
   'storage',
@@ -43,7 +44,9 @@ export interface FailoverResult {
   readonly rounds: readonly Omit<Failover, 'firstAckMs' | 'firstExportMs'>[];
   /** Time until each survivor's first ack. */
   readonly firstAckMs: readonly number[];
+  /** Number of acknowledged spans that some node did not return. */
   readonly missing: number;
+  /** Number of acknowledged spans. */
   readonly spans: number;
 }
 
@@ -51,6 +54,7 @@ export interface BenchResult {
   readonly commit: string;
   readonly startedAt: string;
   readonly machine: MachineInfo;
+  /** The version of etcd. */
   readonly etcd?: string | undefined;
   readonly nodes: number;
   readonly rounds: number;
@@ -60,6 +64,7 @@ export interface BenchResult {
   readonly load?: EtcdComparisonResult | undefined;
   readonly storage?: StorageResult | undefined;
   readonly matrix?: readonly Phase[] | undefined;
+  /** CPU time per export, by export size. */
   readonly small?: readonly SmallExportsResult[] | undefined;
   readonly modes?: readonly ModesResult[] | undefined;
   /** Overhead of TLS, authentication and rate limiting. */
@@ -71,9 +76,11 @@ export interface BenchResult {
   readonly cells?: CellsResult | undefined;
   readonly failover?: FailoverResult | undefined;
   readonly searches?: SearchesResult | undefined;
+  /** Slowdown caused by a continuous full-scan search. */
   readonly badSearch?: BadSearchResult | undefined;
   readonly ui?: UiResult | undefined;
   readonly archive?: ArchiveResult | undefined;
+  /** Slowdown caused by archiving. */
   readonly besideArchive?: BesideArchiveResult | undefined;
   readonly deletion?: DeletionResult | undefined;
 }

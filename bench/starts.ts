@@ -26,8 +26,8 @@ interface StartupCost {
   readonly memoryMiB: number;
 }
 
-async function measureStartup(program: string, data: string): Promise<StartupCost> {
-  const cluster = await LocalCluster.prepare({ data, nodes: 1 });
+async function measureStartup(program: string, dataDir: string): Promise<StartupCost> {
+  const cluster = await LocalCluster.prepare({ data: dataDir, nodes: 1 });
   const [node] = cluster.nodes;
   if (node === undefined) throw new Error('a cluster without a node');
   node.program = program;
@@ -42,18 +42,18 @@ async function measureStartup(program: string, data: string): Promise<StartupCos
 }
 
 const programs = { 'the sources': currentProgram, 'a package': join(directory, 'bin/quorate') };
-const measured = Object.entries(programs).map(([name, program]) => ({ name, program, starts: [] as StartupCost[] }));
+const results = Object.entries(programs).map(([name, program]) => ({ name, program, starts: [] as StartupCost[] }));
 try {
   // Round 0 warms the caches and is discarded.
   for (let round = 0; round <= rounds; round += 1)
-    for (const [index, { program, starts }] of measured.entries()) {
+    for (const [index, { program, starts }] of results.entries()) {
       const cost = await measureStartup(program, join(directory, `data-${round}-${index}`));
       if (round > 0) starts.push(cost);
     }
 } finally {
   rmSync(directory, { recursive: true });
 }
-const rows = measured.map(({ name, starts }) => [
+const rows = results.map(({ name, starts }) => [
   name,
   ...(['ms', 'cpuMs', 'memoryMiB'] as const).map((field) =>
     summarizeRounds(starts.map((cost) => cost[field])).median.toFixed(0),

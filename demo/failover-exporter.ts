@@ -27,20 +27,20 @@ export class FailoverExporter implements SpanExporter {
   readonly #exporters: readonly OTLPTraceExporter[];
   readonly #onAck: (ack: Ack) => void;
   readonly #pending = new Set<Promise<void>>();
-  #currentNode: number;
-  #resent = 0;
+  #currentNodeIndex: number;
+  #resendCount = 0;
 
   constructor({ urls, firstNode, onAck }: { urls: readonly string[]; firstNode: number; onAck: (ack: Ack) => void }) {
     this.#exporters = urls.map(
       (url) => new OTLPTraceExporter({ url: `${url}/v1/traces`, timeoutMillis: exporterTimeoutMs }),
     );
-    this.#currentNode = firstNode % urls.length;
+    this.#currentNodeIndex = firstNode % urls.length;
     this.#onAck = onAck;
   }
 
   /** Number of times that a failed export was resent to another node. */
-  get resent(): number {
-    return this.#resent;
+  get resendCount(): number {
+    return this.#resendCount;
   }
 
   export(spans: ReadableSpan[], resultCallback: (result: ExportResult) => void): void {
@@ -62,18 +62,18 @@ export class FailoverExporter implements SpanExporter {
 
   async #exportWithFailover(spans: ReadableSpan[]): Promise<ExportResult> {
     for (let attempt = 1; ; attempt += 1) {
-      const node = this.#currentNode;
-      const exporter = this.#exporters[node];
+      const nodeIndex = this.#currentNodeIndex;
+      const exporter = this.#exporters[nodeIndex];
       if (exporter === undefined) throw new Error('there is no node to export to');
       const sentMs = performance.now();
       const result = await new Promise<ExportResult>((resolve) => exporter.export(spans, resolve));
       if (Object.is(result.code, successCode)) {
-        this.#onAck({ spans, node, sentMs, ackedMs: performance.now() });
+        this.#onAck({ spans, node: nodeIndex, sentMs, ackedMs: performance.now() });
         return result;
       }
       if (attempt === maxAttempts) return result;
-      this.#resent += 1;
-      if (this.#currentNode === node) this.#currentNode = (node + 1) % this.#exporters.length;
+      this.#resendCount += 1;
+      if (this.#currentNodeIndex === nodeIndex) this.#currentNodeIndex = (nodeIndex + 1) % this.#exporters.length;
     }
   }
 }

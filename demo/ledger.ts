@@ -56,7 +56,7 @@ export class Ledger {
   }
 
   /** Returns the first successful, fully acknowledged order whose last ack arrived after `afterMs`. */
-  firstAckedAfter(afterMs: number): Order | undefined {
+  findFirstAckedAfter(afterMs: number): Order | undefined {
     return this.#traces
       .values()
       .find((trace) => isFullyAcked(trace) && !trace.order.failed && trace.lastAckMs > afterMs)?.order;
@@ -67,22 +67,22 @@ export class Ledger {
     const missing: string[] = [];
     const duplicates: string[] = [];
     const unexpected: string[] = [];
-    let found = 0;
+    let foundSpanCount = 0;
     const remaining = [...this.#traces.values()].filter((trace) => trace.acked.size > 0);
-    const traces = remaining.length;
+    const traceCount = remaining.length;
     const lookUp = async (): Promise<void> => {
       for (let trace = remaining.pop(); trace !== undefined; trace = remaining.pop()) {
-        const returned = await client.spanIds(trace.order.traceId, consistency);
-        const distinct = new Set(returned);
+        const returnedIds = await client.spanIds(trace.order.traceId, consistency);
+        const distinctIds = new Set(returnedIds);
         const sentIds = new Set(trace.order.spanIds);
-        missing.push(...trace.acked.difference(distinct));
-        unexpected.push(...distinct.difference(sentIds));
-        duplicates.push(...returned.filter((id, index) => returned.indexOf(id) !== index));
-        found += trace.acked.intersection(distinct).size;
+        missing.push(...trace.acked.difference(distinctIds));
+        unexpected.push(...distinctIds.difference(sentIds));
+        duplicates.push(...returnedIds.filter((id, index) => returnedIds.indexOf(id) !== index));
+        foundSpanCount += trace.acked.intersection(distinctIds).size;
       }
     };
     await Promise.all(Array.from({ length: lookupConcurrency }, lookUp));
-    return { traces, found, missing, duplicates, unexpected };
+    return { traces: traceCount, found: foundSpanCount, missing, duplicates, unexpected };
   }
 
   #sum(select: (trace: SentTrace) => number): number {

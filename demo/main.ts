@@ -75,14 +75,14 @@ await runDemo(async (prepare) => {
     );
   const survivors = clients.filter(({ id }) => id !== leader.id);
   const successor = await waitForLeader(survivors);
-  const resent = exporters.reduce((sum, [, exporter]) => sum + exporter.resent, 0);
+  const resendCount = exporters.reduce((sum, [, exporter]) => sum + exporter.resendCount, 0);
   printStep(
     `${failover.ms.toFixed(0)} ms later`,
     `the first ack after the kill, through ${failover.nodeId}; ${successor.id} leads now, term ${successor.term}`,
   );
   printStep(
     'The shop closes',
-    `${formatCount(ledger.spansAcked)} of ${formatCount(ledger.spansSent)} spans acked, ${formatCount(ledger.tracesAcked)} whole traces; ${resent} ${resent === 1 ? 'export' : 'exports'} sent again elsewhere`,
+    `${formatCount(ledger.spansAcked)} of ${formatCount(ledger.spansSent)} spans acked, ${formatCount(ledger.tracesAcked)} whole traces; ${resendCount} ${resendCount === 1 ? 'export' : 'exports'} sent again elsewhere`,
   );
   if (ledger.spansAcked < ledger.spansSent)
     printLines(
@@ -102,7 +102,7 @@ await runDemo(async (prepare) => {
   if (client === undefined) throw new Error(`${leader.id} has no client`);
   await eventually(`${leader.id} to answer`, async () => client.isReady());
   discrepancies += reportVerification(client.id, await ledger.verify(client), ledger);
-  await printTrace(ledger.firstAckedAfter(killedMs), restarted.http);
+  await printTrace(ledger.findFirstAckedAfter(killedMs), restarted.http);
   for (const nodeClient of clients) nodeClient.close();
   await shop.shutdown();
   return discrepancies;

@@ -71,8 +71,8 @@ await runDemo(async (prepare) => {
   const healedMs = performance.now();
   links.heal();
   await eventually('all spans to be copied', async () => {
-    const views = await Promise.all(clients.map((client) => client.cluster()));
-    return views.every((view) => view?.members.every(({ uncopied }) => uncopied?.blocks === 0));
+    const statuses = await Promise.all(clients.map((client) => client.cluster()));
+    return statuses.every((view) => view?.members.every(({ uncopied }) => uncopied?.blocks === 0));
   });
   printStep(
     'The network heals',

@@ -28,30 +28,30 @@ export async function runDemo(
 ): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-demo-'));
   let cluster: LocalCluster | undefined;
-  let cleaning: Promise<void> | undefined;
+  let cleanup: Promise<void> | undefined;
   const cleanUp = async (): Promise<void> => {
-    cleaning ??= (async () => {
-      clearTimeout(timeLimit);
+    cleanup ??= (async () => {
+      clearTimeout(deadlineTimer);
       await cluster?.stop();
       rmSync(directory, { recursive: true, force: true });
     })();
-    await cleaning;
+    await cleanup;
   };
   const abort = async (reason: string): Promise<void> => {
     // Closing a terminal sends several signals, and the nodes take seconds to stop.
-    if (cleaning !== undefined) return;
+    if (cleanup !== undefined) return;
     console.error(`\n${reason}`);
     await cleanUp();
     process.exit();
   };
   const timeoutMessage = `The demo did not finish within ${timeLimitMs / 1_000} s, so it stopped. Run it again when this machine is less busy.`;
-  const timeLimit = setTimeout(() => void abort(timeoutMessage), timeLimitMs);
+  const deadlineTimer = setTimeout(() => void abort(timeoutMessage), timeLimitMs);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => void abort('Stopped.'));
   process.exitCode = 1;
   try {
     const discrepancies = await demonstrate(async (options = {}) => {
       const onDeath = (node: LocalNode): void => {
-        if (shouldKeepRunning) void restartNode(node, prepared, () => cleaning !== undefined);
+        if (shouldKeepRunning) void restartNode(node, prepared, () => cleanup !== undefined);
       };
       const prepared = await LocalCluster.prepare({ ...options, data: directory, onDeath });
       cluster = prepared;
@@ -65,12 +65,12 @@ export async function runDemo(
         `${styleText(['red', 'bold'], `${discrepancies} spans were lost, repeated or made up.`)} This is a bug in Quorate: please report it.`,
       );
     process.exitCode = discrepancies === 0 ? 0 : 1;
-    clearTimeout(timeLimit);
+    clearTimeout(deadlineTimer);
     if (shouldKeepRunning && cluster !== undefined) await keepRunning(cluster);
     process.exit();
   } catch (error) {
     // Cleanup makes all pending operations fail, and the original reason has already been printed.
-    if (cleaning === undefined) await abort(error instanceof Error ? error.message : String(error));
+    if (cleanup === undefined) await abort(error instanceof Error ? error.message : String(error));
   }
 }
 

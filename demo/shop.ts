@@ -33,7 +33,7 @@ const products = ['espresso machine', 'milk jug', 'grinder', 'cups', 'scale'];
 
 export class Shop {
   readonly #providers: Record<Service, BasicTracerProvider>;
-  #orders = 0;
+  #orderCount = 0;
   #lastPayment: SpanContext | undefined;
 
   constructor(getExporter: (service: Service) => SpanExporter) {
@@ -60,11 +60,11 @@ export class Shop {
 
   /** Places one order, producing nine to eleven spans. Every eighth order fails at the payment step. */
   placeOrder(): Order {
-    this.#orders += 1;
-    const number = this.#orders;
-    const failed = number % 8 === 0;
-    const product = products[number % products.length] ?? 'cups';
-    const timeScale = 1 + (number % 7) / 5;
+    this.#orderCount += 1;
+    const orderNumber = this.#orderCount;
+    const hasFailed = orderNumber % 8 === 0;
+    const product = products[orderNumber % products.length] ?? 'cups';
+    const timeScale = 1 + (orderNumber % 7) / 5;
     const startMs = Date.now() - 400;
     const spans: Span[] = [];
     const withSpan = (
@@ -83,7 +83,7 @@ export class Shop {
       span.setStatus({ code: SpanStatusCode.ERROR, message });
     };
 
-    const page: SpanSpec = {
+    const pageSpec: SpanSpec = {
       service: 'frontend',
       name: 'POST /checkout',
       kind: SpanKind.SERVER,
@@ -92,23 +92,23 @@ export class Shop {
       attributes: {
         'http.request.method': 'POST',
         'http.route': '/checkout',
-        'http.response.status_code': failed ? 402 : 200,
-        'user.id': `customer-${number % 41}`,
+        'http.response.status_code': hasFailed ? 402 : 200,
+        'user.id': `customer-${orderNumber % 41}`,
       },
     };
-    withSpan(ROOT_CONTEXT, page, (inPage, pageSpan) => {
-      if (failed) fail(pageSpan, 'the order was not placed');
-      withSpan(inPage, createRpcSpec('cart', 'GetCart', 4, 15), (inCart, cartSpan) => {
-        cartSpan.addEvent('cart loaded', { items: 1 + (number % 4) }, startMs + 13 * timeScale);
-        withSpan(inCart, createQuerySpec('cart', 'GET cart', 'redis', 6, 12));
+    withSpan(ROOT_CONTEXT, pageSpec, (pageContext, pageSpan) => {
+      if (hasFailed) fail(pageSpan, 'the order was not placed');
+      withSpan(pageContext, createRpcSpec('cart', 'GetCart', 4, 15), (cartContext, cartSpan) => {
+        cartSpan.addEvent('cart loaded', { items: 1 + (orderNumber % 4) }, startMs + 13 * timeScale);
+        withSpan(cartContext, createQuerySpec('cart', 'GET cart', 'redis', 6, 12));
       });
-      withSpan(inPage, createRpcSpec('checkout', 'PlaceOrder', 18, 90), (inOrder, orderSpan) => {
-        orderSpan.setAttributes({ 'order.number': number, 'order.product': product });
-        withSpan(inOrder, createQuerySpec('checkout', 'INSERT orders', 'postgresql', 20, 27));
-        withSpan(inOrder, createRpcSpec('payment', 'Charge', 30, 62), (inCharge, chargeSpan) => {
+      withSpan(pageContext, createRpcSpec('checkout', 'PlaceOrder', 18, 90), (orderContext, orderSpan) => {
+        orderSpan.setAttributes({ 'order.number': orderNumber, 'order.product': product });
+        withSpan(orderContext, createQuerySpec('checkout', 'INSERT orders', 'postgresql', 20, 27));
+        withSpan(orderContext, createRpcSpec('payment', 'Charge', 30, 62), (chargeContext, chargeSpan) => {
           this.#lastPayment = chargeSpan.spanContext();
           withSpan(
-            inCharge,
+            chargeContext,
             {
               service: 'payment',
               name: 'POST bank.example/charges',
@@ -117,12 +117,12 @@ export class Shop {
               to: 60,
               attributes: {
                 'server.address': 'bank.example',
-                'http.response.status_code': failed ? 402 : 201,
-                'payment.amount': 19.5 + (number % 80),
+                'http.response.status_code': hasFailed ? 402 : 201,
+                'payment.amount': 19.5 + (orderNumber % 80),
               },
             },
             (_, bankSpan) => {
-              if (!failed) return;
+              if (!hasFailed) return;
               bankSpan.recordException(
                 { name: 'CardDeclined', message: 'the bank refused the card' },
                 startMs + 58 * timeScale,
@@ -130,24 +130,24 @@ export class Shop {
               fail(bankSpan, 'card declined');
             },
           );
-          if (failed) fail(chargeSpan, 'card declined');
+          if (hasFailed) fail(chargeSpan, 'card declined');
         });
-        if (failed) {
+        if (hasFailed) {
           fail(orderSpan, 'payment failed');
           return;
         }
-        withSpan(inOrder, createRpcSpec('shipping', 'ShipOrder', 65, 84), (inShipping, shippingSpan) => {
+        withSpan(orderContext, createRpcSpec('shipping', 'ShipOrder', 65, 84), (shippingContext, shippingSpan) => {
           // Link the shipment to the payment that released it, which is in another branch of the trace.
           if (this.#lastPayment !== undefined)
             shippingSpan.addLink({ context: this.#lastPayment, attributes: { reason: 'paid by' } });
           shippingSpan.addEvent(
             'label printed',
-            { carrier: number % 2 === 0 ? 'bike' : 'van' },
+            { carrier: orderNumber % 2 === 0 ? 'bike' : 'van' },
             startMs + 80 * timeScale,
           );
-          withSpan(inShipping, createQuerySpec('shipping', 'INSERT parcels', 'postgresql', 68, 76));
+          withSpan(shippingContext, createQuerySpec('shipping', 'INSERT parcels', 'postgresql', 68, 76));
         });
-        withSpan(inOrder, {
+        withSpan(orderContext, {
           service: 'checkout',
           name: 'publish order.placed',
           kind: SpanKind.PRODUCER,
@@ -160,7 +160,7 @@ export class Shop {
     return {
       traceId: spans[0]?.spanContext().traceId ?? '',
       spanIds: spans.map((span) => span.spanContext().spanId),
-      failed,
+      failed: hasFailed,
     };
   }
 
@@ -174,12 +174,25 @@ export class Shop {
   }
 }
 
-function createRpcSpec(service: Service, method: string, from: number, to: number): SpanSpec {
+function createRpcSpec(service: Service, method: string, startOffsetMs: number, endOffsetMs: number): SpanSpec {
   const attributes = { 'rpc.system': 'grpc', 'rpc.service': `shop.${service}`, 'rpc.method': method };
-  return { service, name: `${service}/${method}`, kind: SpanKind.SERVER, attributes, from, to };
+  return {
+    service,
+    name: `${service}/${method}`,
+    kind: SpanKind.SERVER,
+    attributes,
+    from: startOffsetMs,
+    to: endOffsetMs,
+  };
 }
 
-function createQuerySpec(service: Service, name: string, system: string, from: number, to: number): SpanSpec {
+function createQuerySpec(
+  service: Service,
+  name: string,
+  system: string,
+  startOffsetMs: number,
+  endOffsetMs: number,
+): SpanSpec {
   const attributes = { 'db.system.name': system, 'db.query.summary': name };
-  return { service, name, kind: SpanKind.CLIENT, attributes, from, to };
+  return { service, name, kind: SpanKind.CLIENT, attributes, from: startOffsetMs, to: endOffsetMs };
 }

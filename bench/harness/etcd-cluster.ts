@@ -109,9 +109,11 @@ export class EtcdCluster implements SystemUnderTest {
   }
 
   async getLeader(): Promise<{ term: number; leader: string }> {
-    const views = await Promise.all(this.#members.map(async (member) => ({ member, ...(await fetchStatus(member)) })));
-    const newest = views.toSorted((a, b) => b.term - a.term)[0];
-    const leader = views.find(({ memberId }) => memberId === newest?.leader);
+    const statuses = await Promise.all(
+      this.#members.map(async (member) => ({ member, ...(await fetchStatus(member)) })),
+    );
+    const newest = statuses.toSorted((a, b) => b.term - a.term)[0];
+    const leader = statuses.find(({ memberId }) => memberId === newest?.leader);
     return { term: newest?.term ?? 0, leader: leader?.member.id ?? '' };
   }
 
@@ -134,7 +136,7 @@ export class EtcdCluster implements SystemUnderTest {
   }
 
   #spawn({ id, client, peer, data }: Member): void {
-    const log = openSync(`${data}.log`, 'a');
+    const logFd = openSync(`${data}.log`, 'a');
     const peers = this.#members.map((member) => `${member.id}=http://${member.peer}`).join(',');
     const flags = {
       name: id,
@@ -153,19 +155,19 @@ export class EtcdCluster implements SystemUnderTest {
       'etcd',
       Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
       // Each member gets its own process group, so that Ctrl-C signals only the benchmark, which then stops them.
-      { stdio: ['ignore', log, log], detached: true, env: getCleanEnvironment() },
+      { stdio: ['ignore', logFd, logFd], detached: true, env: getCleanEnvironment() },
     );
     child.on('error', () => undefined);
-    closeSync(log);
+    closeSync(logFd);
     this.#processes.set(id, child);
   }
 
   async #waitForLeader(): Promise<void> {
-    const deadline = performance.now() + startTimeoutMs;
+    const deadlineMs = performance.now() + startTimeoutMs;
     for (;;) {
       const { leader } = await this.getLeader().catch(() => ({ leader: '' }));
       if (leader !== '') return;
-      if (performance.now() > deadline) {
+      if (performance.now() > deadlineMs) {
         const logTails = this.#members.map(({ data }) => readFileSync(`${data}.log`, 'utf8').slice(-500)).join('\n');
         throw new Error(`etcd had no leader after ${startTimeoutMs / 1_000} s; its last lines:\n${logTails}`);
       }

@@ -24,29 +24,29 @@ export function parseCpuUs(stat: string): number {
 /** Returns the resident anonymous and shared memory, which excludes the files that LevelDB maps. */
 export function readMemoryMiB(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  const kib = (name: string): number =>
+  const readKiB = (name: string): number =>
     Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? Number.NaN);
-  return (kib('RssAnon') + kib('RssShmem')) / 1024;
+  return (readKiB('RssAnon') + readKiB('RssShmem')) / 1024;
 }
 
 /** Returns a directory's disk usage in bytes, and the part used by ballast files, which only reserve space. */
 export function measureStoredBytes(directory: string): { readonly all: number; readonly ballast: number } {
-  let all = 0;
+  let total = 0;
   let ballast = 0;
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     const path = join(directory, entry.name);
     if (entry.isDirectory()) {
-      const inner = measureStoredBytes(path);
-      all += inner.all;
-      ballast += inner.ballast;
+      const nested = measureStoredBytes(path);
+      total += nested.all;
+      ballast += nested.ballast;
     } else {
       // LevelDB may have deleted the file since the directory was listed.
       const bytes = (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0) * 512;
-      all += bytes;
+      total += bytes;
       if (entry.name.includes('ballast')) ballast += bytes;
     }
   }
-  return { all, ballast };
+  return { all: total, ballast };
 }
 
 /** Bytes that a process has written to disk since it started, including those of deleted files. */
@@ -104,9 +104,9 @@ export function getMachineInfo(directory: string): MachineInfo {
 
 /** Returns the short hash of HEAD, with a suffix if the working tree is dirty. */
 export function getCommit(): string {
-  const git = (...args: string[]): string => execFileSync('git', args, { encoding: 'utf8' }).trim();
+  const runGit = (...args: string[]): string => execFileSync('git', args, { encoding: 'utf8' }).trim();
   try {
-    return git('rev-parse', '--short', 'HEAD') + (git('status', '--porcelain') === '' ? '' : ' with changes');
+    return runGit('rev-parse', '--short', 'HEAD') + (runGit('status', '--porcelain') === '' ? '' : ' with changes');
   } catch {
     return 'unknown';
   }

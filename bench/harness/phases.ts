@@ -25,6 +25,7 @@ export interface Phase {
   readonly cpuUsPerSpan: number;
   /** Average number of cores used by all servers together. */
   readonly cpuCores: number;
+  /** Each server's fraction of the total CPU time, by server ID. */
   readonly cpuSharePerServer: Readonly<Record<string, number>>;
   /** NaN if the leader has no event loop. */
   readonly leaderLoopDelayP99Ms: number;
@@ -39,40 +40,44 @@ export interface Phase {
 }
 
 export async function runPhase(
-  { name, round = 1, other }: { readonly name: string; readonly round?: number; readonly other?: SystemUnderTest },
+  {
+    name,
+    round = 1,
+    other: idleSystem,
+  }: { readonly name: string; readonly round?: number; readonly other?: SystemUnderTest },
   system: SystemUnderTest,
   spec: LoadSpec,
 ): Promise<Phase> {
   logProgress(`round ${round}: ${system.name}, ${name}`);
   await syncDisk();
   const { servers } = system;
-  const initial = await system.getLeader();
+  const initialLeader = await system.getLeader();
   // Reset the measurement: servers report the delay since the previous call.
-  await system.takeLoopDelayP99Ms(initial.leader);
+  await system.takeLoopDelayP99Ms(initialLeader.leader);
   const peakMemory: Record<string, number> = {};
   const sampleMemory = (): void => {
     for (const { id, pid } of servers) peakMemory[id] = Math.max(peakMemory[id] ?? 0, readMemoryMiB(pid));
   };
   const sumWrittenBytes = (): number => servers.reduce((sum, { pid }) => sum + readWrittenBytes(pid), 0);
-  const sampling = setInterval(() => {
+  const sampleTimer = setInterval(() => {
     try {
       sampleMemory();
     } catch {
       // A server has exited. Either it was stopped deliberately, or the code that awaits it reports the reason.
     }
   }, memorySampleIntervalMs);
-  const writtenBefore = sumWrittenBytes();
-  const sumOtherCpuUs = (): number => (other?.servers ?? []).reduce((sum, { pid }) => sum + readCpuUs(pid), 0);
-  const before = servers.map(({ pid }) => readCpuUs(pid));
-  const otherBefore = sumOtherCpuUs();
+  const startWrittenBytes = sumWrittenBytes();
+  const sumIdleCpuUs = (): number => (idleSystem?.servers ?? []).reduce((sum, { pid }) => sum + readCpuUs(pid), 0);
+  const startCpuUs = servers.map(({ pid }) => readCpuUs(pid));
+  const idleStartCpuUs = sumIdleCpuUs();
   const startedMs = performance.now();
-  const load = await system.runLoad(spec).finally(() => clearInterval(sampling));
+  const load = await system.runLoad(spec).finally(() => clearInterval(sampleTimer));
   const elapsedMs = performance.now() - startedMs;
-  const usedUs = servers.map(({ pid }, n) => readCpuUs(pid) - (before[n] ?? 0));
-  const otherUsedUs = sumOtherCpuUs() - otherBefore;
+  const usedUs = servers.map(({ pid }, n) => readCpuUs(pid) - (startCpuUs[n] ?? 0));
+  const idleUsedUs = sumIdleCpuUs() - idleStartCpuUs;
   sampleMemory();
-  const leaderLoopDelayP99Ms = await system.takeLoopDelayP99Ms(initial.leader);
-  const final = await system.getLeader();
+  const leaderLoopDelayP99Ms = await system.takeLoopDelayP99Ms(initialLeader.leader);
+  const finalLeader = await system.getLeader();
   const totalUs = usedUs.reduce((sum, us) => sum + us, 0);
   return {
     name,
@@ -84,9 +89,9 @@ export async function runPhase(
     cpuSharePerServer: Object.fromEntries(servers.map(({ id }, n) => [id, (usedUs[n] ?? 0) / totalUs])),
     leaderLoopDelayP99Ms,
     memoryMiB: peakMemory,
-    writtenBytes: sumWrittenBytes() - writtenBefore,
-    idleOtherCores: other === undefined ? Number.NaN : otherUsedUs / 1_000 / elapsedMs,
-    elections: final.term - initial.term,
+    writtenBytes: sumWrittenBytes() - startWrittenBytes,
+    idleOtherCores: idleSystem === undefined ? Number.NaN : idleUsedUs / 1_000 / elapsedMs,
+    elections: finalLeader.term - initialLeader.term,
   };
 }
 
@@ -96,6 +101,10 @@ export function formatComparison(
   variant: readonly Phase[],
   metric: (phase: Phase) => number,
 ): string[] {
-  const [before, after] = [baseline.map(metric), variant.map(metric)];
-  return [summarizeRounds(before), summarizeRounds(after), summarizeRatios(after, before)].map(formatRoundStats);
+  const [baselineValues, variantValues] = [baseline.map(metric), variant.map(metric)];
+  return [
+    summarizeRounds(baselineValues),
+    summarizeRounds(variantValues),
+    summarizeRatios(variantValues, baselineValues),
+  ].map(formatRoundStats);
 }

@@ -36,9 +36,12 @@ export function summarizeRounds(rounds: readonly number[]): RoundStats {
   return { median, min: sorted[0] ?? Number.NaN, max: sorted.at(-1) ?? Number.NaN, rounds: sorted.length };
 }
 
-/** Summarizes `ours / theirs` per round. Pairing by round makes background noise affect both sides of each ratio. */
-export function summarizeRatios(ours: readonly number[], theirs: readonly number[]): RoundStats {
-  return summarizeRounds(ours.map((value, round) => value / (theirs[round] ?? Number.NaN)));
+/**
+ * Summarizes the ratios of the two lists, round by round. Pairing by round makes background noise affect both sides of
+ * each ratio.
+ */
+export function summarizeRatios(numerators: readonly number[], denominators: readonly number[]): RoundStats {
+  return summarizeRounds(numerators.map((value, round) => value / (denominators[round] ?? Number.NaN)));
 }
 
 function getNearestRank(sorted: Float64Array, quantile: number): number {

@@ -31,8 +31,8 @@ export class QuorateUnderTest implements SystemUnderTest {
   readonly generator = new LoadGenerator();
   readonly cluster: LocalCluster;
   readonly #credentials: Credentials | null;
-  #spans = 0;
-  #otlpBytes = 0;
+  #ackedSpans = 0;
+  #ackedOtlpBytes = 0;
   #setupCount = 0;
 
   constructor(cluster: LocalCluster, credentials: Credentials | null = null) {
@@ -64,12 +64,12 @@ export class QuorateUnderTest implements SystemUnderTest {
 
   /** Totals acknowledged since the cluster was bootstrapped, across all senders. */
   get acked(): { spans: number; otlpBytes: number } {
-    return { spans: this.#spans, otlpBytes: this.#otlpBytes };
+    return { spans: this.#ackedSpans, otlpBytes: this.#ackedOtlpBytes };
   }
 
   recordAcked({ spans, otlpBytes }: { readonly spans: number; readonly otlpBytes: number }): void {
-    this.#spans += spans;
-    this.#otlpBytes += otlpBytes;
+    this.#ackedSpans += spans;
+    this.#ackedOtlpBytes += otlpBytes;
   }
 
   async runLoad(spec: LoadSpec): Promise<LoadResult> {
@@ -86,7 +86,7 @@ export class QuorateUnderTest implements SystemUnderTest {
   }
 
   async getLeader(): Promise<{ term: number; leader: string }> {
-    const views = await Promise.all(
+    const statuses = await Promise.all(
       this.cluster.nodes.map(async ({ http }) => {
         const client = new HttpClient(http);
         try {
@@ -98,7 +98,7 @@ export class QuorateUnderTest implements SystemUnderTest {
         }
       }),
     );
-    return views.toSorted((a, b) => b.term - a.term)[0] ?? { term: 0, leader: '' };
+    return statuses.toSorted((a, b) => b.term - a.term)[0] ?? { term: 0, leader: '' };
   }
 
   async takeLoopDelayP99Ms(id: string): Promise<number> {

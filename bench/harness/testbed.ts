@@ -61,13 +61,13 @@ export class Testbed {
   }
 
   /** The node IDs, which are the same in every cluster. */
-  get ids(): readonly string[] {
+  get nodeIds(): readonly string[] {
     return createNodeIds(this.#options.nodes);
   }
 
   /** Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. */
   async startCluster(environment: Environment = {}, name = 'quorate'): Promise<LocalCluster> {
-    const cluster = await LocalCluster.prepare({ nodes: this.ids, data: join(this.directory, name), environment });
+    const cluster = await LocalCluster.prepare({ nodes: this.nodeIds, data: join(this.directory, name), environment });
     this.#clusters.push(cluster);
     await cluster.startAll();
     return cluster;

@@ -29,8 +29,8 @@ const { values } = parseArgs({
 });
 const minutes = parsePositiveInteger(values, 'minutes');
 const firstSeed = parsePositiveInteger(values, 'seed');
-const healthy = parsePositiveInteger(values, 'healthy');
-const banks = parsePositiveInteger(values, 'banks') + healthy;
+const healthyBankCount = parsePositiveInteger(values, 'healthy');
+const bankCount = parsePositiveInteger(values, 'banks') + healthyBankCount;
 const directory = mkdtempSync(join(tmpdir(), 'quorate-hunt-'));
 
 class BankMonitor {
@@ -53,14 +53,14 @@ class BankMonitor {
     if (!response.ok) throw new Error(`what changed got ${response.status}: ${await response.text()}`);
     const { changes } = (await response.json()) as ChangesResponse;
     this.latestChanges = changes;
-    const lines = changes.map((change) => ({ change, line: this.#toReportedChange(change) }));
-    this.reportedFaults = faults.filter((fault) => lines.some(({ line }) => fault.isDetectedBy(line)));
+    const reports = changes.map((change) => ({ change, line: this.#toReportedChange(change) }));
+    this.reportedFaults = faults.filter((fault) => reports.some(({ line }) => fault.isDetectedBy(line)));
     for (const fault of this.reportedFaults)
       if (!this.detectionDelays.has(fault)) {
         this.detectionDelays.set(fault, minute - fault.minute);
         logProgress(`bank ${name}, ${fault.name}, after ${(minute - fault.minute).toFixed(1)} min`);
       }
-    for (const { change, line } of lines) {
+    for (const { change, line } of reports) {
       // A change that starts together with a fault is another symptom of that fault, not a false positive.
       if (faults.some((fault) => startsNear(line, fault.minute))) continue;
       const key = [change.kind, change.service, change.operation, change.to, change.attribute?.value].join(' ');
@@ -93,25 +93,25 @@ function formatReport(monitors: readonly BankMonitor[]): string {
     const total = faults.filter((fault) => fault.name === name).length;
     return `${name}: ${delays.length} of ${total}${delays.length === 0 ? '' : `, half within ${summarizeRounds(delays).median.toFixed(1)} min`}`;
   });
-  const reportedFaults = monitors.flatMap((monitor) => monitor.reportedFaults).length;
+  const reportedFaultCount = monitors.flatMap((monitor) => monitor.reportedFaults).length;
   const falsePositiveCounts = monitors.map((monitor) => monitor.falsePositives.size);
   const healthyFalsePositives = monitors
     .filter((monitor) => monitor.bank.faults.length === 0)
     .reduce((sum, monitor) => sum + monitor.falsePositives.size, 0);
-  return `told ${detectionDelays.length} of ${faults.length} faults, ${reportedFaults} stand there now; ${lines.join('; ')}; false lines: ${falsePositiveCounts.reduce((sum, count) => sum + count, 0)}, ${healthyFalsePositives} of them in ${healthy} banks without faults`;
+  return `told ${detectionDelays.length} of ${faults.length} faults, ${reportedFaultCount} stand there now; ${lines.join('; ')}; false lines: ${falsePositiveCounts.reduce((sum, count) => sum + count, 0)}, ${healthyFalsePositives} of them in ${healthyBankCount} banks without faults`;
 }
 
 // Each cluster registers an exit listener.
-process.setMaxListeners(banks + 10);
+process.setMaxListeners(bankCount + 10);
 const monitors: BankMonitor[] = [];
 const endMs = Date.now() + minutes * minuteMs;
 const isDone = (): boolean => Date.now() >= endMs;
 const tasks: Promise<void>[] = [];
 try {
-  for (let index = 0; index < banks; index += 1) {
+  for (let index = 0; index < bankCount; index += 1) {
     const bank = await LiveBank.start({
       seed: firstSeed + index,
-      hasFaults: index >= healthy,
+      hasFaults: index >= healthyBankCount,
       directory: join(directory, `bank-${index}`),
     });
     const bankMonitor = new BankMonitor(bank);
@@ -121,21 +121,23 @@ try {
       runPeriodically(minuteMs, isDone, () => bankMonitor.poll()),
     );
   }
-  logProgress(`${banks} banks run`);
+  logProgress(`${bankCount} banks run`);
   tasks.push(
     runPeriodically(5 * minuteMs, isDone, async () => {
       const pids = monitors.map(({ bank }) => bank.cluster.nodes[0]?.process?.pid ?? 0);
-      const cpu = pids.reduce((sum, pid) => sum + readCpuUs(pid), 0) / 1e6;
-      const memory = Math.max(...pids.map(readMemoryMiB));
+      const cpuSeconds = pids.reduce((sum, pid) => sum + readCpuUs(pid), 0) / 1e6;
+      const memoryMiB = Math.max(...pids.map(readMemoryMiB));
       logProgress(
-        `minute ${(monitors[0]?.bank.minute ?? 0).toFixed(0)}: ${formatReport(monitors)}; ${cpu.toFixed(0)} s of CPU time, a node has up to ${memory.toFixed(0)} MiB`,
+        `minute ${(monitors[0]?.bank.minute ?? 0).toFixed(0)}: ${formatReport(monitors)}; ${cpuSeconds.toFixed(0)} s of CPU time, a node has up to ${memoryMiB.toFixed(0)} MiB`,
       );
     }),
   );
   await Promise.all(tasks);
   for (const { bank, detectionDelays, latestChanges } of monitors) {
-    const missed = bank.faults.filter((fault) => !detectionDelays.has(fault)).map(({ name }) => name);
-    console.log(`bank ${bank.name}${missed.length === 0 ? '' : `, never told: ${missed.join(', ')}`}`);
+    const missedFaultNames = bank.faults.filter((fault) => !detectionDelays.has(fault)).map(({ name }) => name);
+    console.log(
+      `bank ${bank.name}${missedFaultNames.length === 0 ? '' : `, never told: ${missedFaultNames.join(', ')}`}`,
+    );
     for (const change of latestChanges) console.log(`  ${formatChange(change)}`);
   }
   console.log(formatReport(monitors));

@@ -30,7 +30,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
   },
 });
-const banks = parsePositiveInteger(values, 'banks');
+const bankCount = parsePositiveInteger(values, 'banks');
 const minutes = parsePositiveInteger(values, 'minutes');
 const liveMinutes = parsePositiveInteger({ live: values.live ?? values.minutes }, 'live');
 const firstSeed = parsePositiveInteger(values, 'seed');
@@ -55,12 +55,12 @@ async function investigateBank(browser: TestBrowser, { name, url, faults }: Live
     fault,
     cause: investigation.causes.find((cause) => isExplainedBy(fault, cause)) ?? null,
   }));
-  console.log(`bank ${name}: ${user.clicks} clicks in ${user.seconds.toFixed(0)} s`);
+  console.log(`bank ${name}: ${user.clickCount} clicks in ${user.elapsedSeconds.toFixed(0)} s`);
   for (const { action, headline } of user.steps) console.log(`    ${action}: ${headline}`);
   for (const cause of investigation.causes) {
     const [fault] = faults.filter((candidate) => isExplainedBy(candidate, cause));
-    const when = `after ${cause.clicks} clicks and ${cause.seconds.toFixed(0)} s`;
-    console.log(`  ${fault?.name ?? 'WRONG'}: ${cause.names.join(', ')}, ${when}`);
+    const effort = `after ${cause.clicks} clicks and ${cause.seconds.toFixed(0)} s`;
+    console.log(`  ${fault?.name ?? 'WRONG'}: ${cause.names.join(', ')}, ${effort}`);
   }
   for (const { fault, cause } of outcomes)
     if (cause === null) console.log(`  NOT FOUND, ${fault.name}: no page named ${fault.names.join(' and ')}`);
@@ -76,30 +76,31 @@ function formatReport(allOutcomes: readonly FaultOutcome[]): string {
     );
     return `${name}: ${causes.length} of ${outcomes.length}, half within ${clicks?.median} clicks and ${seconds?.median.toFixed(0)} s`;
   };
-  const kinds = Map.groupBy(allOutcomes, ({ fault }) => fault.name);
-  return [...[...kinds].map(([name, outcomes]) => formatLine(name, outcomes)), formatLine('found', allOutcomes)].join(
-    '\n',
-  );
+  const outcomesByFault = Map.groupBy(allOutcomes, ({ fault }) => fault.name);
+  return [
+    ...[...outcomesByFault].map(([name, outcomes]) => formatLine(name, outcomes)),
+    formatLine('found', allOutcomes),
+  ].join('\n');
 }
 
 // Each cluster registers an exit listener.
-process.setMaxListeners(banks + 10);
-const running: { readonly bank: LiveBank; readonly work: Promise<void> }[] = [];
+process.setMaxListeners(bankCount + 10);
+const runningBanks: { readonly bank: LiveBank; readonly work: Promise<void> }[] = [];
 let isDone = false;
 const browser = await TestBrowser.start();
 try {
-  for (let index = 0; index < banks; index += 1) {
+  for (let index = 0; index < bankCount; index += 1) {
     const options = {
       seed: firstSeed + index,
       directory: join(directory, `bank-${index}`),
-      pastMinutes: minutes - liveMinutes,
+      backfillMinutes: minutes - liveMinutes,
     };
     const bank = await LiveBank.start(options);
-    running.push({ bank, work: bank.run(() => isDone) });
+    runningBanks.push({ bank, work: bank.run(() => isDone) });
   }
-  logProgress(`${banks} banks run`);
+  logProgress(`${bankCount} banks run`);
   const outcomes: FaultOutcome[] = [];
-  for (const { bank } of running) {
+  for (const { bank } of runningBanks) {
     await delay(Math.max(0, (minutes - bank.minute) * minuteMs));
     outcomes.push(...(await investigateBank(browser, bank)));
   }
@@ -107,6 +108,6 @@ try {
 } finally {
   isDone = true;
   await browser.close();
-  await Promise.all(running.map(async ({ bank, work }) => work.then(() => bank.cluster.stop())));
+  await Promise.all(runningBanks.map(async ({ bank, work }) => work.then(() => bank.cluster.stop())));
   rmSync(directory, { recursive: true });
 }

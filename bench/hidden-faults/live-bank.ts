@@ -20,7 +20,7 @@ export interface LiveBankOptions {
   readonly directory: string;
   readonly hasFaults?: boolean;
   /** Minutes of history to backfill at startup. */
-  readonly pastMinutes?: number;
+  readonly backfillMinutes?: number;
 }
 
 export class LiveBank {
@@ -30,15 +30,15 @@ export class LiveBank {
   readonly #traces: Iterator<readonly WatchedSpan[], void>;
   /** Offset from scenario time to wall-clock time. */
   readonly #clockOffsetMs: number;
-  #next: readonly WatchedSpan[] | undefined;
+  #nextTrace: readonly WatchedSpan[] | undefined;
 
-  private constructor({ seed, hasFaults = true, pastMinutes = 0 }: LiveBankOptions, cluster: LocalCluster) {
+  private constructor({ seed, hasFaults = true, backfillMinutes = 0 }: LiveBankOptions, cluster: LocalCluster) {
     const round = new BankRound(seed, { hasFaults });
     this.name = `${seed}`;
     this.cluster = cluster;
     this.faults = hasFaults ? listHiddenFaults(round.truth) : [];
     this.#traces = round.traces(Infinity);
-    this.#clockOffsetMs = Date.now() - pastMinutes * minuteMs - roundStartMs;
+    this.#clockOffsetMs = Date.now() - backfillMinutes * minuteMs - roundStartMs;
   }
 
   static async start(options: LiveBankOptions): Promise<LiveBank> {
@@ -80,10 +80,10 @@ export class LiveBank {
   #takeBatch(cutoffMs: number): readonly (readonly WatchedSpan[])[] {
     const traces: (readonly WatchedSpan[])[] = [];
     while (traces.length < tracesPerExport) {
-      this.#next ??= this.#traces.next().value ?? undefined;
-      if (this.#next === undefined || (this.#next[0]?.startMs ?? 0) > cutoffMs) break;
-      traces.push(this.#next);
-      this.#next = undefined;
+      this.#nextTrace ??= this.#traces.next().value ?? undefined;
+      if (this.#nextTrace === undefined || (this.#nextTrace[0]?.startMs ?? 0) > cutoffMs) break;
+      traces.push(this.#nextTrace);
+      this.#nextTrace = undefined;
     }
     return traces;
   }

@@ -42,11 +42,11 @@ export class SimulatedUser {
   }
 
   /** Excludes the initial page load. */
-  get clicks(): number {
+  get clickCount(): number {
     return this.steps.length - 1;
   }
 
-  get seconds(): number {
+  get elapsedSeconds(): number {
     return (performance.now() - this.#startedMs) / 1_000;
   }
 
@@ -74,7 +74,7 @@ export class SimulatedUser {
     return true;
   }
 
-  async back(): Promise<void> {
+  async goBack(): Promise<void> {
     await this.page.goBack();
     await this.#finishStep('went back');
   }
@@ -91,9 +91,9 @@ export class SimulatedUser {
     ) {
       if (performance.now() > deadlineMs) break;
       await delay(pollIntervalMs);
-      const before = text;
+      const previousText = text;
       text = await this.page.locator('main').innerText();
-      if (text !== before) this.#lastActivityMs = performance.now();
+      if (text !== previousText) this.#lastActivityMs = performance.now();
     }
     const headline = await this.page.locator('main h1').first().innerText();
     this.steps.push({ action, headline: headline.replaceAll(/\s+/g, ' ').trim() });

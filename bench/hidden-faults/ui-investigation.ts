@@ -41,8 +41,8 @@ export class UiInvestigation {
     const clues = (await this.#user.readLines()).map(parseClue).filter((clue) => clue !== null);
     const causes = clues.filter(({ isCause }) => isCause);
     for (const { service, names } of causes) this.#recordCause([service, ...names]);
-    const failing = clues.filter(({ kind }) => kind === 'fails').map(({ service }) => service);
-    const explained = causes.filter(({ kind }) => kind === 'fails').map(({ service }) => service);
+    const failingServices = clues.filter(({ kind }) => kind === 'fails').map(({ service }) => service);
+    const explainedServices = causes.filter(({ kind }) => kind === 'fails').map(({ service }) => service);
     await this.#openServices();
     const rows = await this.#user.readRows();
     const highErrorServices = rows
@@ -50,8 +50,8 @@ export class UiInvestigation {
       .filter(({ errorPercent }) => errorPercent >= highErrorPercent)
       .toSorted((a, b) => b.errorPercent - a.errorPercent)
       .map(({ name }) => name);
-    for (const service of [...new Set([...failing, ...highErrorServices])].slice(0, maxServices))
-      if (!explained.includes(service)) await this.#investigateFailures(service);
+    for (const service of [...new Set([...failingServices, ...highErrorServices])].slice(0, maxServices))
+      if (!explainedServices.includes(service)) await this.#investigateFailures(service);
     if (causes.some(({ kind }) => kind === 'slow')) return;
     if (await this.#findSlowTenant()) return;
     for (const gateway of rows.map(([name = '']) => name).filter((name) => name.endsWith('gateway')))
@@ -59,8 +59,8 @@ export class UiInvestigation {
   }
 
   #recordCause(names: readonly string[]): void {
-    const { clicks, seconds } = this.#user;
-    this.causes.push({ names, clicks, seconds });
+    const { clickCount, elapsedSeconds } = this.#user;
+    this.causes.push({ names, clicks: clickCount, seconds: elapsedSeconds });
   }
 
   async #openServices(): Promise<void> {
@@ -115,7 +115,7 @@ export class UiInvestigation {
       await this.#user.click(page.getByRole('link', { name: /^Show the traces of/ }));
       if ((await this.#user.readLines()).some((line) => line.startsWith('Slow traces more often have')))
         if (await this.#explainSlowTraces()) return true;
-      await this.#user.back();
+      await this.#user.goBack();
     }
     return false;
   }

@@ -13,34 +13,34 @@ const maxAttempts = 20;
 
 /** Accumulates the outcomes of all requests in one run. */
 class RunStats {
-  readonly lookups: number[] = [];
-  lookupsWrong = 0;
+  readonly lookupLatenciesMs: number[] = [];
+  wrongLookupCount = 0;
   skipped = 0;
-  readonly #ackLatencies: number[] = [];
+  readonly #ackLatenciesMs: number[] = [];
   readonly #recordedAcks: Ack[] | null;
   readonly #rejected: Record<string, number> = {};
   readonly #retries: Record<string, number> = {};
   readonly #errors: Record<string, number> = {};
-  readonly #cpuBefore = process.cpuUsage();
-  #spans = 0;
-  #bytes = 0;
-  #spansInTime = 0;
-  #bytesInTime = 0;
+  readonly #startCpuUsage = process.cpuUsage();
+  #ackedSpans = 0;
+  #ackedBytes = 0;
+  #spansBeforeDeadline = 0;
+  #bytesBeforeDeadline = 0;
 
   constructor({ recordAcks = false }: { readonly recordAcks?: boolean | undefined } = {}) {
     this.#recordedAcks = recordAcks ? [] : null;
   }
 
-  /** Records an ack for a request scheduled at `sinceMs`. Acks after `endMs` do not count toward throughput. */
-  recordAck(sinceMs: number, endMs: number, spans: number, bytes: number): void {
+  /** Records an ack for a request scheduled at `startMs`. Acks after `endMs` do not count toward throughput. */
+  recordAck(startMs: number, endMs: number, spans: number, bytes: number): void {
     const nowMs = performance.now();
-    this.#ackLatencies.push(nowMs - sinceMs);
-    this.#recordedAcks?.push({ dueMs: performance.timeOrigin + sinceMs, atMs: performance.timeOrigin + nowMs });
-    this.#spans += spans;
-    this.#bytes += bytes;
+    this.#ackLatenciesMs.push(nowMs - startMs);
+    this.#recordedAcks?.push({ dueMs: performance.timeOrigin + startMs, atMs: performance.timeOrigin + nowMs });
+    this.#ackedSpans += spans;
+    this.#ackedBytes += bytes;
     if (nowMs > endMs) return;
-    this.#spansInTime += spans;
-    this.#bytesInTime += bytes;
+    this.#spansBeforeDeadline += spans;
+    this.#bytesBeforeDeadline += bytes;
   }
 
   recordRejection(status: string): void {
@@ -56,16 +56,16 @@ class RunStats {
   }
 
   toResult(seconds: number): LoadResult {
-    const { user, system } = process.cpuUsage(this.#cpuBefore);
+    const { user, system } = process.cpuUsage(this.#startCpuUsage);
     return {
-      spansPerSecond: this.#spansInTime / seconds,
-      bytesPerSecond: this.#bytesInTime / seconds,
-      spansAcked: this.#spans,
-      bytesAcked: this.#bytes,
-      ack: summarizeLatency(this.#ackLatencies),
+      spansPerSecond: this.#spansBeforeDeadline / seconds,
+      bytesPerSecond: this.#bytesBeforeDeadline / seconds,
+      spansAcked: this.#ackedSpans,
+      bytesAcked: this.#ackedBytes,
+      ack: summarizeLatency(this.#ackLatenciesMs),
       acks: this.#recordedAcks ?? [],
-      lookup: summarizeLatency(this.lookups),
-      lookupsWrong: this.lookupsWrong,
+      lookup: summarizeLatency(this.lookupLatenciesMs),
+      lookupsWrong: this.wrongLookupCount,
       refused: this.#rejected,
       retries: this.#retries,
       errors: this.#errors,
@@ -104,20 +104,20 @@ class LoadRunner {
     if (spec.ingest?.kind === 'closed') {
       for (let n = 0; n < spec.ingest.inFlight; n += 1) tasks.push(this.#sendUntil(endMs, n, spec, stats));
     } else if (spec.ingest !== undefined) {
-      const perSecond = spec.ingest.bytesPerSecond / this.sender.bytesPerRequest;
-      tasks.push(this.#sendAtRate(perSecond, startedMs, endMs, spec, stats));
+      const requestsPerSecond = spec.ingest.bytesPerSecond / this.sender.bytesPerRequest;
+      tasks.push(this.#sendAtRate(requestsPerSecond, startedMs, endMs, spec, stats));
     }
     for (let n = 0; n < (spec.lookupsInFlight ?? 0); n += 1) tasks.push(this.#lookUpUntil(endMs, n, spec, stats));
     await Promise.all(tasks);
     return stats.toResult(spec.seconds);
   }
 
-  async #sendUntil(endMs: number, worker: number, spec: LoadSpec, stats: RunStats): Promise<void> {
-    while (performance.now() < endMs) await this.#send(worker, performance.now(), endMs, spec, stats);
+  async #sendUntil(endMs: number, workerIndex: number, spec: LoadSpec, stats: RunStats): Promise<void> {
+    while (performance.now() < endMs) await this.#send(workerIndex, performance.now(), endMs, spec, stats);
   }
 
   async #sendAtRate(
-    perSecond: number,
+    requestsPerSecond: number,
     startedMs: number,
     endMs: number,
     spec: LoadSpec,
@@ -126,7 +126,7 @@ class LoadRunner {
     const isCoarse = spec.ingest?.kind === 'open' && spec.ingest.isCoarse === true;
     const inFlight = new Set<Promise<void>>();
     for (let n = 0; ; n += 1) {
-      const dueMs = startedMs + (n * 1_000) / perSecond;
+      const dueMs = startedMs + (n * 1_000) / requestsPerSecond;
       if (dueMs >= endMs) break;
       if (isCoarse) await delay(Math.max(0, dueMs - performance.now()));
       else await waitUntil(dueMs);
@@ -141,18 +141,18 @@ class LoadRunner {
   }
 
   /** Sends one request, retrying on another node after a 503, a 429 or a connection error. */
-  async #send(worker: number, sinceMs: number, endMs: number, spec: LoadSpec, stats: RunStats): Promise<void> {
+  async #send(workerIndex: number, startMs: number, endMs: number, spec: LoadSpec, stats: RunStats): Promise<void> {
     const { format = 'protobuf', noRetry = false } = spec;
     const index = this.#nextIndex;
     this.#nextIndex += 1;
     const message = this.sender.buildMessage(index, format);
     for (let attempt = 0; attempt < maxAttempts; attempt += 1) {
       try {
-        const response = await this.sender.send(message, format, this.#pickConnection(worker + attempt, spec));
+        const response = await this.sender.send(message, format, this.#pickConnection(workerIndex + attempt, spec));
         if (response.status === 200) {
           // An empty response has no partial_success field, which means that every span was stored.
           if (response.body.length > 2) stats.recordError(`partial success: ${response.body.toString('latin1')}`);
-          stats.recordAck(sinceMs, endMs, message.spans, message.otlpBytes);
+          stats.recordAck(startMs, endMs, message.spans, message.otlpBytes);
           if (format === 'protobuf') this.#ackedIndexes.push(index);
           return;
         }
@@ -174,20 +174,21 @@ class LoadRunner {
     stats.recordError(`an export was given up after ${maxAttempts} attempts`);
   }
 
-  async #lookUpUntil(endMs: number, reader: number, spec: LoadSpec, stats: RunStats): Promise<void> {
+  async #lookUpUntil(endMs: number, readerIndex: number, spec: LoadSpec, stats: RunStats): Promise<void> {
     const { lookupPauseMs = 0 } = spec;
-    for (let n = reader; performance.now() < endMs; n += 1) {
+    for (let n = readerIndex; performance.now() < endMs; n += 1) {
       const index = this.#ackedIndexes[Math.floor(Math.random() * this.#ackedIndexes.length)];
       if (index === undefined || this.#lookupSender === undefined) {
         await delay(10);
         continue;
       }
       const { traceId, spanId } = this.#workload.ids(index, Math.floor(Math.random() * this.#workload.spansPerBatch));
-      const sinceMs = performance.now();
+      const startMs = performance.now();
       try {
         const response = await this.#lookupSender.lookUp(traceId, this.#pickConnection(n, spec));
-        if (response.status === 200 && response.body.includes(spanId)) stats.lookups.push(performance.now() - sinceMs);
-        else if (response.status === 200 || response.status === 404) stats.lookupsWrong += 1;
+        if (response.status === 200 && response.body.includes(spanId))
+          stats.lookupLatenciesMs.push(performance.now() - startMs);
+        else if (response.status === 200 || response.status === 404) stats.wrongLookupCount += 1;
         else stats.recordError(`lookup answered ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`);
       } catch (error) {
         stats.recordError(`lookup: ${getErrorMessage(error)}`);
@@ -234,5 +235,5 @@ process.on('message', (message: GeneratorRequest) => {
     return;
   }
   if (runner === undefined) throw new Error('the load generator was told to run before it was set up');
-  void runner.run(message.spec).then((toResult) => reply({ kind: 'result', result: toResult }));
+  void runner.run(message.spec).then((result) => reply({ kind: 'result', result }));
 });

@@ -34,19 +34,19 @@ export class LoadGenerator {
   }
 
   async #request(message: GeneratorRequest): Promise<GeneratorResponse> {
-    const stopWaiting = new AbortController();
-    const exit = once(this.#process, 'exit', { signal: stopWaiting.signal }).then(() => {
+    const controller = new AbortController();
+    const exited = once(this.#process, 'exit', { signal: controller.signal }).then(() => {
       throw new Error('the load generator ended');
     });
-    const response = once(this.#process, 'message', { signal: stopWaiting.signal });
+    const response = once(this.#process, 'message', { signal: controller.signal });
     this.#process.send(message);
     try {
-      const [received] = (await Promise.race([response, exit])) as [GeneratorResponse];
+      const [received] = (await Promise.race([response, exited])) as [GeneratorResponse];
       return received;
     } finally {
-      exit.catch(() => undefined);
+      exited.catch(() => undefined);
       response.catch(() => undefined);
-      stopWaiting.abort();
+      controller.abort();
     }
   }
 }

@@ -60,7 +60,7 @@ export class QuorateSender implements Sender {
     this.#workload = workload;
     if (credentials !== null) setDefaultCACertificates([credentials.caCertificate]);
     this.#authorization = credentials === null ? {} : { authorization: `Bearer ${credentials.token}` };
-    this.#clients = nodes.map(({ http }) => new HttpClient(http));
+    this.#clients = nodes.map(({ http: client }) => new HttpClient(client));
     this.#grpcClients = nodes.map(({ grpc }) => Array.from({ length: grpcClientsPerNode }, () => new GrpcClient(grpc)));
   }
 
@@ -104,17 +104,17 @@ export class QuorateSender implements Sender {
       if (status === undefined) throw new Error(`gRPC status ${code}: ${errorMessage}`);
       return { status, body };
     }
-    const http = this.#clients[node] as HttpClient;
+    const client = this.#clients[node] as HttpClient;
     const { body } = message;
     const headers = { ...message.headers, ...this.#authorization };
-    return http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: exportTimeoutMs });
+    return client.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: exportTimeoutMs });
   }
 
   /** Reads the trace as protobuf, with the default consistency. */
   async lookUp(traceId: string, connection: number): Promise<{ status: number; body: Buffer }> {
-    const http = this.#clients[connection % this.#clients.length] as HttpClient;
+    const client = this.#clients[connection % this.#clients.length] as HttpClient;
     const headers = { accept: 'application/x-protobuf', ...this.#authorization };
-    return http.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs: lookupTimeoutMs });
+    return client.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs: lookupTimeoutMs });
   }
 
   close(): void {

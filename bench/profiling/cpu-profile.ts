@@ -36,8 +36,8 @@ export interface Frame {
 const idleNames = new Set(['(idle)', '(root)']);
 
 /** Functions with the same name and the same caller are merged into one frame. */
-export function buildCallTree(profile: CpuProfile, root: string): Frame {
-  const byId = new Map(profile.nodes.map((node) => [node.id, node]));
+export function buildCallTree(profile: CpuProfile, rootDirectory: string): Frame {
+  const nodesById = new Map(profile.nodes.map((node) => [node.id, node]));
   const selfUsById = new Map<number, number>();
   for (const [n, id] of profile.samples.entries())
     selfUsById.set(id, (selfUsById.get(id) ?? 0) + (profile.timeDeltas[n] ?? 0));
@@ -46,9 +46,9 @@ export function buildCallTree(profile: CpuProfile, root: string): Frame {
     target.selfUs += selfUs;
     let totalUs = selfUs;
     for (const id of node.children ?? []) {
-      const child = byId.get(id);
+      const child = nodesById.get(id);
       if (child === undefined) continue;
-      const name = formatFrameName(child, root);
+      const name = formatFrameName(child, rootDirectory);
       let frame = target.children.get(name);
       if (frame === undefined) target.children.set(name, (frame = createFrame(name)));
       totalUs += visit(child, frame);
@@ -64,22 +64,22 @@ export function buildCallTree(profile: CpuProfile, root: string): Frame {
 
 /** Returns each function's self time, summed over all callers, in descending order. */
 export function sumSelfTimes(tree: Frame): [name: string, selfUs: number][] {
-  const times = new Map<string, number>();
+  const selfUsByName = new Map<string, number>();
   const visit = (frame: Frame): void => {
-    if (frame.selfUs > 0) times.set(frame.name, (times.get(frame.name) ?? 0) + frame.selfUs);
+    if (frame.selfUs > 0) selfUsByName.set(frame.name, (selfUsByName.get(frame.name) ?? 0) + frame.selfUs);
     for (const child of frame.children.values()) visit(child);
   };
   visit(tree);
-  return [...times].toSorted((a, b) => b[1] - a[1]);
+  return [...selfUsByName].toSorted((a, b) => b[1] - a[1]);
 }
 
 const createFrame = (name: string): Frame => ({ name, selfUs: 0, totalUs: 0, children: new Map() });
 
-/** Returns `function file:line`, with the file relative to the absolute path `root`. */
-function formatFrameName({ callFrame: { functionName, url, lineNumber } }: ProfileNode, root: string): string {
+/** Returns `function file:line`, with the file relative to the absolute path `rootDirectory`. */
+function formatFrameName({ callFrame: { functionName, url, lineNumber } }: ProfileNode, rootDirectory: string): string {
   const name = functionName === '' ? '(anonymous)' : functionName;
   if (url === '') return name;
-  return `${name} ${url.replace(`file://${root}/`, '')}:${lineNumber + 1}`;
+  return `${name} ${url.replace(`file://${rootDirectory}/`, '')}:${lineNumber + 1}`;
 }
 
 /** Frames below this fraction of the total are too narrow to see, and are omitted. Their callers keep their width. */

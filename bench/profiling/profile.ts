@@ -46,7 +46,7 @@ if (values.help) {
 }
 
 const seconds = parsePositiveInteger(values, 'seconds');
-const top = parsePositiveInteger(values, 'top');
+const maxRows = parsePositiveInteger(values, 'top');
 const format =
   formats.find((name) => name === values.format) ?? exitWithUsageError(`--format takes ${formats.join(', ')}.`);
 const spec = { seconds, format, ...closedLoop(parsePositiveInteger(values, 'in-flight')) };
@@ -55,9 +55,9 @@ const warmUpSeconds = 4;
 const maxSymbolLength = 100;
 const root = resolve(import.meta.dirname, '../..');
 
-await Testbed.run({ parent: values.dir, nodes: 3 }, profile);
+await Testbed.run({ parent: values.dir, nodes: 3 }, profileLeader);
 
-async function profile(testbed: Testbed): Promise<void> {
+async function profileLeader(testbed: Testbed): Promise<void> {
   const quorate = await testbed.startQuorate(inspectorEnvironment);
   await quorate.setBatchSize(parsePositiveInteger(values, 'batch'));
   await quorate.runLoad({ ...spec, seconds: warmUpSeconds });
@@ -69,12 +69,12 @@ async function profile(testbed: Testbed): Promise<void> {
     await quorate.runLoad(spec);
   });
   logProgress('native functions of all its threads');
-  const before = readCpuUsByGroup(pid);
-  const [native, load] = await Promise.all([
+  const startCpuUsByGroup = readCpuUsByGroup(pid);
+  const [nativeSamples, load] = await Promise.all([
     captureNativeProfile(pid, Math.max(1, seconds - 1), join(testbed.directory, 'perf.data')),
     quorate.runLoad(spec),
   ]);
-  const after = readCpuUsByGroup(pid);
+  const endCpuUsByGroup = readCpuUsByGroup(pid);
 
   const tree = buildCallTree(cpuProfile, root);
   const title = `The leader's main thread, ${values['in-flight']} exports of ${values.batch} spans in flight as ${format}`;
@@ -84,41 +84,44 @@ async function profile(testbed: Testbed): Promise<void> {
   writeFileSync(path, renderFlameGraph(tree, `${title} (commit ${getCommit()})`));
 
   console.log(`${title}; CPU of the leader alone, us for each span acked\n`);
-  const groups = [...after].map(([name, us]): [string, number] => [name, us - (before.get(name) ?? 0)]);
+  const groups = [...endCpuUsByGroup].map(([name, us]): [string, number] => [
+    name,
+    us - (startCpuUsByGroup.get(name) ?? 0),
+  ]);
   const totalUs = groups.reduce((total, [, us]) => total + us, 0);
   const formatGroupRow = ([name, us]: [string, number]): string[] => [
     name,
     formatFigure(us / load.spansAcked),
     `${((100 * us) / totalUs).toFixed(1)} %`,
   ];
-  const busiest = groups.filter(([, us]) => us > 0).toSorted((a, b) => b[1] - a[1]);
+  const activeGroups = groups.filter(([, us]) => us > 0).toSorted((a, b) => b[1] - a[1]);
   print(
     formatTable(
       ['threads', 'us/span', 'share'],
-      [...busiest, ['all', totalUs] as [string, number]].map(formatGroupRow),
+      [...activeGroups, ['all', totalUs] as [string, number]].map(formatGroupRow),
     ),
   );
   print(
     formatTable(
       ["main thread, V8's profile: function itself", 'share'],
       sumSelfTimes(tree)
-        .slice(0, top)
+        .slice(0, maxRows)
         .map(([name, us]) => [name, `${((100 * us) / tree.totalUs).toFixed(1)} %`]),
     ),
   );
-  for (const [group] of busiest) {
-    const samples = native.filter((sample) => sample.group === group);
+  for (const [group] of activeGroups) {
+    const samples = nativeSamples.filter((sample) => sample.group === group);
     const groupTotal = samples.reduce((total, { percent }) => total + percent, 0);
     if (groupTotal === 0) continue;
     const rows = samples
-      .slice(0, top)
+      .slice(0, maxRows)
       .map(({ symbol, percent }) => [
         symbol.slice(0, maxSymbolLength),
         `${((100 * percent) / groupTotal).toFixed(1)} %`,
       ]);
     print(formatTable([`${group}, native functions (perf)`, 'share'], rows));
   }
-  if (native.length === 0)
+  if (nativeSamples.length === 0)
     console.log('native functions: none, perf is missing or may not look (apt-get install linux-perf)\n');
   console.log(`flame graph: ${path}`);
 }

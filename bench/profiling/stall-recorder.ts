@@ -72,14 +72,14 @@ function watchEventLoop(nowMs: () => number, record: (event: StallEvent) => unkn
   // The first two fields are this thread's run time and run-queue wait time, in nanoseconds.
   const readWaitedMs = (): number => Number(readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')[1]) / 1e6;
   let lastMs = nowMs();
-  let waitedBefore = readWaitedMs();
+  let lastWaitedMs = readWaitedMs();
   setInterval(() => {
     const atMs = nowMs();
-    const waitedNow = readWaitedMs();
+    const totalWaitedMs = readWaitedMs();
     if (atMs - lastMs > 2 * tickIntervalMs)
-      record({ cause: 'loop', atMs: lastMs, forMs: atMs - lastMs, waitedMs: waitedNow - waitedBefore });
+      record({ cause: 'loop', atMs: lastMs, forMs: atMs - lastMs, waitedMs: totalWaitedMs - lastWaitedMs });
     lastMs = atMs;
-    waitedBefore = waitedNow;
+    lastWaitedMs = totalWaitedMs;
   }, tickIntervalMs).unref();
 }
 

@@ -36,8 +36,8 @@ if (values.help) {
 }
 
 const seconds = parsePositiveInteger(values, 'seconds');
-const lateMs = parsePositiveInteger(values, 'late-ms');
-const top = parsePositiveInteger(values, 'top');
+const slowThresholdMs = parsePositiveInteger(values, 'late-ms');
+const maxRows = parsePositiveInteger(values, 'top');
 const warmUpSeconds = 5;
 /** Slow acks belong to one episode if their exports were scheduled at most this far apart. */
 const maxEpisodeGapMs = 60;
@@ -73,15 +73,15 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
   const nodes = quorate.servers.map(({ id }) => ({ id, events: readEvents(join(directory, `${id}.jsonl`)) }));
 
   const episodes = groupIntoEpisodes(acks).toSorted((a, b) => b.longestMs - a.longestMs);
-  const lateAcks = episodes.reduce((sum, episode) => sum + episode.acks, 0);
+  const slowAckCount = episodes.reduce((sum, episode) => sum + episode.acks, 0);
   const startMs = Math.min(...acks.map(({ dueMs }) => dueMs));
   console.log(
     `${ack.count} acks: p50 ${formatFigure(ack.p50)} ms, p99 ${formatFigure(ack.p99)}, highest ${formatFigure(ack.max)}; ` +
-      `${lateAcks} took longer than ${lateMs} ms, in ${episodes.length} episodes; ${leader} leads; errors ${JSON.stringify(errors)}\n`,
+      `${slowAckCount} took longer than ${slowThresholdMs} ms, in ${episodes.length} episodes; ${leader} leads; errors ${JSON.stringify(errors)}\n`,
   );
   const header = ['at ms', 'late acks', 'longest, ms', ...nodes.map(({ id }) => `${id}: longest of each, ms`)];
   const rows = episodes
-    .slice(0, top)
+    .slice(0, maxRows)
     .map((episode) => [
       formatFigure(episode.startMs - startMs),
       String(episode.acks),
@@ -90,14 +90,14 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
     ]);
   console.log(`${formatTable(header, rows).join('\n')}\n`);
   const causeRows = Object.entries(stallCauses).map(([cause, description]) => {
-    const affectedNodes = episodes.map(
+    const affectedNodeCounts = episodes.map(
       (episode) =>
         nodes.filter(({ events }) => findOverlappingEvents(episode, events).some((event) => event.cause === cause))
           .length,
     );
     return [
       description,
-      ...[1, 2, 3].map((count) => String(affectedNodes.filter((affected) => affected === count).length)),
+      ...[1, 2, 3].map((count) => String(affectedNodeCounts.filter((affected) => affected === count).length)),
     ];
   });
   console.log(formatTable(['episodes in which a node did so', 'one node', 'two', 'all three'], causeRows).join('\n'));
@@ -114,7 +114,7 @@ function groupIntoEpisodes(acks: readonly Ack[]): Episode[] {
   const episodes: Episode[] = [];
   for (const { dueMs, atMs } of acks.toSorted((a, b) => a.dueMs - b.dueMs)) {
     const latencyMs = atMs - dueMs;
-    if (latencyMs <= lateMs) continue;
+    if (latencyMs <= slowThresholdMs) continue;
     let episode = episodes.at(-1);
     if (episode === undefined || dueMs - episode.lastDueMs > maxEpisodeGapMs) {
       episode = { startMs: dueMs, endMs: atMs, lastDueMs: dueMs, acks: 0, longestMs: 0 };

@@ -10,7 +10,7 @@ import { logProgress } from '../harness/command-line.ts';
 import { readCpuUs } from '../harness/measure.ts';
 import { percentile } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
-import { runSearch, limit, timeoutMs } from './search-client.ts';
+import { runSearch, searchLimit, requestTimeoutMs } from './search-client.ts';
 
 const pageReloads = 20;
 const pageTargetMs = 1_000;
@@ -48,35 +48,36 @@ export async function measureGrafana({ http, process: server }: LocalNode, store
     return { ms: performance.now() - startedMs, cpuMs: (readCpuUs(server?.pid ?? 0) - startCpuUs) / 1_000, result };
   };
   try {
-    const end = Math.ceil(storedMs / 1_000);
+    const endSeconds = Math.ceil(storedMs / 1_000);
     const pageLoads: Timing[] = [];
-    for (let page = 0; page <= pageReloads; page += 1) pageLoads.push(await measure(() => openDrilldown(client, end)));
+    for (let page = 0; page <= pageReloads; page += 1)
+      pageLoads.push(await measure(() => openDrilldown(client, endSeconds)));
     logProgress('opened Traces Drilldown');
     const filterResults = await measureFilters(client, measure);
     logProgress('searched with TraceQL');
-    const [firstPage = { ms: Number.NaN, cpuMs: Number.NaN }, ...others] = pageLoads;
-    return { firstPage, pages: others, ...filterResults };
+    const [firstPage = { ms: Number.NaN, cpuMs: Number.NaN }, ...reloads] = pageLoads;
+    return { firstPage, pages: reloads, ...filterResults };
   } finally {
     client.close();
   }
 }
 
-/** Requests all metrics of the first page concurrently, for the hour before `end` (Unix seconds). */
-async function openDrilldown(client: HttpClient, end: number): Promise<void> {
-  const roots = 'nestedSetParent<0 && true';
+/** Requests all metrics of the first page concurrently, for the hour before `endSeconds` (Unix time). */
+async function openDrilldown(client: HttpClient, endSeconds: number): Promise<void> {
+  const rootFilter = 'nestedSetParent<0 && true';
   const metrics = [
-    { q: '{} | rate()', start: end - 60 },
-    { q: `{${roots}} | rate() with(sample=true)`, step: '56s' },
-    { q: `{${roots} && status=error} | rate() with(sample=true)`, step: '56s' },
-    { q: `{${roots}} | histogram_over_time(duration) with(sample=true)`, step: '150s' },
-    { q: `{${roots}} | rate() with(sample=true)`, step: '30s' },
-    { q: `{${roots} && resource.service.name != nil} | rate() by(resource.service.name)`, step: '56s' },
+    { q: '{} | rate()', start: endSeconds - 60 },
+    { q: `{${rootFilter}} | rate() with(sample=true)`, step: '56s' },
+    { q: `{${rootFilter} && status=error} | rate() with(sample=true)`, step: '56s' },
+    { q: `{${rootFilter}} | histogram_over_time(duration) with(sample=true)`, step: '150s' },
+    { q: `{${rootFilter}} | rate() with(sample=true)`, step: '30s' },
+    { q: `{${rootFilter} && resource.service.name != nil} | rate() by(resource.service.name)`, step: '56s' },
   ];
   await Promise.all(
-    metrics.map(async ({ q, start = end - 3_600, step = '' }) => {
-      const params = new URLSearchParams({ q, step, start: `${start}`, end: `${end}` });
+    metrics.map(async ({ q, start = endSeconds - 3_600, step = '' }) => {
+      const params = new URLSearchParams({ q, step, start: `${start}`, end: `${endSeconds}` });
       const path = `/tempo/api/metrics/query_range?${params.toString()}`;
-      const { status, headers, body } = await client.send({ path, timeoutMs });
+      const { status, headers, body } = await client.send({ path, timeoutMs: requestTimeoutMs });
       if (status !== 200 || headers['quorate-partial'] !== undefined)
         throw new Error(
           `${q} was answered with ${status}, ${String(headers['quorate-partial'])}: ${body.toString('utf8')}`,
@@ -92,9 +93,9 @@ async function measureFilters(
   measure: Measure,
 ): Promise<Omit<GrafanaResult, 'firstPage' | 'pages'>> {
   const random = new SeededRandom(seed);
-  const completed: GrafanaResult['filters'][number][] = [];
-  const wrong: string[] = [];
-  let [late, lateInBoth] = [0, 0];
+  const completedFilters: GrafanaResult['filters'][number][] = [];
+  const mismatches: string[] = [];
+  let [traceqlTimeouts, sharedTimeouts] = [0, 0];
   for (let index = 0; index < filterCount; index += 1) {
     const filter = randomFilter(random);
     const runNative = () => measure(() => runSearch(client, filter.native, searchTimeoutMs));
@@ -104,22 +105,25 @@ async function measureFilters(
     const inTraceql = await runTraceql();
     const inNative = nativeFirst ?? (await runNative());
     if (!inNative.result.isComplete) {
-      lateInBoth += 1;
+      sharedTimeouts += 1;
       continue;
     }
     const isDone = inTraceql.result !== null;
-    if (!isDone) late += 1;
-    else if (String(inTraceql.result) !== String(inNative.result.traces.toSorted())) wrong.push(filter.traceql);
+    if (!isDone) traceqlTimeouts += 1;
+    else if (String(inTraceql.result) !== String(inNative.result.traces.toSorted())) mismatches.push(filter.traceql);
     const toTiming = ({ ms, cpuMs }: Timing): Timing => ({ ms, cpuMs });
-    completed.push({ ...filter, inTraceql: toTiming(inTraceql), inNative: toTiming(inNative) });
+    completedFilters.push({ ...filter, inTraceql: toTiming(inTraceql), inNative: toTiming(inNative) });
   }
-  return { filters: completed, wrong, late, lateInBoth };
+  return { filters: completedFilters, wrong: mismatches, late: traceqlTimeouts, lateInBoth: sharedTimeouts };
 }
 
 /** Returns the sorted IDs of the newest matching traces, or null if the search timed out. */
 async function searchTraceql(client: HttpClient, query: string): Promise<readonly string[] | null> {
-  const params = new URLSearchParams({ q: query, limit: `${limit}` });
-  const { status, headers, body } = await client.send({ path: `/tempo/api/search?${params.toString()}`, timeoutMs });
+  const params = new URLSearchParams({ q: query, limit: `${searchLimit}` });
+  const { status, headers, body } = await client.send({
+    path: `/tempo/api/search?${params.toString()}`,
+    timeoutMs: requestTimeoutMs,
+  });
   if (headers['quorate-partial'] !== undefined || status === 503) return null;
   if (status !== 200) throw new Error(`${query} was answered with ${status}: ${body.toString('utf8')}`);
   const { traces } = JSON.parse(body.toString('utf8')) as { traces: readonly { readonly traceID: string }[] };
@@ -129,10 +133,10 @@ async function searchTraceql(client: HttpClient, query: string): Promise<readonl
 export function renderGrafana({
   firstPage,
   pages: reloads,
-  filters: completed,
-  wrong,
-  late,
-  lateInBoth,
+  filters: completedFilters,
+  wrong: mismatches,
+  late: traceqlTimeouts,
+  lateInBoth: sharedTimeouts,
 }: GrafanaResult): string[] {
   const formatPageRow = (label: string, pageLoads: readonly Timing[]): string[] => {
     const p95 = percentile(
@@ -150,8 +154,8 @@ export function renderGrafana({
       formatVerdict(p95 < pageTargetMs),
     ];
   };
-  const p95 = (pick: (sample: GrafanaResult['filters'][number]) => number): number =>
-    percentile(completed.map(pick), 0.95);
+  const computeP95 = (pick: (sample: GrafanaResult['filters'][number]) => number): number =>
+    percentile(completedFilters.map(pick), 0.95);
   const formatRatioRow = (label: string, traceql: number, native: number): string[] => [
     label,
     formatFigure(traceql),
@@ -171,25 +175,25 @@ export function renderGrafana({
       ],
     ),
     '',
-    `${completed.length} random filters, in TraceQL and in the query language of Quorate:`,
+    `${completedFilters.length} random filters, in TraceQL and in the query language of Quorate:`,
     ...formatTable(
       ['95th percentile', 'TraceQL', 'Quorate', 'ratio', 'bar', ''],
       [
         formatRatioRow(
           'CPU ms',
-          p95((sample) => sample.inTraceql.cpuMs),
-          p95((sample) => sample.inNative.cpuMs),
+          computeP95((sample) => sample.inTraceql.cpuMs),
+          computeP95((sample) => sample.inNative.cpuMs),
         ),
         formatRatioRow(
           'ms',
-          p95((sample) => sample.inTraceql.ms),
-          p95((sample) => sample.inNative.ms),
+          computeP95((sample) => sample.inTraceql.ms),
+          computeP95((sample) => sample.inNative.ms),
         ),
       ],
     ),
-    wrong.length === 0
+    mismatches.length === 0
       ? 'Both found the same traces.'
-      : `WRONG: ${wrong.length} found other traces, for example ${wrong[0]}`,
-    `${late} took more than ${searchTimeoutMs / 1_000} s in TraceQL only. ${lateInBoth} others took so long in both, and do not count.`,
+      : `WRONG: ${mismatches.length} found other traces, for example ${mismatches[0]}`,
+    `${traceqlTimeouts} took more than ${searchTimeoutMs / 1_000} s in TraceQL only. ${sharedTimeouts} others took so long in both, and do not count.`,
   ];
 }

@@ -2,14 +2,13 @@
 import type { HttpClient } from '../../test/support/http.ts';
 
 /** Number of traces requested per search. */
-export const limit = 20;
-export const timeoutMs = 60_000;
+export const searchLimit = 20;
+export const requestTimeoutMs = 60_000;
 
 export interface SearchOutcome {
   readonly ms: number;
-  /** Trace IDs. */
   readonly traces: readonly string[];
-  readonly pages: number;
+  readonly pageCount: number;
   /** False if the search was abandoned before it finished. */
   readonly isComplete: boolean;
 }
@@ -23,22 +22,22 @@ interface Page {
 /** Follows truncated pages until the result is complete, or until `maxMs` has elapsed. */
 export async function runSearch(client: HttpClient, query: string, maxMs = Infinity): Promise<SearchOutcome> {
   const startedMs = performance.now();
-  const traces: string[] = [];
-  let pages = 0;
-  for (let after = ''; ;) {
-    const params = new URLSearchParams({ q: query, limit: `${limit - traces.length}` });
-    const page = await fetchTracesApi<Page>(client, `?${params.toString()}${after}`);
-    traces.push(...page.traces.map(({ traceId }) => traceId));
-    pages += 1;
-    const ms = performance.now() - startedMs;
+  const traceIds: string[] = [];
+  let pageCount = 0;
+  for (let cursorParameter = ''; ;) {
+    const params = new URLSearchParams({ q: query, limit: `${searchLimit - traceIds.length}` });
+    const page = await fetchTracesApi<Page>(client, `?${params.toString()}${cursorParameter}`);
+    traceIds.push(...page.traces.map(({ traceId }) => traceId));
+    pageCount += 1;
+    const elapsedMs = performance.now() - startedMs;
     const isComplete = !page.truncated || page.next === null;
-    if (isComplete || ms >= maxMs) return { ms, traces, pages, isComplete };
-    after = `&after=${page.next}`;
+    if (isComplete || elapsedMs >= maxMs) return { ms: elapsedMs, traces: traceIds, pageCount, isComplete };
+    cursorParameter = `&after=${page.next}`;
   }
 }
 
 export async function fetchTracesApi<Body>(client: HttpClient, path: string): Promise<Body> {
-  const { status, body } = await client.send({ path: `/api/v1/traces${path}`, timeoutMs });
+  const { status, body } = await client.send({ path: `/api/v1/traces${path}`, timeoutMs: requestTimeoutMs });
   const text = body.toString('utf8');
   if (status !== 200) throw new Error(`${path} was answered with ${status}: ${text}`);
   return JSON.parse(text) as Body;

@@ -41,9 +41,9 @@ import { formatRoundStats } from '../harness/table.ts';
 const targetSpans = 3e9;
 const spansPerSecond = 5_000;
 const searchTimeoutMs = 2_000;
-const runs = 5;
+const runCount = 5;
 /** The only filter shard that is copied. */
-const shard = 0;
+const copiedShard = 0;
 const copyStoreName = 'bench-windows';
 const recordsPerBatch = 64;
 
@@ -77,37 +77,37 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
   const index = await platform.disk.openKeyValue('index');
   const source = await readWindows(index);
   await index.close();
-  const copies = Math.ceil(targetSpans / spans);
-  logProgress(`copying ${source.length} windows of the index ${copies} times`);
+  const copyCount = Math.ceil(targetSpans / spans);
+  logProgress(`copying ${source.length} windows of the index ${copyCount} times`);
   await platform.disk.destroyKeyValue(copyStoreName);
   const store = await platform.disk.openKeyValue(copyStoreName);
   const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
   try {
-    const copied = await copyWindows(store, { source, copies, platform, spans });
+    const copied = await copyWindows(store, { source, copyCount, platform, spans });
     const hours: number[] = [];
     const cpuMs: number[] = [];
     const blocksOpened: number[] = [];
     for (const condition of createUnmatchedConditions()) {
-      let opened = 0;
+      let openedBlockCount = 0;
       const searchedLog: PinnedLog = {
         name: '',
         windows: copied.windows,
         afterIndex: asIndex(0),
         lastIndex: copied.last,
         read: (logIndex) => {
-          opened += 1;
+          openedBlockCount += 1;
           return log.read(copied.toSourceIndex(logIndex));
         },
         lookup: async () => [],
       };
-      const before = process.cpuUsage();
+      const startCpuUsage = process.cpuUsage();
       hours.push(await measureHoursSearched(condition, searchedLog, platform));
-      const { user, system } = process.cpuUsage(before);
+      const { user, system } = process.cpuUsage(startCpuUsage);
       cpuMs.push((user + system) / 1_000);
-      blocksOpened.push(opened);
+      blocksOpened.push(openedBlockCount);
     }
     return {
-      spans: copies * spans,
+      spans: copyCount * spans,
       windows: copied.windows.length,
       hours: summarizeRounds(hours),
       cpuMs: summarizeRounds(cpuMs),
@@ -132,19 +132,19 @@ export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: Reac
  */
 function createUnmatchedConditions(): SpanCondition[] {
   const conditions: SpanCondition[] = [];
-  for (let value = 0; conditions.length < runs; value += 1) {
+  for (let value = 0; conditions.length < runCount; value += 1) {
     const test = { kind: 'equals', text: `none${value}`, isString: true } as const;
     const condition: SpanCondition = { kind: 'attribute', key: 'order.id', test };
-    if (compilePruner(condition).filterShards.join() === `${shard}`) conditions.push(condition);
+    if (compilePruner(condition).filterShards.join() === `${copiedShard}`) conditions.push(condition);
   }
   return conditions;
 }
 
 /** Returns the hours of history that the search covered before its deadline. */
-async function measureHoursSearched(spans: SpanCondition, log: PinnedLog, platform: Platform): Promise<number> {
+async function measureHoursSearched(condition: SpanCondition, log: PinnedLog, platform: Platform): Promise<number> {
   const nowNs = BigInt(platform.clock.nowMs()) * nsPerMs;
   const results = search(
-    { traces: { kind: 'some', spans }, time: { fromNs: 0n, toNs: nowNs }, limit: 20, after: null },
+    { traces: { kind: 'some', spans: condition }, time: { fromNs: 0n, toNs: nowNs }, limit: 20, after: null },
     createReadView({
       ...platform,
       visibility: Visibility.all,
@@ -163,16 +163,21 @@ async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
   const last = key === undefined ? null : parseFlushKey(key);
   if (key === undefined || flush === undefined || last === null) throw new Error('the index of the store is not whole');
   const windows: SourceWindow[] = [];
-  for (let number = decodeFlushRecord(key, flush).firstWindow; number <= last; number += 1) {
-    const keys = [windowKey(number), timesKey(number), summaryKey(number), filterKey(number, shard)];
+  for (let windowNumber = decodeFlushRecord(key, flush).firstWindow; windowNumber <= last; windowNumber += 1) {
+    const keys = [
+      windowKey(windowNumber),
+      timesKey(windowNumber),
+      summaryKey(windowNumber),
+      filterKey(windowNumber, copiedShard),
+    ];
     const [window, ...sealedRecords] = await index.getMany(keys);
     // The last window may contain no blocks, only the entry that a new leader appends.
     if (sealedRecords.some((record) => record === undefined || record.length <= checksumBytes)) continue;
     const [times, summary, filterShard] = sealedRecords.map((bytes, position) =>
-      verifyRecord(keys[position + 1] as Uint8Array, bytes as Uint8Array, `window ${number}`),
+      verifyRecord(keys[position + 1] as Uint8Array, bytes as Uint8Array, `window ${windowNumber}`),
     );
     windows.push({
-      stored: StoredWindow.decode(number, window as Uint8Array),
+      stored: StoredWindow.decode(windowNumber, window as Uint8Array),
       times: decodeTimes(times as Uint8Array),
       summary: summary as Uint8Array,
       filterShard: filterShard as Uint8Array,
@@ -183,7 +188,7 @@ async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
 
 interface CopyOptions {
   readonly source: readonly SourceWindow[];
-  readonly copies: number;
+  readonly copyCount: number;
   readonly platform: Platform;
   /** Number of spans in the source windows. */
   readonly spans: number;
@@ -197,29 +202,29 @@ interface CopiedWindows {
 
 async function copyWindows(
   store: KeyValueStore,
-  { source, copies, platform, spans }: CopyOptions,
+  { source, copyCount, platform, spans }: CopyOptions,
 ): Promise<CopiedWindows> {
   const first = source[0]?.stored.first ?? 1;
-  const entries = (source.at(-1)?.stored.last ?? 0) - first + 1;
-  const count = copies * source.length;
+  const entryCount = (source.at(-1)?.stored.last ?? 0) - first + 1;
+  const windowCount = copyCount * source.length;
   const windowMs = ((spans / source.length) * 1_000) / spansPerSecond;
   const nowMs = platform.clock.nowMs();
   const reader = new SummaryReader({ codec: platform.codec, get: (keys) => store.getMany(keys) });
   const windows: SearchableWindow[] = [];
-  for (let number = 0; number < count; number += 1) {
-    const original = source[number % source.length] as SourceWindow;
-    const indexOffset = Math.floor(number / source.length) * entries;
-    const timeOffsetMs = Math.round(nowMs - (count - 1 - number) * windowMs) - original.times.near.max;
+  for (let windowNumber = 0; windowNumber < windowCount; windowNumber += 1) {
+    const original = source[windowNumber % source.length] as SourceWindow;
+    const indexOffset = Math.floor(windowNumber / source.length) * entryCount;
+    const timeOffsetMs = Math.round(nowMs - (windowCount - 1 - windowNumber) * windowMs) - original.times.near.max;
     const shift = (range: TimeRange): TimeRange => ({ min: range.min + timeOffsetMs, max: range.max + timeOffsetMs });
-    const shifted = new WeakSet<WindowSummary>();
+    const shiftedSummaries = new WeakSet<WindowSummary>();
     windows.push({
       first: asIndex(original.stored.first + indexOffset),
       last: asIndex(original.stored.last + indexOffset),
       stats: original.stored.stats,
       times: { near: shift(original.times.near), far: shift(original.times.far) },
       summary: async (limiter) => {
-        const summary = await reader.summary({ number }, limiter);
-        if (!shifted.has(summary))
+        const summary = await reader.summary({ number: windowNumber }, limiter);
+        if (!shiftedSummaries.has(summary))
           for (const [position, block] of summary.blocks.entries())
             summary.blocks[position] = {
               ...block,
@@ -227,10 +232,10 @@ async function copyWindows(
               near: shift(block.near),
               far: shift(block.far),
             };
-        shifted.add(summary);
+        shiftedSummaries.add(summary);
         return summary;
       },
-      filterShard: (shardNumber, limiter) => reader.filterShard({ number }, shardNumber, limiter),
+      filterShard: (shardNumber, limiter) => reader.filterShard({ number: windowNumber }, shardNumber, limiter),
       // Searches do not use rollups.
       rollups: async () => null,
       resentSpans: [],
@@ -238,15 +243,15 @@ async function copyWindows(
       hasAllRollups: false,
     });
     const records = [
-      [summaryKey(number), original.summary],
-      [filterKey(number, shard), original.filterShard],
+      [summaryKey(windowNumber), original.summary],
+      [filterKey(windowNumber, copiedShard), original.filterShard],
     ] as const;
     const puts = records.map(([key, bytes]) => ({ type: 'put', key, value: addRecordChecksum(key, bytes) }) as const);
-    await store.batch(puts, { sync: number % recordsPerBatch === 0 });
+    await store.batch(puts, { sync: windowNumber % recordsPerBatch === 0 });
   }
   return {
     windows,
-    last: asIndex(first - 1 + copies * entries),
-    toSourceIndex: (index) => asIndex(first + ((index - first) % entries)),
+    last: asIndex(first - 1 + copyCount * entryCount),
+    toSourceIndex: (index) => asIndex(first + ((index - first) % entryCount)),
   };
 }

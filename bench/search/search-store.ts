@@ -51,27 +51,27 @@ export async function fillSearchStore(directory: string, spans: number): Promise
 
 async function fill(url: string, targetSpans: number): Promise<SearchStore> {
   logProgress(`making ${targetSpans.toLocaleString('en')} spans`);
-  const batches = Math.ceil(targetSpans / repetitions / spansPerBlock);
-  const blocks = batches * repetitions;
+  const batchCount = Math.ceil(targetSpans / repetitions / spansPerBlock);
+  const blockCount = batchCount * repetitions;
   // Make the newest span start now, so that no timestamp is in the future.
-  const startMs = Date.now() - (1_000 * blocks * spansPerBlock) / spansPerSecond;
-  const workload = new OtlpWorkload({ seed, batches, spansPerBatch: spansPerBlock, startMs });
+  const startMs = Date.now() - (1_000 * blockCount * spansPerBlock) / spansPerSecond;
+  const workload = new OtlpWorkload({ seed, batches: batchCount, spansPerBatch: spansPerBlock, startMs });
   const client = new HttpClient(url);
   let otlpBytes = 0;
   try {
     let body = workload.body(0);
-    for (let block = 1; block <= blocks; block += 1) {
+    for (let block = 1; block <= blockCount; block += 1) {
       // Send one export at a time, so that each becomes its own block.
       const response = postExport(client, body, timeoutMs);
       otlpBytes += body.length;
       body = workload.body(block);
       const status = await response;
       if (status !== 200) throw new Error(`an export was answered with ${status}`);
-      if (block % batches === 0 && (block / batches) % 5 === 0)
+      if (block % batchCount === 0 && (block / batchCount) % 5 === 0)
         logProgress(`${(block * spansPerBlock).toLocaleString('en')} spans stored`);
     }
   } finally {
     client.close();
   }
-  return { spans: blocks * spansPerBlock, otlpBytes, storedMs: Date.now() };
+  return { spans: blockCount * spansPerBlock, otlpBytes, storedMs: Date.now() };
 }

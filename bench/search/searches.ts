@@ -10,7 +10,7 @@ import { readCpuUs } from '../harness/measure.ts';
 import { percentile } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { type GrafanaResult, measureGrafana, renderGrafana } from './grafana.ts';
-import { type SearchOutcome, runSearch, fetchTracesApi, limit } from './search-client.ts';
+import { type SearchOutcome, runSearch, fetchTracesApi, searchLimit } from './search-client.ts';
 import { measureReach, type ReachResult, renderReach } from './search-reach.ts';
 import { fillSearchStore, prepareSearchCluster, type SearchStore } from './search-store.ts';
 
@@ -25,11 +25,11 @@ export interface SearchRow {
   readonly ms: readonly number[];
   /** The node's mean CPU time per search. */
   readonly cpuMs: number;
-  /** Fewest traces found by any run. */
+  /** The lowest number of traces that any run found. */
   readonly traces: number;
   /** Minimum number of traces that a correct result contains. */
   readonly tracesMin: number;
-  /** Most pages needed by any run. */
+  /** The highest number of pages that any run needed. */
   readonly pages: number;
 }
 
@@ -43,14 +43,14 @@ export interface SearchesResult extends SearchStore {
 
 interface SearchCase {
   readonly what: string;
-  /** Defaults to 140. */
+  /** Target for the p95 latency. Defaults to `defaultTargetMs`. */
   readonly barMs?: number;
-  /** Defaults to 0. */
+  /** Minimum number of traces that a correct result contains. Defaults to 0. */
   readonly tracesMin?: number;
   readonly query: (run: number) => string;
 }
 
-const runs = 20;
+const runCount = 20;
 const defaultTargetMs = 140;
 const slowTargetMs = 500;
 
@@ -85,12 +85,12 @@ async function runSearches({
       await fetchRareValues(client, 'request.id'),
     );
     // Warm up, because the first search of each kind includes JIT compilation.
-    for (const { query } of searches) await runSearch(client, query(runs));
+    for (const { query } of searches) await runSearch(client, query(runCount));
     const rows: SearchRow[] = [];
     for (const { what, query, ...expected } of searches) {
-      const cpuBefore = readCpuUs(server?.pid ?? 0);
+      const startCpuUs = readCpuUs(server?.pid ?? 0);
       const outcomes: SearchOutcome[] = [];
-      for (let run = 0; run < runs; run += 1) outcomes.push(await runSearch(client, query(run)));
+      for (let run = 0; run < runCount; run += 1) outcomes.push(await runSearch(client, query(run)));
       rows.push({
         what,
         query: query(0),
@@ -98,9 +98,9 @@ async function runSearches({
         tracesMin: 0,
         ...expected,
         ms: outcomes.map(({ ms }) => ms),
-        cpuMs: (readCpuUs(server?.pid ?? 0) - cpuBefore) / 1_000 / runs,
+        cpuMs: (readCpuUs(server?.pid ?? 0) - startCpuUs) / 1_000 / runCount,
         traces: Math.min(...outcomes.map(({ traces }) => traces.length)),
-        pages: Math.max(...outcomes.map(({ pages }) => pages)),
+        pages: Math.max(...outcomes.map(({ pageCount }) => pageCount)),
       });
       logProgress(`searched for ${query(0)}`);
     }
@@ -115,25 +115,25 @@ function createSearchCases(orderIds: readonly string[], requestIds: readonly str
   const operation = 'service:frontend operation:"GET /home/{id}"';
   const pick = (values: readonly string[], run: number): string => values[run % values.length] ?? '';
   return [
-    { what: 'service, newest 20', tracesMin: limit, query: () => 'service:payment' },
+    { what: 'service, newest 20', tracesMin: searchLimit, query: () => 'service:payment' },
     { what: 'service + operation + at least 100 ms', query: () => `${operation} >=100ms` },
     { what: 'the same, at least 1 s (none)', query: () => `${operation} >=1s` },
     { what: 'the same, at least 100 s (none)', query: () => `${operation} >=100s` },
-    { what: 'errors of a service', tracesMin: limit, query: () => 'service:payment error' },
-    { what: 'http.status = 500', tracesMin: limit, query: () => 'http.status=500' },
+    { what: 'errors of a service', tracesMin: searchLimit, query: () => 'service:payment error' },
+    { what: 'http.status = 500', tracesMin: searchLimit, query: () => 'http.status=500' },
     { what: 'service + operation + http.status = 404', query: () => `${operation} http.status=404` },
     { what: 'user.id (1 in 10,000 HTTP requests and rarer)', query: (run) => `user.id=u${1_000 * (run + 1)}` },
     {
       what: 'order.id (20 traces, all wanted)',
       barMs: slowTargetMs,
-      tracesMin: limit,
+      tracesMin: searchLimit,
       query: (run) => `order.id="${pick(orderIds, run)}"`,
     },
-    { what: 'request.id (the same)', tracesMin: limit, query: (run) => `request.id="${pick(requestIds, run)}"` },
+    { what: 'request.id (the same)', tracesMin: searchLimit, query: (run) => `request.id="${pick(requestIds, run)}"` },
     {
       what: 'a request.id without its name',
       barMs: 4_000,
-      tracesMin: limit,
+      tracesMin: searchLimit,
       query: (run) => `*="${pick(requestIds, run)}"`,
     },
     { what: 'order.id that does not exist', query: (run) => `order.id=none${run}` },
@@ -174,7 +174,7 @@ export function renderSearches({ spans, rows, loadAverage, reach, grafana }: Sea
   });
   const header = ['search', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', 'traces', 'pages', '', ''];
   return [
-    `Searches over HTTP in ${(spans / 1e6).toFixed(1)} M spans on one node, ${runs} runs each, load average ${loadAverage.toFixed(1)}:`,
+    `Searches over HTTP in ${(spans / 1e6).toFixed(1)} M spans on one node, ${runCount} runs each, load average ${loadAverage.toFixed(1)}:`,
     ...formatTable(header, lines, header.length - 1),
     ...renderReach(reach),
     ...renderGrafana(grafana),

@@ -47,31 +47,39 @@ const startMs = Date.UTC(2026, 11, 17);
 const lookupCount = 20;
 
 export async function measureArchive(directory: string, spans: number): Promise<ArchiveResult> {
-  const archive = join(directory, 'archive');
-  const worker = createWritingProcess({ location: archive, directory: join(directory, 'scratch') });
+  const archiveDirectory = join(directory, 'archive');
+  const worker = createWritingProcess({ location: archiveDirectory, directory: join(directory, 'scratch') });
   const workload = new OtlpWorkload({ seed: 4_711, batches, spansPerBatch: spansPerBlock, startMs });
-  const blocks = Math.ceil(spans / spansPerBlock);
+  const blockCount = Math.ceil(spans / spansPerBlock);
   const blocksPerFile = Math.ceil(spansPerFile / spansPerBlock);
   const files: ArchivedFile[] = [];
   const traceIds: Buffer[] = [];
-  let [cpu, memory] = [0, 0];
+  let [cpuUs, peakMemoryMiB] = [0, 0];
   try {
-    for (let from = 0; from < blocks; from += blocksPerFile) {
-      const end = Math.min(blocks, from + blocksPerFile);
-      const range = { first: asIndex(from + 1), last: asIndex(end) };
-      const task = { cluster: 'bench', isNew: from === 0, epoch: '00000000', keep: [], cleanTo: asIndex(0), ...range };
-      const entries = async function* (): AsyncGenerator<readonly Entry[], void, undefined> {
-        for (let block = from; block < end; block += 1) {
+    for (let firstBlock = 0; firstBlock < blockCount; firstBlock += blocksPerFile) {
+      const end = Math.min(blockCount, firstBlock + blocksPerFile);
+      const range = { first: asIndex(firstBlock + 1), last: asIndex(end) };
+      const task = {
+        cluster: 'bench',
+        isNew: firstBlock === 0,
+        epoch: '00000000',
+        keep: [],
+        cleanTo: asIndex(0),
+        ...range,
+      };
+      const generateEntries = async function* (): AsyncGenerator<readonly Entry[], void, undefined> {
+        for (let block = firstBlock; block < end; block += 1) {
           const body = workload.body(block);
-          if (from === 0 && traceIds.length < lookupCount) traceIds.push(body.subarray(...findFirstTraceId(body)));
+          if (firstBlock === 0 && traceIds.length < lookupCount)
+            traceIds.push(body.subarray(...findFirstTraceId(body)));
           yield [createBlockEntry(block, body)];
-          memory = Math.max(memory, ...listChildPids(process.pid).map(readMemoryMiB));
+          peakMemoryMiB = Math.max(peakMemoryMiB, ...listChildPids(process.pid).map(readMemoryMiB));
         }
       };
-      files.push(...(await worker.write({ ...task, blocks: entries, adjacentBlocks: async function* () {} })));
+      files.push(...(await worker.write({ ...task, blocks: generateEntries, adjacentBlocks: async function* () {} })));
       logProgress(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
     }
-    cpu = listChildPids(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);
+    cpuUs = listChildPids(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);
   } finally {
     await worker.close();
   }
@@ -83,10 +91,10 @@ export async function measureArchive(directory: string, spans: number): Promise<
     otlpBytesPerSpan: workload.averageBytes / spansPerBlock,
     bytesPerSpan: sum('bytes') / sum('spans'),
     filterBytesPerSpan: sum('filterBytes') / sum('spans'),
-    cpuUsPerSpan: cpu / sum('spans'),
-    memoryMiB: memory,
-    lookupMs: summarizeLatency(await measureLookups(archive, files[0] as ArchivedFile, traceIds)),
-    queries: await measureQueries(archive, traceIds[0]?.toString('hex') ?? ''),
+    cpuUsPerSpan: cpuUs / sum('spans'),
+    memoryMiB: peakMemoryMiB,
+    lookupMs: summarizeLatency(await measureLookups(archiveDirectory, files[0] as ArchivedFile, traceIds)),
+    queries: await measureQueries(archiveDirectory, traceIds[0]?.toString('hex') ?? ''),
   };
 }
 
@@ -116,11 +124,11 @@ const listChildPids = (pid: number): number[] =>
   );
 
 async function measureLookups(
-  archive: string,
+  archiveDirectory: string,
   { name, bytes }: ArchivedFile,
   traceIds: readonly Buffer[],
 ): Promise<number[]> {
-  const objectStore = openObjectStore(archive);
+  const objectStore = openObjectStore(archiveDirectory);
   const file = {
     byteLength: bytes,
     slice: async (start: number, end = bytes): Promise<ArrayBuffer> =>
@@ -136,17 +144,17 @@ async function measureLookups(
   return latenciesMs;
 }
 
-async function measureQueries(archive: string, traceId: string): Promise<ArchiveResult['queries']> {
-  const from = `FROM read_parquet('${archive}/spans/**/*.parquet')`;
-  const minute = `Timestamp BETWEEN '2026-12-17 00:00:10+00' AND '2026-12-17 00:01:10+00'`;
-  const newest = 'GROUP BY 1 ORDER BY max(Timestamp) DESC LIMIT 20';
+async function measureQueries(archiveDirectory: string, traceId: string): Promise<ArchiveResult['queries']> {
+  const fromClause = `FROM read_parquet('${archiveDirectory}/spans/**/*.parquet')`;
+  const minuteCondition = `Timestamp BETWEEN '2026-12-17 00:00:10+00' AND '2026-12-17 00:01:10+00'`;
+  const newestClause = 'GROUP BY 1 ORDER BY max(Timestamp) DESC LIMIT 20';
   const queries = {
-    'a trace by its id': `SELECT * ${from} WHERE TraceId = '${traceId}'`,
-    'the newest 20 traces of a service in a minute': `SELECT TraceId ${from} WHERE ServiceName = 'payment' AND ${minute} ${newest}`,
-    'the newest 20 failed traces of a service': `SELECT TraceId ${from} WHERE ServiceName = 'payment' AND StatusCode = 'Error' ${newest}`,
-    'the newest 20 traces with an attribute value': `SELECT TraceId ${from} WHERE SpanAttributes['user.id'] = 'u0' ${newest}`,
+    'a trace by its id': `SELECT * ${fromClause} WHERE TraceId = '${traceId}'`,
+    'the newest 20 traces of a service in a minute': `SELECT TraceId ${fromClause} WHERE ServiceName = 'payment' AND ${minuteCondition} ${newestClause}`,
+    'the newest 20 failed traces of a service': `SELECT TraceId ${fromClause} WHERE ServiceName = 'payment' AND StatusCode = 'Error' ${newestClause}`,
+    'the newest 20 traces with an attribute value': `SELECT TraceId ${fromClause} WHERE SpanAttributes['user.id'] = 'u0' ${newestClause}`,
   };
-  const measured = [];
+  const timings = [];
   for (const [label, sql] of Object.entries(queries)) {
     const startedMs = performance.now();
     try {
@@ -155,9 +163,9 @@ async function measureQueries(archive: string, traceId: string): Promise<Archive
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
       throw error;
     }
-    measured.push({ what: label, ms: performance.now() - startedMs });
+    timings.push({ what: label, ms: performance.now() - startedMs });
   }
-  return measured;
+  return timings;
 }
 
 export function renderArchive({ lookupMs, queries, ...result }: ArchiveResult): string[] {

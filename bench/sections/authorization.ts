@@ -14,16 +14,19 @@ import { writeOidcFiles } from '../../test/support/oidc-files.ts';
 import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
 
-/** Microseconds per request, one value per round. */
+/**
+ * Microseconds per request, one value per round: for a static token (`token`), a cached signed token (`signed`), and a
+ * signed token seen for the first time (`first`).
+ */
 export interface AuthorizationResult {
   readonly token: readonly number[];
   readonly signed: readonly number[];
   readonly first: readonly number[];
 }
 
-const requests = 200_000;
+const requestCount = 200_000;
 /** Number of requests with a signed token that is not cached (not seen in the last minute). */
-const uncachedRequests = 2_000;
+const uncachedRequestCount = 2_000;
 
 export async function measureAuthorization(rounds: number): Promise<AuthorizationResult> {
   const provider = await IdentityProvider.start();
@@ -54,21 +57,21 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
   };
   // Round 0 is a warm-up for the JIT compiler.
   for (let round = 0; round <= rounds; round += 1) {
-    const token = await measureMeanUs(requests, () => authorizer.authorize(staticRequest, 'write'));
-    const cached = await measureMeanUs(requests, () => authorizer.authorize(signedRequest, 'write'));
-    const first = await measureMeanUs(uncachedRequests, authorizeUncached);
+    const staticUs = await measureMeanUs(requestCount, () => authorizer.authorize(staticRequest, 'write'));
+    const cachedUs = await measureMeanUs(requestCount, () => authorizer.authorize(signedRequest, 'write'));
+    const uncachedUs = await measureMeanUs(uncachedRequestCount, authorizeUncached);
     if (round === 0) continue;
-    result.token.push(token);
-    result.signed.push(cached);
-    result.first.push(first);
+    result.token.push(staticUs);
+    result.signed.push(cachedUs);
+    result.first.push(uncachedUs);
   }
   await provider.stop();
   rmSync(files.directory, { recursive: true });
   return result;
 }
 
-export function renderAuthorization({ token, signed, first }: AuthorizationResult): string[] {
-  const row = (name: string, us: readonly number[]): string[] => [
+export function renderAuthorization({ token, signed, first: uncachedUs }: AuthorizationResult): string[] {
+  const formatRow = (name: string, us: readonly number[]): string[] => [
     name,
     formatFigure(summarizeRounds(us).median),
     formatFigure(summarizeRatios(us, token).median),
@@ -77,7 +80,11 @@ export function renderAuthorization({ token, signed, first }: AuthorizationResul
     'the door alone, us a request:',
     ...formatTable(
       ['', 'us', 'ratio'],
-      [row('a token of Quorate', token), row('a signed token', signed), row('a signed token, first seen', first)],
+      [
+        formatRow('a token of Quorate', token),
+        formatRow('a signed token', signed),
+        formatRow('a signed token, first seen', uncachedUs),
+      ],
     ),
   ];
 }

@@ -1,6 +1,6 @@
 /**
- * Measures how much a continuous full-scan search slows down exports and lookups (rule F4). Each round runs the same
- * load with and without the search. The search goes to the leader, which is the busiest node.
+ * Measures how much a continuous full-scan search slows down exports and lookups (rule F4 in docs/protocol.md). Each
+ * round runs the same load with and without the search. The search goes to the leader, which is the busiest node.
  */
 import { HttpClient } from '../../test/support/http.ts';
 import { logProgress } from '../harness/command-line.ts';
@@ -22,7 +22,7 @@ export interface BadSearchResult {
 const query = 'user.id>5';
 const maxSlowdown = 1.5;
 const timeoutMs = 30_000;
-/** The store is filled for this many phase durations before the measurement. */
+/** Before the measurement, the store is filled at peak load for the duration of this many phases. */
 const fillPhases = 2;
 
 export async function measureBadSearch(
@@ -36,7 +36,7 @@ export async function measureBadSearch(
   const measure = (name: string, round: number): Promise<Phase> => runPhase({ name, round }, quorate, spec);
   const baseline: Phase[] = [];
   const withSearch: Phase[] = [];
-  let pages = 0;
+  let totalPageCount = 0;
   for (let round = 1; round <= rounds; round += 1) {
     baseline.push(await measure('half of the peak, with lookups', round));
     const { leader } = await quorate.getLeader();
@@ -45,30 +45,34 @@ export async function measureBadSearch(
       searchContinuously(quorate.cluster.node(leader).http, () => isDone),
       measure(`the same, and a search for ${query}`, round).finally(() => (isDone = true)),
     ]);
-    pages += pageCount;
+    totalPageCount += pageCount;
     withSearch.push(phase);
   }
-  return { without: baseline, beside: withSearch, pages };
+  return { without: baseline, beside: withSearch, pages: totalPageCount };
 }
 
 /** Repeatedly searches back to the oldest span until `isDone` returns true. Returns the number of pages. */
 async function searchContinuously(url: string, isDone: () => boolean): Promise<number> {
   const client = new HttpClient(url);
-  let pages = 0;
+  let pageCount = 0;
   try {
-    for (let after = ''; !isDone(); pages += 1) {
-      const path = `/api/v1/traces?${new URLSearchParams({ q: query, ...(after === '' ? {} : { after }) }).toString()}`;
+    for (let cursor = ''; !isDone(); pageCount += 1) {
+      const path = `/api/v1/traces?${new URLSearchParams({ q: query, ...(cursor === '' ? {} : { after: cursor }) }).toString()}`;
       const { status, body } = await client.send({ path, timeoutMs });
       if (status !== 200) throw new Error(`a search was answered with ${status}: ${body.toString('utf8')}`);
-      after = (JSON.parse(body.toString('utf8')) as { next: string | null }).next ?? '';
+      cursor = (JSON.parse(body.toString('utf8')) as { next: string | null }).next ?? '';
     }
-    return pages;
+    return pageCount;
   } finally {
     client.close();
   }
 }
 
-export function renderBadSearch({ without: baseline, beside: withSearch, pages }: BadSearchResult): string[] {
+export function renderBadSearch({
+  without: baseline,
+  beside: withSearch,
+  pages: pageCount,
+}: BadSearchResult): string[] {
   const metrics: readonly (readonly [string, (phase: Phase) => number])[] = [
     ['export p50', ({ load }) => load.ack.p50],
     ['export p99', ({ load }) => load.ack.p99],
@@ -85,7 +89,7 @@ export function renderBadSearch({ without: baseline, beside: withSearch, pages }
   });
   const elections = [...baseline, ...withSearch].reduce((sum, phase) => sum + phase.elections, 0);
   return [
-    `Beside a search that never ends (${query}, ${pages} pages, ${elections} elections), ms; the p99 may rise to ${maxSlowdown} times:`,
+    `Beside a search that never ends (${query}, ${pageCount} pages, ${elections} elections), ms; the p99 may rise to ${maxSlowdown} times:`,
     ...formatTable(['', 'without', 'with', 'ratio', ''], rows),
   ];
 }

@@ -24,7 +24,9 @@ interface Comparison {
 }
 
 export interface BesideArchiveResult {
+  /** The two clusters receive the full load alternately. */
   readonly byTurns: Comparison;
+  /** The two clusters receive half the load each, concurrently. */
   readonly together: Comparison;
   /** Number of spans archived during the measured phases. */
   readonly archived: number;
@@ -45,43 +47,43 @@ export async function measureBesideArchive(
   { rounds, seconds }: RunOptions,
 ): Promise<BesideArchiveResult> {
   logProgress('starting a cluster with an archive, and one without');
-  const flags = { QUORATE_ARCHIVE: join(testbed.directory, 'files'), QUORATE_ARCHIVE_EVERY: archiveInterval };
-  const plain = await testbed.startQuorate({}, { name: 'plain' });
-  const archiving = await testbed.startQuorate(flags, { name: 'archiving' });
-  for (const system of [plain, archiving]) {
+  const environment = { QUORATE_ARCHIVE: join(testbed.directory, 'files'), QUORATE_ARCHIVE_EVERY: archiveInterval };
+  const baselineCluster = await testbed.startQuorate({}, { name: 'plain' });
+  const archivingCluster = await testbed.startQuorate(environment, { name: 'archiving' });
+  for (const system of [baselineCluster, archivingCluster]) {
     await system.setBatchSize(spansPerBatch);
     await system.runLoad({ seconds: warmUpSeconds, ...createLoad(fullBytesPerSecond) });
   }
-  const measure = (name: string, round: number, system: QuorateUnderTest, bytes: number): Promise<Phase> =>
-    runPhase({ name, round }, system, { seconds, ...createLoad(bytes) });
+  const measure = (name: string, round: number, system: QuorateUnderTest, bytesPerSecond: number): Promise<Phase> =>
+    runPhase({ name, round }, system, { seconds, ...createLoad(bytesPerSecond) });
   // Wait for the writer to catch up, or it would slow down the baseline cluster too.
   const waitForArchive = (): Promise<boolean> =>
     eventually(
       'the archive has all spans',
-      async () => (await fetchArchivedSpanCount(archiving)) >= archiving.acked.spans,
+      async () => (await fetchArchivedSpanCount(archivingCluster)) >= archivingCluster.acked.spans,
       {
         timeoutMs: 120_000,
       },
     );
   const alternating: Comparison = { without: [], beside: [] };
   const concurrent: Comparison = { without: [], beside: [] };
-  let archived = 0;
+  let archivedSpanCount = 0;
   for (let round = 1; round <= rounds; round += 1) {
     await waitForArchive();
-    alternating.without.push(await measure('without an archive', round, plain, fullBytesPerSecond));
-    const before = await fetchArchivedSpanCount(archiving);
-    alternating.beside.push(await measure('with an archive at work', round, archiving, fullBytesPerSecond));
+    alternating.without.push(await measure('without an archive', round, baselineCluster, fullBytesPerSecond));
+    const startArchivedCount = await fetchArchivedSpanCount(archivingCluster);
+    alternating.beside.push(await measure('with an archive at work', round, archivingCluster, fullBytesPerSecond));
     const [baseline, withArchive] = await Promise.all([
-      measure('half of the load without an archive', round, plain, fullBytesPerSecond / 2),
-      measure('and half of it with one', round, archiving, fullBytesPerSecond / 2),
+      measure('half of the load without an archive', round, baselineCluster, fullBytesPerSecond / 2),
+      measure('and half of it with one', round, archivingCluster, fullBytesPerSecond / 2),
     ]);
     concurrent.without.push(baseline);
     concurrent.beside.push(withArchive);
-    archived += (await fetchArchivedSpanCount(archiving)) - before;
+    archivedSpanCount += (await fetchArchivedSpanCount(archivingCluster)) - startArchivedCount;
   }
   await waitForArchive();
-  await Promise.all([plain.cluster.stop(), archiving.cluster.stop()]);
-  return { byTurns: alternating, together: concurrent, archived };
+  await Promise.all([baselineCluster.cluster.stop(), archivingCluster.cluster.stop()]);
+  return { byTurns: alternating, together: concurrent, archived: archivedSpanCount };
 }
 
 async function fetchArchivedSpanCount({ cluster }: QuorateUnderTest): Promise<number> {
@@ -92,7 +94,7 @@ async function fetchArchivedSpanCount({ cluster }: QuorateUnderTest): Promise<nu
 export function renderBesideArchive({
   byTurns: alternating,
   together: concurrent,
-  archived,
+  archived: archivedSpanCount,
 }: BesideArchiveResult): string[] {
   const allPhases = [alternating, concurrent].flatMap(({ without: baseline, beside: withArchive }) => [
     ...baseline,
@@ -105,7 +107,7 @@ export function renderBesideArchive({
     `Beside an archive at work, with a file every ${archiveInterval}, ms:`,
     ...renderComparison('by turns', alternating),
     ...renderComparison('at the same time', concurrent),
-    `${archived.toLocaleString('en')} of ${ackedSpans.toLocaleString('en')} spans were archived meanwhile. ` +
+    `${archivedSpanCount.toLocaleString('en')} of ${ackedSpans.toLocaleString('en')} spans were archived meanwhile. ` +
       `${sum(({ elections }) => elections)} elections, ${sum(({ load }) => load.lookupsWrong)} wrong lookups.`,
   ];
 }

@@ -44,11 +44,11 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
   const clusters: LocalCluster[] = [];
   const generator = new LoadGenerator();
   let gateway: LocalGateway | undefined;
-  /** Routes exports to the first `count` cells and leaves the others idle. */
-  const activateCells = (count: number): void => {
+  /** Routes exports to the first `cellCount` cells and leaves the others idle. */
+  const activateCells = (cellCount: number): void => {
     const cells = clusters.map(({ nodes }, index) => ({
       name: `c${index + 1}`,
-      state: index < count ? 'write' : 'gone',
+      state: index < cellCount ? 'write' : 'gone',
       urls: nodes.map((node) => node.http),
     }));
     writeFileSync(file, JSON.stringify({ cells }));
@@ -66,27 +66,27 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
       spansPerBatch,
       seed: 14,
     });
-    const runLoad = (count: number, durationSeconds: number) =>
-      generator.run({ seconds: durationSeconds, ...openLoop(count * bytesPerSecond) });
+    const runLoad = (cellCount: number, durationSeconds: number) =>
+      generator.run({ seconds: durationSeconds, ...openLoop(cellCount * bytesPerSecond) });
     const results: Round[][] = Array.from({ length: maxCells }, () => []);
     for (let round = 1; round <= rounds; round += 1)
-      for (let count = 1; count <= maxCells; count += 1) {
-        logProgress(`round ${round} of ${rounds}: ${count} cells`);
-        activateCells(count);
+      for (let cellCount = 1; cellCount <= maxCells; cellCount += 1) {
+        logProgress(`round ${round} of ${rounds}: ${cellCount} cells`);
+        activateCells(cellCount);
         await delay(reloadWaitMs);
-        await runLoad(count, warmUpSeconds);
+        await runLoad(cellCount, warmUpSeconds);
         const readCellCpuUs = (): number[] =>
           clusters
-            .slice(0, count)
+            .slice(0, cellCount)
             .map(({ nodes }) => nodes.reduce((sum, { process: child }) => sum + readCpuUs(child?.pid ?? 0), 0));
-        const before = readCellCpuUs();
-        const { spansAcked } = await runLoad(count, seconds);
-        const usedUs = readCellCpuUs().map((us, index) => us - (before[index] ?? 0));
+        const startCpuUs = readCellCpuUs();
+        const { spansAcked } = await runLoad(cellCount, seconds);
+        const usedUs = readCellCpuUs().map((us, index) => us - (startCpuUs[index] ?? 0));
         const totalUs = usedUs.reduce((sum, us) => sum + us, 0);
-        results[count - 1]?.push({
+        results[cellCount - 1]?.push({
           spansPerSecond: spansAcked / seconds,
           cpuUsPerSpan: totalUs / spansAcked,
-          busiest: (Math.max(...usedUs) * count) / totalUs,
+          busiest: (Math.max(...usedUs) * cellCount) / totalUs,
         });
       }
     return { rounds: results, bytesPerSpan: generator.bytesPerSpan };
@@ -98,14 +98,14 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
 }
 
 export function renderCells({ rounds }: CellsResult): string[] {
-  const [single = []] = rounds;
+  const [singleCellRounds = []] = rounds;
   const rows = rounds.map((cellRounds, index) => {
     const formatMetric = (read: (round: Round) => number): string =>
       formatRoundStats(summarizeRounds(cellRounds.map(read)));
     // Compare each round with the same round of the single-cell run.
     const efficiency = cellRounds.map(
       ({ cpuUsPerSpan, busiest }, round) =>
-        (100 * (single[round]?.cpuUsPerSpan ?? Number.NaN)) / cpuUsPerSpan / busiest,
+        (100 * (singleCellRounds[round]?.cpuUsPerSpan ?? Number.NaN)) / cpuUsPerSpan / busiest,
     );
     return [
       String(index + 1),

@@ -27,6 +27,7 @@ export interface DeletionResult {
    * Seconds from the start of the command until the traces were found, hidden from reads, and purged from all disks.
    */
   readonly seconds: { readonly found: number; readonly hidden: number; readonly clean: number };
+  /** The requests that were sent during the deletion. */
   readonly meanwhile: readonly Probe[];
   readonly elections: number;
   readonly memoryMiB: number;
@@ -43,18 +44,18 @@ const userFilter = 'user.id=4711';
 const tracesPerExport = 1_000;
 const waitOptions = { timeoutMs: 3_600_000 };
 
-export async function measureDeletion(testbed: Testbed, traces: number): Promise<DeletionResult> {
+export async function measureDeletion(testbed: Testbed, traceCount: number): Promise<DeletionResult> {
   const quorate = await testbed.startQuorate({}, { name: 'deleting' });
   const clients = quorate.cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const [client] = clients as [QuorateClient];
-  logProgress(`storing ${traces.toLocaleString('en')} traces of one person, and as many of others`);
-  const { targeted, unrelated } = await storeTraces(client, traces);
+  logProgress(`storing ${traceCount.toLocaleString('en')} traces of one person, and as many of others`);
+  const { targeted: targetedIds, unrelated: unrelatedIds } = await storeTraces(client, traceCount);
   const { term } = await quorate.getLeader();
   let isDone = false;
   const probing = runProbes(quorate, client, () => isDone);
   logProgress('deleting them');
   const startedMs = Date.now();
-  const args = ['trace', 'delete', '--where', userFilter, '--confirm', `${traces}`, '--url', client.url];
+  const args = ['trace', 'delete', '--where', userFilter, '--confirm', `${traceCount}`, '--url', client.url];
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
   await promisify(execFile)(currentProgram, args, { env });
   const hiddenMs = Date.now();
@@ -69,7 +70,7 @@ export async function measureDeletion(testbed: Testbed, traces: number): Promise
   const purgedMs = Date.now();
   isDone = true;
   const probeResults = await probing;
-  for (const nodeClient of clients) await verifyDeletion(nodeClient, targeted, unrelated);
+  for (const nodeClient of clients) await verifyDeletion(nodeClient, targetedIds, unrelatedIds);
   const toElapsedSeconds = (ms: number): number => (ms - startedMs) / 1_000;
   const seconds = {
     found: toElapsedSeconds((await fetchDeletion()).atMs),
@@ -79,19 +80,19 @@ export async function measureDeletion(testbed: Testbed, traces: number): Promise
   const elections = (await quorate.getLeader()).term - term;
   for (const nodeClient of clients) nodeClient.close();
   await quorate.cluster.stop();
-  return { traces, seconds, elections, ...probeResults };
+  return { traces: traceCount, seconds, elections, ...probeResults };
 }
 
 /** Stores single-span traces. Returns the IDs of one targeted and one unrelated trace from each export. */
 async function storeTraces(
   client: QuorateClient,
-  traces: number,
+  traceCount: number,
 ): Promise<{ targeted: string[]; unrelated: string[] }> {
   const random = new SeededRandom(40);
-  const [targeted, unrelated]: [string[], string[]] = [[], []];
+  const [targetedIds, unrelatedIds]: [string[], string[]] = [[], []];
   const resource = messageField(1, [encodeAttribute(1, 'service.name', 'shop')]);
-  for (let sent = 0; sent < 2 * traces; sent += tracesPerExport) {
-    const ids = Array.from({ length: Math.min(tracesPerExport, 2 * traces - sent) }, () => random.bytes(16));
+  for (let sent = 0; sent < 2 * traceCount; sent += tracesPerExport) {
+    const ids = Array.from({ length: Math.min(tracesPerExport, 2 * traceCount - sent) }, () => random.bytes(16));
     const nowNs = BigInt(Date.now()) * nsPerMs;
     const spans = ids.map((id, index) =>
       messageField(2, [
@@ -102,10 +103,10 @@ async function storeTraces(
     );
     const body = messageField(1, [resource, messageField(2, spans)]);
     await eventually('an acknowledgement', async () => (await client.export(body)).outcome === 'ok');
-    targeted.push(ids[0]?.toString('hex') ?? '');
-    unrelated.push(ids[1]?.toString('hex') ?? '');
+    targetedIds.push(ids[0]?.toString('hex') ?? '');
+    unrelatedIds.push(ids[1]?.toString('hex') ?? '');
   }
-  return { targeted, unrelated };
+  return { targeted: targetedIds, unrelated: unrelatedIds };
 }
 
 async function runProbes(
@@ -116,24 +117,24 @@ async function runProbes(
   const random = new SeededRandom(41);
   const probeTrace = createSmallExport(random, { spans: 1 });
   await client.export(probeTrace.body);
-  let memory = 0;
+  let peakMemoryMiB = 0;
   const probe = async (label: string, pauseMs: number, attempt: () => Promise<boolean>): Promise<Probe> => {
     const latenciesMs: number[] = [];
-    let failed = 0;
+    let failureCount = 0;
     while (!isDone()) {
       const startedMs = performance.now();
-      if (!(await attempt().catch(() => false))) failed += 1;
+      if (!(await attempt().catch(() => false))) failureCount += 1;
       latenciesMs.push(performance.now() - startedMs);
-      memory = Math.max(memory, ...servers.map(({ pid }) => readMemoryMiB(pid)));
+      peakMemoryMiB = Math.max(peakMemoryMiB, ...servers.map(({ pid }) => readMemoryMiB(pid)));
       await sleep(pauseMs);
     }
-    return { what: label, ms: summarizeLatency(latenciesMs), failed };
+    return { what: label, ms: summarizeLatency(latenciesMs), failed: failureCount };
   };
   const queryServices = async (): Promise<boolean> => {
     const response = await fetch(`${client.url}/api/v1/services`);
     return (await response.text()).includes('"shop"');
   };
-  const meanwhile = await Promise.all([
+  const probes = await Promise.all([
     probe(
       'export',
       100,
@@ -142,29 +143,36 @@ async function runProbes(
     probe('lookup', 100, async () => (await client.spanIds(probeTrace.traceId)).length === 1),
     probe('statistics of all spans', 5_000, queryServices),
   ]);
-  return { meanwhile, memoryMiB: memory };
+  return { meanwhile: probes, memoryMiB: peakMemoryMiB };
 }
 
 async function verifyDeletion(
   client: QuorateClient,
-  targeted: readonly string[],
-  unrelated: readonly string[],
+  targetedIds: readonly string[],
+  unrelatedIds: readonly string[],
 ): Promise<void> {
   const { json } = await client.admin('POST', '/api/v1/deletions/found', { where: userFilter });
   if ((json as DeletionPreview).traces !== 0) throw new Error(`${client.id} still finds ${JSON.stringify(json)}`);
-  for (const id of targeted)
+  for (const id of targetedIds)
     if ((await client.spanIds(id)).length > 0) throw new Error(`${client.id} shows trace ${id}`);
-  for (const id of unrelated) if ((await client.spanIds(id)).length !== 1) throw new Error(`${client.id} lacks ${id}`);
+  for (const id of unrelatedIds)
+    if ((await client.spanIds(id)).length !== 1) throw new Error(`${client.id} lacks ${id}`);
 }
 
-export function renderDeletion({ traces, seconds, meanwhile, elections, ...result }: DeletionResult): string[] {
-  const rows = meanwhile.map(({ what: label, ms, failed }) => [
+export function renderDeletion({
+  traces: traceCount,
+  seconds,
+  meanwhile: probes,
+  elections,
+  ...result
+}: DeletionResult): string[] {
+  const rows = probes.map(({ what: label, ms, failed: failureCount }) => [
     label,
     ...[ms.p50, ms.p99, ms.max].map((value) => formatFigure(value)),
-    `${failed} of ${ms.count}`,
+    `${failureCount} of ${ms.count}`,
   ]);
   return [
-    `${traces.toLocaleString('en')} traces of one person, among as many of others: found after ${formatFigure(seconds.found)} s, ` +
+    `${traceCount.toLocaleString('en')} traces of one person, among as many of others: found after ${formatFigure(seconds.found)} s, ` +
       `hidden after ${formatFigure(seconds.hidden)} s, gone from all disks after ${formatFigure(seconds.clean)} s.`,
     `${elections} elections; a node took at most ${formatFigure(result.memoryMiB)} MiB. Meanwhile, ms:`,
     ...formatTable(['', 'p50', 'p99', 'max', 'failed'], rows),

@@ -83,8 +83,8 @@ export async function compareWithEtcd(
       let putBytes = etcdResult.bytesAcked;
       let peakBytesPerSecond = 0;
       for (const inFlight of peakConcurrencies) {
-        const ours = await measure(phaseNames.peak(inFlight), round, quorateActive, closedLoop(inFlight));
-        peakBytesPerSecond = Math.max(peakBytesPerSecond, ours.load.bytesPerSecond);
+        const quoratePhase = await measure(phaseNames.peak(inFlight), round, quorateActive, closedLoop(inFlight));
+        peakBytesPerSecond = Math.max(peakBytesPerSecond, quoratePhase.load.bytesPerSecond);
         ({ load: etcdResult } = await measure(
           phaseNames.peak(inFlight),
           round,
@@ -136,7 +136,7 @@ export async function compareWithEtcd(
   }
 }
 
-// One trace of 100,000 realistic spans is stored, and then read repeatedly under load (rule D4).
+// One trace of 100,000 realistic spans is stored, and then read repeatedly under load (rule D4 in docs/protocol.md).
 
 const largeTraceSpans = 100_000;
 const spansPerExport = 500;
@@ -146,10 +146,15 @@ const traceId = '7261636520666f722074686520626e68';
 
 /** Sends the trace a few exports at a time, so that it is spread over many blocks. Returns the acknowledged totals. */
 async function storeLargeTrace(url: string): Promise<{ spans: number; otlpBytes: number }> {
-  const exports = largeTraceSpans / spansPerExport;
-  const workload = new OtlpWorkload({ seed: 7, batches: exports, spansPerBatch: spansPerExport, startMs: Date.now() });
+  const exportCount = largeTraceSpans / spansPerExport;
+  const workload = new OtlpWorkload({
+    seed: 7,
+    batches: exportCount,
+    spansPerBatch: spansPerExport,
+    startMs: Date.now(),
+  });
   const client = new HttpClient(url);
-  const remaining = Array.from({ length: exports }, (_, n) => n).values();
+  const remaining = Array.from({ length: exportCount }, (_, n) => n).values();
   let otlpBytes = 0;
   const send = async (): Promise<void> => {
     for (const index of remaining) {
@@ -207,26 +212,26 @@ export interface DiskProbeResult {
   readonly bytesPerSecond: number;
 }
 
-/** Appends to a temporary file in `directory`, `appends` times for each size. */
-function probeDisk(directory: string, appends: number): DiskProbeResult[] {
+/** Appends to a temporary file in `directory`, `appendCount` times for each size. */
+function probeDisk(directory: string, appendCount: number): DiskProbeResult[] {
   return probeSizes.map((bytes) => {
     const path = join(directory, 'sync-probe');
     const file = openSync(path, 'a');
     const block = Buffer.alloc(bytes, 7);
     const samples: number[] = [];
     try {
-      for (let n = 0; n < appends; n += 1) {
-        const before = performance.now();
+      for (let n = 0; n < appendCount; n += 1) {
+        const startedMs = performance.now();
         writeSync(file, block);
         fdatasyncSync(file);
-        samples.push(performance.now() - before);
+        samples.push(performance.now() - startedMs);
       }
     } finally {
       closeSync(file);
       unlinkSync(path);
     }
     const { p50, p99 } = summarizeLatency(samples);
-    const total = samples.reduce((sum, ms) => sum + ms, 0);
-    return { bytes, p50Ms: p50, p99Ms: p99, bytesPerSecond: (bytes * appends * 1_000) / total };
+    const totalMs = samples.reduce((sum, ms) => sum + ms, 0);
+    return { bytes, p50Ms: p50, p99Ms: p99, bytesPerSecond: (bytes * appendCount * 1_000) / totalMs };
   });
 }

@@ -25,13 +25,13 @@ export async function measureEvents(quorate: QuorateUnderTest, { rounds, seconds
     runPhase({ name, round }, quorate, { seconds, ...peakLoad });
   for (let round = 1; round <= rounds; round += 1) {
     baseline.push(await measure('nobody listens to events', round));
-    const stop = new AbortController();
+    const controller = new AbortController();
     const subscriptions = Array.from({ length: subscriberCount }, async (_, index) => {
       const { nodes } = quorate.cluster;
-      receivedBytes += await subscribe(nodes[index % nodes.length]?.http ?? '', stop.signal);
+      receivedBytes += await subscribe(nodes[index % nodes.length]?.http ?? '', controller.signal);
     });
     withSubscribers.push(await measure(`${subscriberCount} listeners to events`, round));
-    stop.abort();
+    controller.abort();
     await Promise.all(subscriptions);
   }
   return { without: baseline, beside: withSubscribers, heardBytes: receivedBytes };
@@ -54,13 +54,13 @@ export function renderEvents({
   beside: withSubscribers,
   heardBytes: receivedBytes,
 }: EventsResult): string[] {
-  const cost = ({ cpuUsPerSpan }: Phase): number => cpuUsPerSpan;
-  const { median } = summarizeRatios(withSubscribers.map(cost), baseline.map(cost));
+  const getCpuUsPerSpan = ({ cpuUsPerSpan }: Phase): number => cpuUsPerSpan;
+  const { median } = summarizeRatios(withSubscribers.map(getCpuUsPerSpan), baseline.map(getCpuUsPerSpan));
   return [
     `CPU us a span at peak, beside ${subscriberCount} listeners to events, which got ${formatFigure(receivedBytes / 1e6)} MB:`,
     ...formatTable(
       ['nobody listens', `${subscriberCount} listeners`, `ratio (bar ${maxCpuRatio})`, ''],
-      [[...formatComparison(baseline, withSubscribers, cost), formatVerdict(median <= maxCpuRatio)]],
+      [[...formatComparison(baseline, withSubscribers, getCpuUsPerSpan), formatVerdict(median <= maxCpuRatio)]],
     ),
   ];
 }

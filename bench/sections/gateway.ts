@@ -17,7 +17,10 @@ import { LoadGenerator } from '../load/generator.ts';
 import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 import { postExport } from '../load/sender.ts';
 
-/** Medians over all pairs, in milliseconds. */
+/**
+ * Medians over all pairs, in milliseconds: latency directly to a node, latency through the gateway, and their
+ * difference.
+ */
 interface Round {
   readonly direct: number;
   readonly through: number;
@@ -54,25 +57,25 @@ export async function measureGateway(
     });
     const peak = await generator.run({ seconds, ...peakLoad });
     const { bytesPerSecond: peakBytesPerSecond } = peak;
-    const measured: Round[] = [];
+    const results: Round[] = [];
     const pid = gateway.process?.pid ?? 0;
     for (let round = 1; round <= rounds; round += 1) {
       logProgress(`round ${round} of ${rounds}: ${formatFigure(peakBytesPerSecond / 2e6)} MB/s through the gateway`);
-      const before = readCpuUs(pid);
+      const startCpuUs = readCpuUs(pid);
       const controller = new AbortController();
       const [{ spansAcked }, pairs] = await Promise.all([
         generator.run({ seconds, ...openLoop(peakBytesPerSecond / 2) }).finally(() => controller.abort()),
         measurePairs(clients, new SeededRandom(round), controller.signal),
       ]);
       const median = (read: (pair: Pair) => number): number => percentile(pairs.map(read), 0.5);
-      measured.push({
+      results.push({
         direct: median(({ direct }) => direct),
         through: median(({ through }) => through),
         added: median(({ direct, through }) => through - direct),
-        cpuUsPerSpan: (readCpuUs(pid) - before) / (spansAcked + pairs.length * probeSpans),
+        cpuUsPerSpan: (readCpuUs(pid) - startCpuUs) / (spansAcked + pairs.length * probeSpans),
       });
     }
-    return { peakBytesPerSecond, rounds: measured };
+    return { peakBytesPerSecond, rounds: results };
   } finally {
     generator.stop();
     for (const client of [...clients.direct, clients.through]) client.close();
@@ -80,14 +83,17 @@ export async function measureGateway(
   }
 }
 
-/** Latencies in milliseconds. */
+/** The latencies of one export sent directly to a node and one sent through the gateway, in milliseconds. */
 interface Pair {
   readonly direct: number;
   readonly through: number;
 }
 
 async function measurePairs(
-  { direct, through }: { readonly direct: readonly HttpClient[]; readonly through: HttpClient },
+  {
+    direct: nodeClients,
+    through: gatewayClient,
+  }: { readonly direct: readonly HttpClient[]; readonly through: HttpClient },
   random: SeededRandom,
   signal: AbortSignal,
 ): Promise<Pair[]> {
@@ -99,12 +105,12 @@ async function measurePairs(
     return status === 200 ? performance.now() - startedMs : Number.NaN;
   };
   while (!signal.aborted) {
-    const node = random.pick(direct);
+    const node = random.pick(nodeClients);
     // Alternate which export of the pair goes first.
     const isDirectFirst = pairs.length % 2 === 0;
-    const first = await timeExport(isDirectFirst ? node : through);
-    const second = await timeExport(isDirectFirst ? through : node);
-    pairs.push(isDirectFirst ? { direct: first, through: second } : { direct: second, through: first });
+    const firstMs = await timeExport(isDirectFirst ? node : gatewayClient);
+    const secondMs = await timeExport(isDirectFirst ? gatewayClient : node);
+    pairs.push(isDirectFirst ? { direct: firstMs, through: secondMs } : { direct: secondMs, through: firstMs });
     await delay(random.between(0, 2 * pairIntervalMs));
   }
   return pairs.filter((pair) => Number.isFinite(pair.direct + pair.through));

@@ -18,7 +18,7 @@ export interface LeaderKillResult {
 
 export async function killLeaders(
   cluster: LocalCluster,
-  kills: number,
+  killCount: number,
   onRound: (killed: string, round: Failover) => void,
 ): Promise<LeaderKillResult> {
   const random = new SeededRandom(Date.now() % 2 ** 31);
@@ -36,7 +36,7 @@ export async function killLeaders(
   );
   const rounds: Failover[] = [];
   try {
-    while (rounds.length < kills) {
+    while (rounds.length < killCount) {
       const { id, term } = await waitForLeader(clients);
       // Wait a random time, so that the kill can land anywhere between two heartbeats.
       await delay(300 + random.below(300));
@@ -124,20 +124,20 @@ async function measureOneFailover(
   let noticedMs = Number.NaN;
   let electedMs = Number.NaN;
   let electedTerm = term;
-  const watch = async (client: QuorateClient): Promise<void> => {
+  const watchElection = async (client: QuorateClient): Promise<void> => {
     while (Number.isNaN(electedMs) && getElapsedMs() < timeoutMs) {
-      const view = await client.cluster();
-      if (view !== undefined && Number.isNaN(noticedMs) && (view.term > term || view.leader === undefined))
+      const status = await client.cluster();
+      if (status !== undefined && Number.isNaN(noticedMs) && (status.term > term || status.leader === undefined))
         noticedMs = getElapsedMs();
-      if (view !== undefined && view.role === 'leader' && view.term > term && Number.isNaN(electedMs)) {
+      if (status !== undefined && status.role === 'leader' && status.term > term && Number.isNaN(electedMs)) {
         electedMs = getElapsedMs();
-        electedTerm = view.term;
+        electedTerm = status.term;
       }
       await delay(pollIntervalMs);
     }
   };
 
-  await Promise.all([killed, ...survivors.flatMap((client) => [probe(client), watch(client)])]);
+  await Promise.all([killed, ...survivors.flatMap((client) => [probe(client), watchElection(client)])]);
   return { firstAckMs, firstExportMs, noticedMs, electedMs, terms: electedTerm - term };
 }
 

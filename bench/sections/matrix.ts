@@ -6,7 +6,7 @@ import { type Phase, runPhase } from '../harness/phases.ts';
 import { closedLoop, type LoadShape, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 const manyConnections = 256;
-const readers = { lookupsInFlight: 3, lookupPauseMs: 50 } as const;
+const lookupLoad = { lookupsInFlight: 3, lookupPauseMs: 50 } as const;
 
 interface MatrixCase {
   readonly name: string;
@@ -28,39 +28,39 @@ function createNodeSelections([leader = 0, ...followers]: readonly number[]): No
   ];
 }
 
-function createCases(leaderFirst: readonly number[]): MatrixCase[] {
-  const lookups = { ...readers, lookupPauseMs: 0 };
+function createCases(orderedNodeIndexes: readonly number[]): MatrixCase[] {
+  const continuousLookupLoad = { ...lookupLoad, lookupPauseMs: 0 };
   return [
     ...[1, 2, 4, 16, 32, 64].map((inFlight) => ({ name: `${inFlight} in flight`, spec: closedLoop(inFlight) })),
-    ...createNodeSelections(leaderFirst).map(({ name, nodeIndexes }) => ({
+    ...createNodeSelections(orderedNodeIndexes).map(({ name, nodeIndexes }) => ({
       name,
       spec: { ...peakLoad, nodeIndexes },
     })),
     ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, spec: { ...peakLoad, format } })),
-    { name: 'with lookups', spec: { ...peakLoad, ...readers } },
-    { name: 'lookups alone', spec: lookups },
-    ...createNodeSelections(leaderFirst).map(({ name, nodeIndexes }) => ({
+    { name: 'with lookups', spec: { ...peakLoad, ...lookupLoad } },
+    { name: 'lookups alone', spec: continuousLookupLoad },
+    ...createNodeSelections(orderedNodeIndexes).map(({ name, nodeIndexes }) => ({
       name: `lookups ${name}`,
-      spec: { ...lookups, nodeIndexes },
+      spec: { ...continuousLookupLoad, nodeIndexes },
     })),
-    ...[1, 10, 100, 8_192].map((batch) => ({ name: formatBatchSize(batch), batch, spec: peakLoad })),
+    ...[1, 10, 100, 8_192].map((batchSize) => ({ name: formatBatchSize(batchSize), batch: batchSize, spec: peakLoad })),
     { name: `${manyConnections} connections, ${formatBatchSize(1)}`, batch: 1, spec: closedLoop(manyConnections) },
   ];
 }
 
-const formatBatchSize = (batch: number): string =>
-  `${batch.toLocaleString('en')} ${batch === 1 ? 'span' : 'spans'} an export`;
+const formatBatchSize = (batchSize: number): string =>
+  `${batchSize.toLocaleString('en')} ${batchSize === 1 ? 'span' : 'spans'} an export`;
 
 export async function measureMatrix(quorate: QuorateUnderTest, seconds: number): Promise<Phase[]> {
   const { leader } = await quorate.getLeader();
   const { nodes } = quorate.cluster;
   const leaderIndex = nodes.findIndex(({ id }) => id === leader);
-  const leaderFirst = nodes.map((_, n) => (leaderIndex + n) % nodes.length);
+  const orderedNodeIndexes = nodes.map((_, n) => (leaderIndex + n) % nodes.length);
   const phases: Phase[] = [];
-  let currentBatch: number | undefined;
-  for (const { name, batch = spansPerBatch, spec } of createCases(leaderFirst)) {
-    if (batch !== currentBatch) await quorate.setBatchSize(batch);
-    currentBatch = batch;
+  let currentBatchSize: number | undefined;
+  for (const { name, batch: batchSize = spansPerBatch, spec } of createCases(orderedNodeIndexes)) {
+    if (batchSize !== currentBatchSize) await quorate.setBatchSize(batchSize);
+    currentBatchSize = batchSize;
     phases.push(await runPhase({ name }, quorate, { seconds, ...spec }));
   }
   return phases;

@@ -45,13 +45,13 @@ export async function measureModes(quorate: QuorateUnderTest, { rounds, seconds 
         for (const mode of round % 2 === 0 ? (['ap', 'cp'] as const) : (['cp', 'ap'] as const)) {
           await requestJson(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode });
           await quorate.runLoad({ seconds: settleSeconds, ...spec });
-          const sampling = new AbortController();
-          const sampled = mode === 'ap' ? sampleLag(clients, requestJson, sampling.signal) : Promise.resolve([]);
+          const controller = new AbortController();
+          const lagSamples = mode === 'ap' ? sampleLag(clients, requestJson, controller.signal) : Promise.resolve([]);
           const phase = await runPhase({ name: `${mode}, ${bytesPerSecond / 1e6} MB/s`, round }, quorate, {
             seconds,
             ...spec,
-          }).finally(() => sampling.abort());
-          lags.push(...(await sampled));
+          }).finally(() => controller.abort());
+          lags.push(...(await lagSamples));
           phases[mode].push(phase);
         }
       }
@@ -77,8 +77,8 @@ async function sampleLag(
 ): Promise<number[]> {
   const lags: number[] = [];
   while (!signal.aborted) {
-    const views = await Promise.all(clients.map((client) => requestJson<ClusterView>(client, '/api/v1/cluster')));
-    for (const { id, members } of views) lags.push(members.find((member) => member.id === id)?.uncopied?.ageMs ?? 0);
+    const statuses = await Promise.all(clients.map((client) => requestJson<ClusterView>(client, '/api/v1/cluster')));
+    for (const { id, members } of statuses) lags.push(members.find((member) => member.id === id)?.uncopied?.ageMs ?? 0);
     await delay(lagSampleIntervalMs);
   }
   return lags;
@@ -86,13 +86,13 @@ async function sampleLag(
 
 export function renderModes(results: readonly ModesResult[]): string[] {
   const rows = results.map(({ bytesPerSecond, cp, ap, lag }) => {
-    const acks = (phases: readonly Phase[], quantile: 'p50' | 'p99'): number[] =>
+    const getAckLatencies = (phases: readonly Phase[], quantile: 'p50' | 'p99'): number[] =>
       phases.map(({ load }) => load.ack[quantile]);
-    const cpu = (phases: readonly Phase[]): number[] => phases.map(({ cpuUsPerSpan }) => cpuUsPerSpan);
+    const getCpuUsPerSpan = (phases: readonly Phase[]): number[] => phases.map(({ cpuUsPerSpan }) => cpuUsPerSpan);
     const formatP50P99 = (phases: readonly Phase[]): string =>
-      `${formatFigure(summarizeRounds(acks(phases, 'p50')).median)} / ${formatFigure(summarizeRounds(acks(phases, 'p99')).median)}`;
-    const ackRatio = summarizeRatios(acks(ap, 'p50'), acks(cp, 'p50'));
-    const cpuRatio = summarizeRatios(cpu(ap), cpu(cp));
+      `${formatFigure(summarizeRounds(getAckLatencies(phases, 'p50')).median)} / ${formatFigure(summarizeRounds(getAckLatencies(phases, 'p99')).median)}`;
+    const ackRatio = summarizeRatios(getAckLatencies(ap, 'p50'), getAckLatencies(cp, 'p50'));
+    const cpuRatio = summarizeRatios(getCpuUsPerSpan(ap), getCpuUsPerSpan(cp));
     return [
       `${bytesPerSecond / 1e6} MB/s`,
       formatP50P99(cp),

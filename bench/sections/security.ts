@@ -65,13 +65,13 @@ export async function measureSecurity(
       overhead[n]?.locked.push(await measure(`${name}, with TLS and a token`, round, secured, spec));
     }
 
-  const greedy = new LoadGenerator();
-  const others = goodputLoads.map(({ name }) => ({ load: name, within: [] as Phase[], above: [] as Phase[] }));
-  let rejected = 0;
+  const greedyGenerator = new LoadGenerator();
+  const goodputResults = goodputLoads.map(({ name }) => ({ load: name, within: [] as Phase[], above: [] as Phase[] }));
+  let rejectedCount = 0;
   let greedyCores = 0;
   try {
     const target = secured.getTarget(deriveTestToken('greedy'));
-    await greedy.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
+    await greedyGenerator.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
     for (let round = 1; round <= rounds; round += 1)
       for (const [n, { name, spec }] of goodputLoads.entries())
         for (const [key, factor] of [
@@ -82,16 +82,16 @@ export async function measureSecurity(
           const model = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
           const [phase, greedyResult] = await Promise.all([
             measure(`${name}, beside a client at ${factor} x its limit`, round, secured, spec),
-            greedy.run({ seconds, ingest: model, noRetry: true }),
+            greedyGenerator.run({ seconds, ingest: model, noRetry: true }),
           ]);
-          others[n]?.[key].push(phase);
-          rejected += greedyResult.refused['503'] ?? 0;
+          goodputResults[n]?.[key].push(phase);
+          rejectedCount += greedyResult.refused['503'] ?? 0;
           greedyCores = Math.max(greedyCores, greedyResult.generatorCores);
         }
   } finally {
-    greedy.stop();
+    greedyGenerator.stop();
   }
-  return { price: overhead, others, refused: rejected, greedyCores };
+  return { price: overhead, others: goodputResults, refused: rejectedCount, greedyCores };
 }
 
 async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> {
@@ -100,7 +100,7 @@ async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> 
   const directory = join(testbed.directory, 'lock');
   mkdirSync(directory);
   const getCertificatePath = (id: string): string => join(directory, id);
-  for (const id of testbed.ids)
+  for (const id of testbed.nodeIds)
     writeCertificates(getCertificatePath(id), await authority.issueNodeCertificate(id), authority.certificate);
   const tokens = [
     createTokenEntry('shop', ['write']),
@@ -117,11 +117,16 @@ async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> 
   );
 }
 
-const megabytes = ({ load }: Phase): number => load.bytesPerSecond / 1e6;
+const getMegabytesPerSecond = ({ load }: Phase): number => load.bytesPerSecond / 1e6;
 
-export function renderSecurity({ price: overhead, others, refused: rejected, greedyCores }: SecurityResult): string[] {
+export function renderSecurity({
+  price: overhead,
+  others: goodputResults,
+  refused: rejectedCount,
+  greedyCores,
+}: SecurityResult): string[] {
   const metrics: readonly (readonly [string, (phase: Phase) => number])[] = [
-    ['MB/s', megabytes],
+    ['MB/s', getMegabytesPerSecond],
     ['CPU us a span', ({ cpuUsPerSpan }) => cpuUsPerSpan],
     ['ack p50 ms', ({ load }) => load.ack.p50],
     ['ack p99 ms', ({ load }) => load.ack.p99],
@@ -129,13 +134,14 @@ export function renderSecurity({ price: overhead, others, refused: rejected, gre
   const rows = overhead.flatMap(({ load, open: plain, locked: secured }) =>
     metrics.map(([unit, pick]) => [`${load}: ${unit}`, ...formatComparison(plain, secured, pick)]),
   );
-  const goodput = others.map(({ load, within, above }) => {
-    const ratio = summarizeRatios(above.map(megabytes), within.map(megabytes));
-    const median = (phases: readonly Phase[]): string => formatFigure(summarizeRounds(phases.map(megabytes)).median);
+  const goodputRows = goodputResults.map(({ load, within, above }) => {
+    const ratio = summarizeRatios(above.map(getMegabytesPerSecond), within.map(getMegabytesPerSecond));
+    const formatMedian = (phases: readonly Phase[]): string =>
+      formatFigure(summarizeRounds(phases.map(getMegabytesPerSecond)).median);
     return [
       load,
-      median(within),
-      median(above),
+      formatMedian(within),
+      formatMedian(above),
       formatRoundStats(ratio),
       formatVerdict(ratio.median >= minGoodputRatio),
     ];
@@ -144,7 +150,7 @@ export function renderSecurity({ price: overhead, others, refused: rejected, gre
     'TLS for clients and between nodes, and a token, beside neither:',
     ...formatTable(['', 'neither', 'both', 'ratio'], rows),
     '',
-    `MB/s of the others, beside a client that keeps to its limit, and at ${overloadFactor} x its limit (${rejected} exports refused; it took up to ${formatFigure(greedyCores)} cores itself):`,
-    ...formatTable(['', 'within', 'above', `ratio (bar ${minGoodputRatio})`, ''], goodput),
+    `MB/s of the others, beside a client that keeps to its limit, and at ${overloadFactor} x its limit (${rejectedCount} exports refused; it took up to ${formatFigure(greedyCores)} cores itself):`,
+    ...formatTable(['', 'within', 'above', `ratio (bar ${minGoodputRatio})`, ''], goodputRows),
   ];
 }

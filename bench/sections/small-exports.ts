@@ -42,7 +42,7 @@ const maxCpuRatios: Readonly<Record<string, number>> = {
   '50x128': 1.2,
   '512x16': 1.5,
 };
-const sizes = [1, 50, 512];
+const exportSizes = [1, 50, 512];
 const concurrencies = [1, 16, 128];
 const host = '127.0.0.1';
 const startTimeoutMs = 20_000;
@@ -60,9 +60,9 @@ export async function measureSmallExports(
   const gateway = await startGateway(['--members', nodeUrls.join()]);
   let collector: ChildProcess | undefined;
   try {
-    const pids = (): number[] => quorate.servers.map(({ pid }) => pid);
-    servers.push(createServer('Quorate', nodeUrls, pids));
-    servers.push(createServer('gateway', [gateway.http], () => [...pids(), gateway.process?.pid ?? 0]));
+    const listNodePids = (): number[] => quorate.servers.map(({ pid }) => pid);
+    servers.push(createServer('Quorate', nodeUrls, listNodePids));
+    servers.push(createServer('gateway', [gateway.http], () => [...listNodePids(), gateway.process?.pid ?? 0]));
     if (spawnSync('otelcol', ['--version']).error === undefined) {
       const port = await allocatePort();
       collector = await startCollector(port);
@@ -72,16 +72,16 @@ export async function measureSmallExports(
         'the Collector is missing, so its column stays empty: build it as bench/sections/collector/build.yaml says, and put otelcol into the PATH',
       );
     const results: SmallExportsResult[] = [];
-    for (const spans of sizes) {
-      for (const [index, server] of servers.entries()) await prepare(server, spans, index);
+    for (const spans of exportSizes) {
+      for (const [index, server] of servers.entries()) await warmUpServer(server, spans, index);
       for (const inFlight of concurrencies) {
         logProgress(`${spans} spans an export, ${inFlight} in flight`);
-        const cost: Partial<Record<ServerName, number[]>> = {};
+        const cpuUsByServer: Partial<Record<ServerName, number[]>> = {};
         for (let round = 0; round < rounds; round += 1) {
           for (const server of round % 2 === 0 ? servers : servers.toReversed())
-            (cost[server.name] ??= []).push(await measureCpuUsPerExport(server, { spans, inFlight, seconds }));
+            (cpuUsByServer[server.name] ??= []).push(await measureCpuUsPerExport(server, { spans, inFlight, seconds }));
         }
-        results.push({ spans, inFlight, cpuUs: cost });
+        results.push({ spans, inFlight, cpuUs: cpuUsByServer });
       }
     }
     return results;
@@ -92,16 +92,16 @@ export async function measureSmallExports(
   }
 }
 
-const createServer = (name: ServerName, urls: readonly string[], pids: () => readonly number[]): Server => ({
+const createServer = (name: ServerName, urls: readonly string[], listPids: () => readonly number[]): Server => ({
   name,
   urls,
   get pids() {
-    return pids();
+    return listPids();
   },
   generator: new LoadGenerator(),
 });
 
-async function prepare({ name, generator, urls }: Server, spansPerBatch: number, index: number): Promise<void> {
+async function warmUpServer({ name, generator, urls }: Server, spansPerBatch: number, index: number): Promise<void> {
   const nodes = urls.map((http) => ({ http, grpc: new URL(http).host }));
   const seed = 100_000 + 10 * spansPerBatch + index;
   await generator.setUp({
@@ -111,7 +111,7 @@ async function prepare({ name, generator, urls }: Server, spansPerBatch: number,
     seed,
   });
   const { inFlight } = warmUp;
-  const seconds = spansPerBatch === sizes[0] && name !== 'Collector' ? warmUp.firstSeconds : warmUp.seconds;
+  const seconds = spansPerBatch === exportSizes[0] && name !== 'Collector' ? warmUp.firstSeconds : warmUp.seconds;
   await generator.run({ seconds, ...closedLoop(inFlight) });
 }
 
@@ -119,12 +119,12 @@ async function measureCpuUsPerExport(
   { generator, pids }: Server,
   { spans, inFlight, seconds }: { readonly spans: number; readonly inFlight: number; readonly seconds: number },
 ): Promise<number> {
-  const cpu = (): number => pids.reduce((sum, pid) => sum + readCpuUs(pid), 0);
+  const sumCpuUs = (): number => pids.reduce((sum, pid) => sum + readCpuUs(pid), 0);
   const spec = { seconds, ...closedLoop(inFlight) };
   await generator.run({ ...spec, seconds: phaseWarmUpSeconds });
-  const before = cpu();
+  const startCpuUs = sumCpuUs();
   const { spansAcked } = await generator.run(spec);
-  return ((cpu() - before) * spans) / spansAcked;
+  return ((sumCpuUs() - startCpuUs) * spans) / spansAcked;
 }
 
 /** Resolves once the Collector listens. It is killed when this process exits, at the latest. */

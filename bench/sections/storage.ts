@@ -58,25 +58,25 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
   const { cluster } = quorate;
   await quorate.setBatchSize(spansPerBatch);
   const traces = new ScatteredTraces(lookupTraceSeed);
-  const initial = await quorate.getLeader();
+  const initialLeader = await quorate.getLeader();
   await fill(quorate, traces, options);
-  const elections = (await quorate.getLeader()).term - initial.term;
+  const elections = (await quorate.getLeader()).term - initialLeader.term;
 
   logProgress('waiting until the stored bytes settle');
-  const stored = await waitForStableSizes(cluster.nodes.map(({ data }) => data));
+  const storedBytes = await waitForStableSizes(cluster.nodes.map(({ data }) => data));
   const { spans, otlpBytes } = quorate.acked;
-  const written = quorate.servers.map(({ pid }) => readWrittenBytes(pid));
-  const memory = quorate.servers.map(({ pid }) => readMemoryMiB(pid));
+  const writtenBytes = quorate.servers.map(({ pid }) => readWrittenBytes(pid));
+  const memoryMiB = quorate.servers.map(({ pid }) => readMemoryMiB(pid));
 
-  logProgress(`lookups of traces over ${passes} blocks, ${spans.toLocaleString('en')} spans stored`);
+  logProgress(`lookups of traces over ${passCount} blocks, ${spans.toLocaleString('en')} spans stored`);
   const warm: LatencyStats[] = [];
   let lookupsWrong = 0;
-  const measureLookups = async (chosen: Iterable<ScatteredTrace>): Promise<LatencyStats> => {
+  const measureLookups = async (selectedTraces: Iterable<ScatteredTrace>): Promise<LatencyStats> => {
     const clients = cluster.nodes.map(({ http }) => new HttpClient(http));
-    const { latenciesMs, wrong } = await lookUp(chosen, clients).finally(() => {
+    const { latenciesMs, wrong: wrongCount } = await lookUp(selectedTraces, clients).finally(() => {
       for (const client of clients) client.close();
     });
-    lookupsWrong += wrong;
+    lookupsWrong += wrongCount;
     return summarizeLatency(latenciesMs);
   };
   // Warm the caches by looking up each of these traces once on every node.
@@ -106,9 +106,9 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
   return {
     spans,
     otlpBytes,
-    storedBytes: stored,
-    writtenBytes: written,
-    memoryMiB: memory,
+    storedBytes,
+    writtenBytes,
+    memoryMiB,
     warm,
     cold,
     lookupsWrong,
@@ -121,10 +121,10 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
 async function fill(quorate: QuorateUnderTest, traces: ScatteredTraces, { spans }: StorageOptions): Promise<void> {
   const initialSpans = quorate.acked.spans;
   const [first] = quorate.cluster.nodes;
-  for (let pass = 1; pass <= passes; pass += 1) {
+  for (let pass = 1; pass <= passCount; pass += 1) {
     const [, stored] = await Promise.all([quorate.runLoad(fillSpec), traces.storePass(first?.http ?? '')]);
     quorate.recordAcked(stored);
-    while (quorate.acked.spans < initialSpans + ((spans - initialSpans) * pass) / passes)
+    while (quorate.acked.spans < initialSpans + ((spans - initialSpans) * pass) / passCount)
       await quorate.runLoad(fillSpec);
     logProgress(`${quorate.acked.spans.toLocaleString('en')} spans stored`);
   }
@@ -187,7 +187,7 @@ async function waitForStableSizes(directories: readonly string[]): Promise<numbe
 const groupCount = 100;
 const tracesPerGroup = 20;
 /** Number of exports, and therefore blocks, per trace. */
-const passes = 10;
+const passCount = 10;
 const spansPerPass = 2;
 const timeoutMs = 15_000;
 const maxAttempts = 20;
@@ -200,7 +200,7 @@ interface ScatteredTrace {
 class ScatteredTraces {
   readonly #workload: OtlpWorkload;
   readonly #groups: readonly (readonly ScatteredTrace[])[];
-  #passes = 0;
+  #completedPasses = 0;
 
   constructor(seed: number) {
     const random = new SeededRandom(seed);
@@ -221,7 +221,7 @@ class ScatteredTraces {
     const acked = { spans: 0, otlpBytes: 0 };
     try {
       for (const [groupIndex, group] of this.#groups.entries()) {
-        const index = this.#passes * groupCount + groupIndex;
+        const index = this.#completedPasses * groupCount + groupIndex;
         const body = this.#workload.body(index);
         const { spanCount, spans } = walkExportSync(body, limits);
         for (const [span, offset] of spans.traceIdOffset.subarray(0, spanCount).entries()) {
@@ -236,13 +236,13 @@ class ScatteredTraces {
     } finally {
       client.close();
     }
-    this.#passes += 1;
+    this.#completedPasses += 1;
     return acked;
   }
 
-  /** Returns trace number `nth` of every group. */
-  pickFromEachGroup(nth: number): ScatteredTrace[] {
-    return this.#groups.map((group) => group[nth % tracesPerGroup] as ScatteredTrace);
+  /** Returns the trace at `traceIndex` of every group. */
+  pickFromEachGroup(traceIndex: number): ScatteredTrace[] {
+    return this.#groups.map((group) => group[traceIndex % tracesPerGroup] as ScatteredTrace);
   }
 }
 
@@ -252,16 +252,16 @@ async function lookUp(
   clients: readonly HttpClient[],
 ): Promise<{ latenciesMs: number[]; wrong: number }> {
   const latenciesMs: number[] = [];
-  let wrong = 0;
+  let wrongCount = 0;
   for (const { traceId, spanIds } of traces) {
     const client = clients[latenciesMs.length % clients.length] as HttpClient;
     const startedMs = performance.now();
     const headers = { accept: 'application/x-protobuf' };
     const { status, body } = await client.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs });
     latenciesMs.push(performance.now() - startedMs);
-    if (status !== 200 || !spanIds.every((id) => body.includes(id))) wrong += 1;
+    if (status !== 200 || !spanIds.every((id) => body.includes(id))) wrongCount += 1;
   }
-  return { latenciesMs, wrong };
+  return { latenciesMs, wrong: wrongCount };
 }
 
 async function sendWithRetry(client: HttpClient, body: Buffer): Promise<void> {

@@ -10,8 +10,8 @@ import { readMemoryMiB } from '../harness/measure.ts';
 import { summarizeRounds } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 
-const spans = 100_000;
-const frames = 120;
+const spanCount = 100_000;
+const frameCount = 120;
 const executablePath = '/usr/bin/chromium';
 
 /** One value per round. */
@@ -30,8 +30,8 @@ export interface UiResult {
 export const isBrowserMissing = (): boolean => !existsSync(executablePath);
 
 export async function measureUi(url: string, rounds: number): Promise<UiResult> {
-  const traceId = await sendLargeTrace(url, createSampleShop(new SeededRandom(7)), spans);
-  logProgress(`stored a trace of ${spans.toLocaleString('en')} spans`);
+  const traceId = await sendLargeTrace(url, createSampleShop(new SeededRandom(7)), spanCount);
+  logProgress(`stored a trace of ${spanCount.toLocaleString('en')} spans`);
   const samples: UiSample[] = [];
   for (let round = 1; round <= rounds; round += 1) {
     // Launch a new browser for each round, so that its caches are cold.
@@ -99,24 +99,24 @@ async function measureTracePage(browser: Browser, url: string): Promise<UiSample
   };
 }
 
-/** Returns the main thread's CPU time per frame, running the JavaScript in `change` before each frame. */
-async function measureFrameMs(page: Page, session: CDPSession, change: string): Promise<number> {
+/** Returns the main thread's CPU time per frame, running the JavaScript in `script` before each frame. */
+async function measureFrameMs(page: Page, session: CDPSession, script: string): Promise<number> {
   const readBusySeconds = async (): Promise<number> => {
     const { metrics } = await session.send('Performance.getMetrics');
     return metrics.find(({ name }) => name === 'TaskDuration')?.value ?? Number.NaN;
   };
-  const before = await readBusySeconds();
+  const startBusySeconds = await readBusySeconds();
   await page.evaluate(`new Promise((resolve) => {
     let frame = 0;
     const next = () => {
-      if (frame === ${frames}) return resolve();
-      ${change};
+      if (frame === ${frameCount}) return resolve();
+      ${script};
       frame += 1;
       requestAnimationFrame(next);
     };
     next();
   })`);
-  return (1_000 * ((await readBusySeconds()) - before)) / frames;
+  return (1_000 * ((await readBusySeconds()) - startBusySeconds)) / frameCount;
 }
 
 async function readRendererMemoryMiB(browser: Browser): Promise<number> {
@@ -126,7 +126,7 @@ async function readRendererMemoryMiB(browser: Browser): Promise<number> {
 }
 
 export function renderUi({ loadAverage, ...result }: UiResult): string[] {
-  const row = (label: string, unit: string, rounds: readonly number[], target: number): string[] => {
+  const formatRow = (label: string, unit: string, rounds: readonly number[], target: number): string[] => {
     const { median, min, max } = summarizeRounds(rounds);
     const verdict = formatVerdict(median <= target);
     return [
@@ -139,15 +139,15 @@ export function renderUi({ loadAverage, ...result }: UiResult): string[] {
     ];
   };
   return [
-    `The web UI with a trace of ${spans.toLocaleString('en')} spans, opened ${result.wholeMs.length} times, load average ${loadAverage.toFixed(1)}:`,
+    `The web UI with a trace of ${spanCount.toLocaleString('en')} spans, opened ${result.wholeMs.length} times, load average ${loadAverage.toFixed(1)}:`,
     ...formatTable(
       ['', '', 'bar', 'median', 'min..max', ''],
       [
-        row('first rows, after the first page of data', 'ms', result.firstRowsMs, 300),
-        row('all of it, from the click', 'ms', result.wholeMs, 1_500),
-        row('CPU of the main thread a frame, scrolling', 'ms', result.scrollFrameMs, 8),
-        row('the same, zooming', 'ms', result.zoomFrameMs, 8),
-        row('memory of the page', 'MiB', result.memoryMiB, 200),
+        formatRow('first rows, after the first page of data', 'ms', result.firstRowsMs, 300),
+        formatRow('all of it, from the click', 'ms', result.wholeMs, 1_500),
+        formatRow('CPU of the main thread a frame, scrolling', 'ms', result.scrollFrameMs, 8),
+        formatRow('the same, zooming', 'ms', result.zoomFrameMs, 8),
+        formatRow('memory of the page', 'MiB', result.memoryMiB, 200),
       ],
     ),
   ];

@@ -44,7 +44,7 @@ test('reports missing, duplicate and unexpected spans separately', async () => {
   expect(verification).toMatchObject({ traces: 2, found: 1, duplicates: ['a'], unexpected: ['x'] });
   expect(new Set(verification.missing)).toEqual(new Set(['b', 'c']));
   expect(ledger.tracesAcked).toBe(2);
-  expect(ledger.firstAckedAfter(6)?.traceId).toBe('u');
+  expect(ledger.findFirstAckedAfter(6)?.traceId).toBe('u');
 });
 
 test('exports every span of each order across five services, and fails one order in eight', async () => {
