@@ -1,10 +1,11 @@
 /**
- * Reads the blocks in the minute before and after an archive range. They also count when the retention of the range's
- * traces is decided (--archive-keep), so that both halves of a trace that crosses a file boundary are kept as long as
+ * Reads the blocks in the minute before and after an archive range. A trace's retention period (--archive-keep) also
+ * depends on its spans in these blocks, so that both halves of a trace that crosses a file boundary are kept as long as
  * any of its services requires.
  *
  * If no spans arrived in the first minute of a range, the minute before it is ignored. The result depends only on the
- * log, and retention preserves these blocks (rule J1).
+ * log, so it is the same on every node, and these blocks do not expire while they are needed (rule J1 in
+ * docs/protocol.md).
  */
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import type { WindowInfo } from '../store/index/window-list.ts';
@@ -21,20 +22,23 @@ export interface AdjacentBlockOptions {
   /** Returns a batch of entries that starts at `first`. */
   readonly read: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
   /** Streams the block entries in [from, last]. */
-  readonly blocks: (from: LogIndex, last: LogIndex) => AsyncIterable<readonly Entry[]>;
+  readonly readBlocks: (from: LogIndex, last: LogIndex) => AsyncIterable<readonly Entry[]>;
 }
 
 export async function* readAdjacentBlocks(
   { first, last, seenTo, settings }: Omit<ArchiveRange, 'dueMs'>,
-  { marginMs, archiveStart, base, windows, read, blocks }: AdjacentBlockOptions,
+  { marginMs, archiveStart, base, windows, read, readBlocks }: AdjacentBlockOptions,
 ): AsyncGenerator<readonly Entry[], void, undefined> {
   if (settings.keep.length === 0) return;
   if (await hasBlockWithin(first, last, marginMs, read)) {
     const fromMs = ((await read(first, first))[0]?.timeMs ?? 0) - marginMs;
-    // Windows differ between nodes, so they are used only to skip reads and never affect the result.
-    const skipTo = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;
-    for await (const batch of blocks(asIndex(Math.max(archiveStart, base, skipTo) + 1), asIndex(first - 1)))
+    // Index windows differ between nodes, so they are used only to skip reads and never affect the result.
+    const lastSkippedIndex = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;
+    for await (const batch of readBlocks(
+      asIndex(Math.max(archiveStart, base, lastSkippedIndex) + 1),
+      asIndex(first - 1),
+    ))
       yield batch.filter(({ timeMs }) => timeMs > fromMs);
   }
-  yield* blocks(asIndex(last + 1), seenTo);
+  yield* readBlocks(asIndex(last + 1), seenTo);
 }

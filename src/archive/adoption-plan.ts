@@ -61,53 +61,53 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
   const liveFiles = listLiveFiles(entries);
   const liveNames = new Set(liveFiles.map(({ name }) => name));
   const liveStems = new Set([...liveNames].map(toStem));
-  const published = survey.published.flatMap((state) => (state.kind === 'files' ? state.files : []));
-  const publishedStems = new Set(published.map(({ name }) => toStem(name)));
-  const records = new Map(
-    [...input.otherRecords, ...published, ...entries.flatMap(getAddedFiles)].map((file) => [
+  const publishedFiles = survey.published.flatMap((state) => (state.kind === 'files' ? state.files : []));
+  const publishedStems = new Set(publishedFiles.map(({ name }) => toStem(name)));
+  const recordsByRevision = new Map(
+    [...input.otherRecords, ...publishedFiles, ...entries.flatMap(getAddedFiles)].map((file) => [
       toRevisionKey(file.name),
       file,
     ]),
   );
-  const revisions = Map.groupBy(
+  const namesByStem = Map.groupBy(
     survey.names.filter((name) => parseFileRange(name) !== null),
     toStem,
   );
   const isFromThisCluster = (name: string): boolean => parseFileRange(name)?.epoch === epoch;
-  const adopt = (names: readonly string[], replaces: ArchivedFile | null): Adoption => {
+  const createAdoption = (names: readonly string[], replaces: ArchivedFile | null): Adoption => {
     // If a rename was interrupted, both names exist. Repeat the rename, so that the original is removed.
     const getPreference = (name: string): number => Number(hasAdoptedPrefix(name) !== shouldRename);
     const [name = ''] = names.toSorted(
       (a, b) => parseRevision(b) - parseRevision(a) || getPreference(b) - getPreference(a),
     );
     const renameTo = shouldRename && !isFromThisCluster(name) && !hasAdoptedPrefix(name) ? toAdoptedName(name) : null;
-    return { name, renameTo, replaces, record: records.get(toRevisionKey(name)) ?? null };
+    return { name, renameTo, replaces, record: recordsByRevision.get(toRevisionKey(name)) ?? null };
   };
 
   const adoptions: Adoption[] = [];
   const removed: ArchivedFile[] = [];
   const missing: ArchivedFile[] = [];
-  const withoutFilter = new Set(survey.namesWithoutFilter);
+  const namesWithoutFilter = new Set(survey.namesWithoutFilter);
   for (const file of liveFiles) {
-    const storedNames = (revisions.get(toStem(file.name)) ?? []).filter(
+    const storedNames = (namesByStem.get(toStem(file.name)) ?? []).filter(
       (name) => name === file.name || !liveNames.has(name),
     );
     if (storedNames.length > 0) {
       // Any other revisions of a file that this cluster wrote are uploads that its log never recorded.
       if (isFromThisCluster(file.name) && storedNames.includes(file.name)) continue;
-      const adoption = adopt(storedNames, file);
+      const adoption = createAdoption(storedNames, file);
       if (adoption.name !== file.name || adoption.renameTo !== null) adoptions.push(adoption);
-    } else if (!withoutFilter.has(file.name)) {
+    } else if (!namesWithoutFilter.has(file.name)) {
       const wasDropped = survey.published.length > 0 && !publishedStems.has(toStem(file.name));
       (survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs) ? removed : missing).push(file);
     }
   }
 
   const isCandidate = createCandidateFilter(input, liveStems);
-  for (const [stem, names] of revisions) if (isCandidate(stem)) adoptions.push(adopt(names, null));
+  for (const [stem, names] of namesByStem) if (isCandidate(stem)) adoptions.push(createAdoption(names, null));
   const skipped = [
     ...survey.namesWithoutFilter
-      .filter((name) => !revisions.has(toStem(name)) && isCandidate(toStem(name)))
+      .filter((name) => !namesByStem.has(toStem(name)) && isCandidate(toStem(name)))
       .map((name) => ({ name, reason: 'its filter is missing' })),
     ...survey.names
       .filter((name) => parseFileRange(name) === null)
@@ -117,8 +117,8 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
 }
 
 /**
- * Returns a predicate that matches the stems that are new to the journal, excluding files that this cluster itself
- * orphaned, removed or skipped.
+ * Returns a predicate that matches the stems (file names without their revision) that are new to the journal, excluding
+ * files that this cluster itself orphaned, removed or skipped.
  */
 function createCandidateFilter(
   { entries, epoch, hadOtherOwner }: AdoptionInput,
@@ -146,9 +146,9 @@ function createCandidateFilter(
 }
 
 /**
- * Builds the record of an adopted file. Its `cleanTo` is 0, so the purger checks it against all deletions in this log.
- * If no record has the file's times, they are estimated from the date in its name, in such a way that the file never
- * expires early.
+ * Builds the record of an adopted file. Its purge watermark (`cleanTo`) is 0, so the purger checks it against all
+ * deletions in this log. If no record has the file's times, they are estimated from the date in its name, in such a way
+ * that the file never expires early.
  */
 export function buildAdoptedFile(
   { replaces, record }: Adoption,

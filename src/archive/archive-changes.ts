@@ -51,7 +51,7 @@ export async function proposeArchiveChange(
       'conflict',
       'some members run an older version, which cannot take over an archive: upgrade them first',
     );
-  // The leader is about to append the archive's `begin` entry.
+  // The archive is not active yet, but the leader is about to append its `begin` entry.
   if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;
   const isHoldChange = change.what === 'hold' || change.what === 'release';
   // A hold can be released after the archive has been stopped.
@@ -68,12 +68,12 @@ export async function proposeArchiveChange(
   } catch {
     return createRejection('unavailable', 'the leader still copies the list of archived files: retry');
   }
-  const { to, holdsBack, newest, epoch } = archive;
+  const { to, holdsBack, newest: latestEntry, epoch } = archive;
   let step: ArchiveStep;
   let { links } = journal;
   if (isHoldChange) {
     const holdChange = planHoldChange(journal, change, context.platform.clock.nowMs());
-    if (holdChange === null) return { outcome: 'begun', index: newest.index };
+    if (holdChange === null) return { outcome: 'begun', index: latestEntry.index };
     if ('outcome' in holdChange) return holdChange;
     const { isSnapshot, ...changes } = holdChange;
     if (isSnapshot) links = { previous: links.previous };
@@ -92,28 +92,30 @@ export async function proposeArchiveChange(
     step = abandonment.what === 'skip' ? abandonment : { what: 'stop', to };
   }
   const settings = journal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
-  // The checks above are valid only if the journal has not advanced since (rule J2).
-  const result = group.replica.control.proposeArchive({ ...step, ...links, epoch, settings }, newest.index);
+  // The checks above are valid only if the journal has not advanced since, so the proposal is conditional on its latest
+  // entry (rule J2 in docs/protocol.md).
+  const result = group.replica.control.proposeArchive({ ...step, ...links, epoch, settings }, latestEntry.index);
   if (result !== 'appended') return busyResult;
   if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, 'an operator gives up a part of the archive');
   archiver?.wake();
   return { outcome: 'begun', index: group.replica.status.last };
 }
 
+/** An operator's decision not to archive spans: skipping one range, or stopping the archive. */
 type AbandonStep = Extract<ArchiveStep, { readonly what: 'skip' }> | { readonly what: 'stop' };
 
 function planAbandonment(
-  what: 'skip' | 'stop',
+  action: 'skip' | 'stop',
   archiver: Archiver | null,
 ): AbandonStep | ReturnType<typeof createRejection> {
-  if (what === 'stop' && archiver !== null)
+  if (action === 'stop' && archiver !== null)
     return createRejection(
       'conflict',
       'the leader runs with --archive, and would begin again: first restart all nodes without --archive',
     );
-  if (what === 'stop') return { what };
+  if (action === 'stop') return { what: action };
   const range = archiver?.skippableRange ?? null;
-  if (range !== null) return { what, first: range.first, to: range.last };
+  if (range !== null) return { what: action, first: range.first, to: range.last };
   return createRejection(
     'conflict',
     archiver === null

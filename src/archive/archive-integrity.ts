@@ -15,18 +15,18 @@ import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { FileAcceptance } from './file-acceptance.ts';
 import { type ArchiveEvent, type FileFault, maskHeldTrace } from '../common/archive-faults.ts';
-import { filterKey, spansKey } from './file-name.ts';
+import { toFilterKey, toSpansKey } from './file-name.ts';
 
 export interface IntegrityOptions {
   /** The files that the journal lists. `files` may be incomplete; `loadFiles` waits for the full journal. */
   readonly archive: { readonly files: readonly ArchivedFile[]; loadFiles(): Promise<readonly ArchivedFile[]> };
-  /** Both are null without --archive. */
+  /** `reader` and `worker` are null without --archive. */
   readonly reader: Pick<ArchiveReader, 'verify' | 'inspect' | 'watch'> | null;
   readonly worker: Pick<ArchiveWorker, 'watch'> | null;
 }
 
 export interface VerificationPage {
-  /** How many files this page checked, and their recorded size including filters. */
+  /** The number of files that this page checked. `bytes` is their recorded size, including filters. */
   readonly files: number;
   readonly bytes: number;
   readonly faults: readonly FileFault[];
@@ -48,10 +48,10 @@ interface TrackedFault {
   recheckAtMs: number;
 }
 
-/** A verification page starts no further file after this duration. */
+/** Time budget for one page of a verification. Once it has elapsed, no further file is checked. */
 const pageDurationMs = 5_000;
 const minRecheckDelayMs = 10_000;
-/** Each recheck downloads the file. */
+/** The delay grows this long because each recheck downloads the file. */
 const maxRecheckDelayMs = hourMs;
 const maxListedFaults = 20;
 
@@ -74,8 +74,8 @@ export class ArchiveIntegrity {
     this.#node = node;
     this.#options = options;
     this.acceptance = new FileAcceptance(node);
-    options.reader?.watch((event) => this.#record(event));
-    options.worker?.watch?.((event) => this.#record(event));
+    options.reader?.watch((event) => this.#handleEvent(event));
+    options.worker?.watch?.((event) => this.#handleEvent(event));
   }
 
   get faults(): readonly FileFault[] {
@@ -92,17 +92,17 @@ export class ArchiveIntegrity {
     };
   }
 
-  /** Verifies the files after the cursor `after`, for a few seconds. Rejects if the store is unavailable. */
-  async verify(after: string | null): Promise<VerificationPage> {
+  /** Verifies the files after `cursor`, for a few seconds. Rejects if the store is unavailable. */
+  async verify(cursor: string | null): Promise<VerificationPage> {
     const reader = this.#requireReader();
     const { clock } = this.#node.context.platform;
     const deadlineMs = clock.monotonicMs() + pageDurationMs;
     // Files are ordered by hash, so that a cursor stays valid while files are added and removed.
-    const byHash = Map.groupBy(await this.#options.archive.loadFiles(), ({ sha256 }) => sha256);
+    const filesByHash = Map.groupBy(await this.#options.archive.loadFiles(), ({ sha256 }) => sha256);
     const page = { files: 0, bytes: 0, faults: [] as FileFault[], next: null };
-    for (const hash of [...byHash.keys()].sort()) {
-      if (after !== null && hash <= after) continue;
-      for (const file of byHash.get(hash) ?? []) {
+    for (const hash of [...filesByHash.keys()].sort()) {
+      if (cursor !== null && hash <= cursor) continue;
+      for (const file of filesByHash.get(hash) ?? []) {
         const faults = await reader.verify(file);
         // Refresh the list, because a file that has since expired or been rewritten is expected to be missing.
         if (faults.length > 0) await this.#options.archive.loadFiles();
@@ -130,7 +130,7 @@ export class ArchiveIntegrity {
   async inspect(pathOrName: string): Promise<FileInspection> {
     const reader = this.#requireReader();
     await this.#options.archive.loadFiles();
-    const key = /(?:spans|filters)\/keep=.*$/.exec(pathOrName)?.[0] ?? spansKey(pathOrName);
+    const key = /(?:spans|filters)\/keep=.*$/.exec(pathOrName)?.[0] ?? toSpansKey(pathOrName);
     const file = this.#filesByKey.get(key);
     if (file === undefined)
       throw new QuorateError(
@@ -138,7 +138,7 @@ export class ArchiveIntegrity {
         `the archive has no file ${JSON.stringify(pathOrName)}: give the name as \`quorate verify --url\` prints it`,
       );
     const faults = await reader.verify(file);
-    const isIntact = !faults.some(({ name }) => name === spansKey(file.name));
+    const isIntact = !faults.some(({ name }) => name === toSpansKey(file.name));
     const { bytes, sha256, spans } = file;
     return { file, faults, stored: isIntact ? { bytes, sha256, spans } : await reader.inspect(file) };
   }
@@ -158,13 +158,15 @@ export class ArchiveIntegrity {
   get #filesByKey(): ReadonlyMap<string, ArchivedFile> {
     const { files } = this.#options.archive;
     if (this.#filesByKeyCache?.source !== files) {
-      const entries = files.flatMap((file) => [spansKey, filterKey].map((toKey) => [toKey(file.name), file] as const));
+      const entries = files.flatMap((file) =>
+        [toSpansKey, toFilterKey].map((toKey) => [toKey(file.name), file] as const),
+      );
       this.#filesByKeyCache = { source: files, files: new Map(entries) };
     }
     return this.#filesByKeyCache.files;
   }
 
-  #record(event: ArchiveEvent): void {
+  #handleEvent(event: ArchiveEvent): void {
     const { logger, platform } = this.#node.context;
     if (event.kind === 'removed') {
       if (event.warning !== null && event.warning !== this.#versionsWarning)
@@ -195,15 +197,15 @@ export class ArchiveIntegrity {
 
   async #recheck(): Promise<void> {
     const nowMs = this.#node.context.platform.clock.monotonicMs();
-    const due = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
-    for (const tracked of due) tracked.recheckAtMs = nowMs + tracked.backoff.next();
-    await this.#verifyAll(due);
+    const dueFaults = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
+    for (const tracked of dueFaults) tracked.recheckAtMs = nowMs + tracked.backoff.next();
+    await this.#verifyAll(dueFaults);
     this.#scheduleRecheck();
   }
 
   async #verifyAll(faults: readonly TrackedFault[]): Promise<void> {
     try {
-      // The outcome arrives as an event.
+      // The reader reports each outcome to `#handleEvent`.
       for (const file of new Set(faults.map((tracked) => tracked.file))) await this.#options.reader?.verify(file);
     } catch {
       // During an outage, the tracked faults remain unchanged.

@@ -2,8 +2,8 @@
  * Purges deleted traces from archive files. Runs on the leader, on nodes with --archive (docs/deletion.md).
  *
  * - A deletion is complete in the archive once a `clean` entry declares that all files are purged up to it. That entry
- *   directly follows the latest `archive` entry (rule J2), so no file can be added in between. A file that was being
- *   written during the deletion carries its own purge watermark (`cleanTo`).
+ *   directly follows the latest `archive` entry (rule J2 in docs/protocol.md), so no file can be added in between. A
+ *   file that was being written during the deletion carries its own purge watermark (`cleanTo`).
  * - A rewritten file gets a new name with a higher revision (rule J4), so files never change while they are being read.
  * - Files that the log does not list are swept before the deletion completes, again an hour later, and then daily,
  *   because an upload may finish late (sweep.ts).
@@ -26,6 +26,10 @@ import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/ar
 import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles } from './live-files.ts';
 import { findAdoptedFiles } from './ownership.ts';
 
+/**
+ * A `clean` entry, which replaces the files in `names` with `files`. `to` is the index up to which the log is archived.
+ * `cleanTo` is the index up to which deletions are purged from all earlier files, or 0 while the purge is unfinished.
+ */
 export interface PurgeStep {
   readonly what: 'clean';
   readonly to: LogIndex;
@@ -60,11 +64,12 @@ export class ArchivePurger {
   /** Keyed by file name, least recently tried first. */
   readonly #faultyFiles = new Map<string, readonly FileFault[]>();
   /**
-   * The indexes of the latest deletion and the latest `archive` entry at the last sweep that ran despite a faulty file.
+   * Identifies the last sweep that ran despite a faulty file, by the indexes of the latest deletion and the latest
+   * `archive` entry at that time.
    */
   #lastSweepWithFaults: string | null = null;
   #nextSweepAtMs: number;
-  /** The archived index at the last sweep. */
+  /** The index up to which the log was archived at the last sweep. */
   #sweptTo: LogIndex | null = null;
   #retryAtMs = 0;
   readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
@@ -89,17 +94,18 @@ export class ArchivePurger {
 
   /**
    * Performs a bounded amount of purge work. Returns the entry to propose, or null. Failures are recorded instead of
-   * thrown, so that new files never wait for a failing deletion. The next new file ends at or after `dueTo`.
+   * thrown, so that new files never wait for a failing deletion. The next new file ends at or after
+   * `nextFileLastIndex`.
    */
-  async runStep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
+  async runStep(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<PurgeStep | null> {
     if (group.tombstoneTracker.rebuilding) return null;
-    const accepted = await this.#rewriteAcceptedFile(group, archive);
-    if (accepted !== null || group.tombstones.isEmpty) return accepted;
+    const acceptanceStep = await this.#rewriteAcceptedFile(group, archive);
+    if (acceptanceStep !== null || group.tombstones.isEmpty) return acceptanceStep;
     // A new deletion does not wait for the backoff that a faulty file has caused.
     const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedUpTo !== group.tombstones.newest;
     if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;
     try {
-      const step = await this.#purgeOrSweep(group, archive, dueTo);
+      const step = await this.#purgeOrSweep(group, archive, nextFileLastIndex);
       this.#failure = null;
       this.#backoff.reset();
       return step;
@@ -120,9 +126,9 @@ export class ArchivePurger {
   /** Rewrites the file that an operator has accepted, if there is one. */
   async #rewriteAcceptedFile(group: LogGroup, archive: ArchiveState): Promise<PurgeStep | null> {
     const { acceptance, node, worker } = this.#options;
-    const pending = acceptance?.pending ?? null;
-    if (pending === null) return null;
-    const { file, sha256 } = pending;
+    const pendingAcceptance = acceptance?.pending ?? null;
+    if (pendingAcceptance === null) return null;
+    const { file, sha256 } = pendingAcceptance;
     const cleanTo = group.replica.status.applied;
     try {
       // Apply all deletions, because the contents may come from an old copy.
@@ -133,42 +139,45 @@ export class ArchivePurger {
       const atMs = node.context.platform.clock.nowMs();
       return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
     } catch (error) {
-      pending.fail(toError(error));
+      pendingAcceptance.fail(toError(error));
       return null;
     }
   }
 
   /** Orphans and old versions can contain deleted traces too, and removing them need not wait for a faulty file. */
   async #sweepDespiteFaults(group: LogGroup, archive: ArchiveState): Promise<void> {
-    const state = `${group.tombstones.newest} ${archive.newest.index}`;
-    if (this.#lastSweepWithFaults === state) return;
+    const sweepKey = `${group.tombstones.newest} ${archive.newest.index}`;
+    if (this.#lastSweepWithFaults === sweepKey) return;
     try {
       await this.#sweep(archive, false);
-      this.#lastSweepWithFaults = state;
+      this.#lastSweepWithFaults = sweepKey;
     } catch {
       // The next attempt repeats the sweep. The file's fault is the more useful error to report.
     }
   }
 
-  async #purgeOrSweep(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<PurgeStep | null> {
+  async #purgeOrSweep(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<PurgeStep | null> {
     const { journal, platform } = this.#options.node.context;
     const { entries } = journal;
     const deletionIndex = group.tombstones.newest;
     const watermark = getPurgeWatermark(entries);
-    const unpurged = listUnpurgedFiles(entries, deletionIndex);
-    const isDone = watermark >= deletionIndex && unpurged.length === 0;
+    const unpurgedFiles = listUnpurgedFiles(entries, deletionIndex);
+    const isDone = watermark >= deletionIndex && unpurgedFiles.length === 0;
     // An orphan can be deleted only once its range is archived, so schedule a sweep whenever the archive advances.
     if (archive.to !== this.#sweptTo)
       this.#nextSweepAtMs = Math.min(this.#nextSweepAtMs, this.#nowMs + this.#nodeLimits.archiveSweepAfterMs);
     if (isDone && this.#nowMs < this.#nextSweepAtMs) return null;
     const atMs = platform.clock.nowMs();
-    const changed = isDone ? { names: [], files: [] } : await this.#rewriteFiles(group, unpurged, deletionIndex);
-    // `cleanTo` is 0 rather than `watermark`: it would also cover the files added since that watermark, which may still
-    // contain the traces (rule J5).
-    if (changed.names.length > 0) return { what: 'clean', to: archive.to, ...changed, cleanTo: emptyLog.index, atMs };
+    const replacements = isDone
+      ? { names: [], files: [] }
+      : await this.#rewriteFiles(group, unpurgedFiles, deletionIndex);
+    // `cleanTo` is 0 rather than `watermark`. Repeating the watermark would extend it to the files added since it was
+    // set, which may still contain the traces (rule J5).
+    if (replacements.names.length > 0)
+      return { what: 'clean', to: archive.to, ...replacements, cleanTo: emptyLog.index, atMs };
     // A file written before the deletion may exist although the log does not list it yet. It can be swept once its
     // range is archived.
-    if (!isDone && dueTo < deletionIndex) return null;
+    if (!isDone && nextFileLastIndex < deletionIndex) return null;
     await this.#sweep(archive, !isDone);
     const isUnchanged = isDone && archive.to === this.#sweptTo;
     this.#nextSweepAtMs =
@@ -183,7 +192,7 @@ export class ArchivePurger {
    */
   async #rewriteFiles(
     group: LogGroup,
-    unpurged: readonly UnpurgedFile[],
+    unpurgedFiles: readonly UnpurgedFile[],
     deletionIndex: LogIndex,
   ): Promise<{ readonly names: readonly string[]; readonly files: readonly ArchivedFile[] }> {
     // This index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the deletions are
@@ -193,19 +202,19 @@ export class ArchivePurger {
     const names: string[] = [];
     const files: ArchivedFile[] = [];
     let failure: Error | null = null;
-    await this.#findAffectedFiles(unpurged, deletions, deletionIndex);
-    for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurged)) {
+    await this.#findAffectedFiles(unpurgedFiles, deletions, deletionIndex);
+    for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurgedFiles)) {
       this.#faultyFiles.delete(file.name);
       const traceIds = collectDeletedIds(deletions, { after: previousWatermark, upTo: cleanTo });
       try {
-        const written = await this.#options.worker.purge({ file, traceIds, cleanTo });
-        if (written[0]?.name === file.name) {
+        const rewrittenFiles = await this.#options.worker.purge({ file, traceIds, cleanTo });
+        if (rewrittenFiles[0]?.name === file.name) {
           this.#mayHaveDeletedTraces.set(file.name, false);
           continue;
         }
         // Until the log lists the new file, the old one remains a candidate.
         names.push(file.name);
-        files.push(...written);
+        files.push(...rewrittenFiles);
       } catch (error) {
         // A failure of one file does not prevent the others from being purged.
         if (error instanceof ArchiveFileError) this.#faultyFiles.set(file.name, listSkippedFiles(error));
@@ -226,30 +235,30 @@ export class ArchivePurger {
    * Returns the files that may contain deleted traces: first those without a known fault, then a few faulty ones in
    * rotation.
    */
-  #selectCandidates(unpurged: readonly UnpurgedFile[]): readonly UnpurgedFile[] {
-    const affected = unpurged.filter(({ file }) => this.#mayHaveDeletedTraces.get(file.name) === true);
-    const byName = new Map(affected.map((candidate) => [candidate.file.name, candidate]));
+  #selectCandidates(unpurgedFiles: readonly UnpurgedFile[]): readonly UnpurgedFile[] {
+    const affectedFiles = unpurgedFiles.filter(({ file }) => this.#mayHaveDeletedTraces.get(file.name) === true);
+    const byName = new Map(affectedFiles.map((candidate) => [candidate.file.name, candidate]));
     for (const name of this.#faultyFiles.keys()) if (!byName.has(name)) this.#faultyFiles.delete(name);
     return [
-      ...affected.filter(({ file }) => !this.#faultyFiles.has(file.name)),
+      ...affectedFiles.filter(({ file }) => !this.#faultyFiles.has(file.name)),
       ...[...this.#faultyFiles.keys()].slice(0, maxFaultyRetries).flatMap((name) => byName.get(name) ?? []),
     ];
   }
 
   /** Uses this node's archive trace index to determine which files may contain deleted traces. */
   async #findAffectedFiles(
-    unpurged: readonly UnpurgedFile[],
+    unpurgedFiles: readonly UnpurgedFile[],
     deletions: readonly TombstonePart[],
     deletionIndex: LogIndex,
   ): Promise<void> {
     const { reader = null } = this.#options;
     if (this.#checkedUpTo !== deletionIndex) this.#mayHaveDeletedTraces.clear();
     this.#checkedUpTo = deletionIndex;
-    const unchecked = unpurged.filter(({ file }) => !this.#mayHaveDeletedTraces.has(file.name));
-    if (unchecked.length === 0) return;
-    const files = unchecked.map(({ file }) => file);
+    const uncheckedFiles = unpurgedFiles.filter(({ file }) => !this.#mayHaveDeletedTraces.has(file.name));
+    if (uncheckedFiles.length === 0) return;
+    const files = uncheckedFiles.map(({ file }) => file);
     const affectedNames = new Set(reader === null ? files.map(({ name }) => name) : []);
-    const lowestWatermark = unchecked.reduce((min, { cleanTo }) => (cleanTo < min ? cleanTo : min), deletionIndex);
+    const lowestWatermark = uncheckedFiles.reduce((min, { cleanTo }) => (cleanTo < min ? cleanTo : min), deletionIndex);
     const traceIds =
       reader === null
         ? new Uint8Array(0)

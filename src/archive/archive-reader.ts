@@ -5,7 +5,7 @@
 import { QuorateError } from '../common/errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
-import { spansKey } from './file-name.ts';
+import { toSpansKey } from './file-name.ts';
 
 /** A file that may contain spans of a trace, and the candidate row groups within it. */
 export interface TraceLocation {
@@ -76,7 +76,7 @@ export interface ArchiveReader {
   /** Returns the leaves of the file's Merkle tree, or null if it has no tree. */
   readLeaves(file: ArchivedFile): Promise<Uint8Array | null>;
   /** Returns the traces with a span that passes the SQL predicate, newest first. */
-  findCandidates(task: CandidateQuery): Promise<CandidateResult>;
+  findCandidates(query: CandidateQuery): Promise<CandidateResult>;
   /** Downloads a file and its filter, and returns their faults. */
   verify(file: ArchivedFile): Promise<readonly FileFault[]>;
   /** Returns null if the Parquet file does not exist. */
@@ -103,7 +103,7 @@ export async function requireStillArchived(
   skipped: readonly FileFault[],
 ): Promise<void> {
   if (skipped.length === 0) return;
-  const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => spansKey(name)));
+  const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => toSpansKey(name)));
   const removedKeys = toKeys(filesAtStart).difference(toKeys(await archive.files()));
   if (skipped.some(({ name }) => removedKeys.has(name)))
     throw new QuorateError('unavailable', 'an archive file expired or was rewritten while it was read: retry');

@@ -66,22 +66,25 @@ export const createStalledProgress = (lagMs: number): ArchiverProgress => ({
  * unknown.
  */
 export function estimateTimeToFillMs(windows: readonly WindowInfo[], nowMs: number, bytes: number): number | null {
-  const recent = windows.filter(({ timeMs }) => timeMs > nowMs - rateWindowMs);
-  const [oldest] = recent;
-  const writtenBytes = recent.slice(1).reduce((sum, window) => sum + window.bytes, 0);
-  if (oldest === undefined || writtenBytes === 0) return null;
-  return (Math.max(0, bytes) * (nowMs - oldest.timeMs)) / writtenBytes;
+  const recentWindows = windows.filter(({ timeMs }) => timeMs > nowMs - rateWindowMs);
+  const [oldestWindow] = recentWindows;
+  const writtenBytes = recentWindows.slice(1).reduce((sum, window) => sum + window.bytes, 0);
+  if (oldestWindow === undefined || writtenBytes === 0) return null;
+  return (Math.max(0, bytes) * (nowMs - oldestWindow.timeMs)) / writtenBytes;
 }
 
 const rateWindowMs = 6 * hourMs;
 
-/** `diskFullMs` is the estimated time until the disk is full, or null if it is unknown. */
-export function formatArchiveAlarm({ lagMs, failure }: ArchiverProgress, diskFullMs: number | null): string | null {
+/** `timeToDiskFullMs` is null if it cannot be estimated. */
+export function formatArchiveAlarm(
+  { lagMs, failure }: ArchiverProgress,
+  timeToDiskFullMs: number | null,
+): string | null {
   if (lagMs < limits.archiveLagMsMax && failure !== missingFlagMessage) return null;
   const formatMs = (ms: number): string => formatLongDuration(Math.round(ms / 1_000));
   const reason = failure === null ? 'it is slower than the spans come in' : failure.replace(/\.$/, '');
   const diskWarning =
-    diskFullMs === null ? '' : `, and the disk of the leader will be full in about ${formatMs(diskFullMs)}`;
+    timeToDiskFullMs === null ? '' : `, and the disk of the leader will be full in about ${formatMs(timeToDiskFullMs)}`;
   if (failure === missingFlagMessage) return `${missingFlagMessage}. Nothing expires until then${diskWarning}`;
   return `the archive is ${formatMs(lagMs)} behind: ${reason}. Nothing expires until it has caught up${diskWarning}`;
 }

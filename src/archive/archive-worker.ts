@@ -22,7 +22,7 @@ export interface WriteTask {
   readonly epoch: string;
   readonly first: LogIndex;
   readonly last: LogIndex;
-  /** The blocks contain no trace that was deleted up to this entry. */
+  /** The purge watermark: the blocks contain no trace that was deleted up to this entry. */
   readonly cleanTo: LogIndex;
   /** Retention rules. If empty, all traces are kept forever, under `keep=always/`. */
   readonly keep: readonly KeepRule[];
@@ -75,7 +75,10 @@ export interface ArchiveWorker {
    * rewritten. The same task produces the same bytes. Rejects with `ArchiveFileError` if the file is faulty.
    */
   purge(task: PurgeTask): Promise<readonly ArchivedFile[]>;
-  /** Deletes orphans left by late uploads and crashed writers (sweep.ts). Only the filters of `files` are trusted. */
+  /**
+   * Deletes orphans left by late uploads and crashed writers (sweep.ts). The sweep reads only the filters of `files`,
+   * because only those can be verified.
+   */
   sweep(task: SweepTask, files?: readonly ArchivedFile[]): Promise<void>;
   /**
    * Copies each of these traces from `file` into a separate file, skipping traces that it does not contain. Idempotent.

@@ -55,7 +55,7 @@ export class Archive {
   readonly #archiver: Archiver | null;
   readonly #location: string | null;
   readonly #settings: ArchiveSettings | null;
-  readonly #pollDelay: Sleeper;
+  readonly #pollSleeper: Sleeper;
   #isStopped = false;
   #filesCache: { readonly entries: readonly JournalEntry[]; readonly files: readonly ArchivedFile[] } = {
     entries: [],
@@ -67,7 +67,7 @@ export class Archive {
     this.#node = node;
     this.#location = options?.location ?? null;
     this.#settings = options?.settings ?? null;
-    this.#pollDelay = new Sleeper(node.context.platform.clock);
+    this.#pollSleeper = new Sleeper(node.context.platform.clock);
     this.proofs = new Prover(node, () => this.loadFiles(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
@@ -79,9 +79,9 @@ export class Archive {
         void (this.#archiver?.writeForLeader({ first, last, seenTo }) ?? Promise.resolve(null)).then((files) =>
           link.send(leader, { kind: 'archive-written', first, last, payload: encodeFiles(files ?? []) }),
         ),
-      'change-archive': ({ requestId, change }, from) =>
+      'change-archive': ({ requestId, change }, sender) =>
         void proposeArchiveChange(node, this.#archiver, change).then(
-          (result) => link.send(from.node, { kind: 'archive-changed', requestId, result }),
+          (result) => link.send(sender.node, { kind: 'archive-changed', requestId, result }),
           (error: unknown) =>
             node.context.logger.warn({ error: toError(error).message }, 'the archive was not changed'),
         ),
@@ -130,15 +130,15 @@ export class Archive {
     const { entries } = context.journal;
     const ownership = getOwnership(entries);
     const isBlocked = ownership === 'inherited' && this.#archiver !== null;
-    const sum = (getValue: (file: ArchivedFile) => number): number =>
+    const sumOverFiles = (getValue: (file: ArchivedFile) => number): number =>
       files.reduce((total, file) => total + getValue(file), 0);
     return {
       place: this.#location,
       settings: this.#settings,
       holdsBack: archive?.holdsBack ?? false,
       files: files.length,
-      bytes: sum(({ bytes, filterBytes }) => bytes + filterBytes),
-      spans: sum(({ spans }) => spans),
+      bytes: sumOverFiles(({ bytes, filterBytes }) => bytes + filterBytes),
+      spans: sumOverFiles(({ spans }) => spans),
       sinceMs:
         files.length === 0 ? null : files.reduce((earliest, { firstMs }) => Math.min(earliest, firstMs), Infinity),
       archivedTo: archive?.to ?? (0 as LogIndex),
@@ -146,7 +146,7 @@ export class Archive {
       ...progress,
       ...this.integrity.status,
       ...(isBlocked ? { failure: notTakenOverMessage } : {}),
-      alarm: isBlocked ? inheritedAlarm : formatArchiveAlarm(progress, this.#estimateDiskFullMs(group)),
+      alarm: isBlocked ? inheritedAlarm : formatArchiveAlarm(progress, this.#estimateTimeToDiskFullMs(group)),
       ownership,
       awaitsTakeOver: ownership !== 'owned',
       unadoptedFiles: entries.findLast((entry) => entry.what === 'taken-over')?.skipped.length ?? 0,
@@ -154,16 +154,16 @@ export class Archive {
   }
 
   /**
-   * Returns the purge progress of the deletion whose last `erase` entry is at `deletionIndex`, or null if no file can
+   * Returns the purge progress of the deletion whose last tombstone entry is at `deletionIndex`, or null if no file can
    * contain its traces.
    */
   getPurgeProgress(deletionIndex: LogIndex): (ArchivePurgeProgress & { readonly failure: string | null }) | null {
     // While archiving is active, the object store may contain a file that the log does not list yet.
     const pendingSweep = this.status?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
-    const getPurgeProgress = computePurgeProgress(this.#node.context.journal.entries, deletionIndex) ?? pendingSweep;
+    const progress = computePurgeProgress(this.#node.context.journal.entries, deletionIndex) ?? pendingSweep;
     const isInherited = getOwnership(this.#node.context.journal.entries) === 'inherited';
     const failure = isInherited ? notTakenOverMessage : (this.#archiver?.purgeFailure ?? null);
-    return getPurgeProgress && { ...getPurgeProgress, failure: getPurgeProgress.sinceMs === null ? failure : null };
+    return progress && { ...progress, failure: progress.sinceMs === null ? failure : null };
   }
 
   #getProgress({ expiry, index, replica }: LogGroup, archive: ArchiveState | null): ArchiverProgress {
@@ -174,7 +174,7 @@ export class Archive {
     return createStalledProgress(waitingSinceMs === undefined ? 0 : Math.max(0, Math.round(nowMs - waitingSinceMs)));
   }
 
-  #estimateDiskFullMs({ index, expiry }: LogGroup): number | null {
+  #estimateTimeToDiskFullMs({ index, expiry }: LogGroup): number | null {
     const { log, space } = this.#node.context;
     const { freeBytes, lowMarkBytes } = space.status;
     return estimateTimeToFillMs(index.windows, expiry.entryTimeMs(log.lastTimeMs), freeBytes - lowMarkBytes);
@@ -215,7 +215,11 @@ export class Archive {
 
   /** Logs each alarm once, when it is raised, so that the disk never fills up silently. */
   async #logAlarms(): Promise<void> {
-    for (let previousAlarm: string | null = null; !this.#isStopped; await this.#pollDelay.sleep(limits.archiveLookMs)) {
+    for (
+      let previousAlarm: string | null = null;
+      !this.#isStopped;
+      await this.#pollSleeper.sleep(limits.archiveLookMs)
+    ) {
       const alarm = this.status?.alarm ?? null;
       if (alarm !== null && previousAlarm === null) this.#node.context.logger.warn({}, alarm);
       previousAlarm = alarm;
@@ -224,7 +228,7 @@ export class Archive {
 
   async close(): Promise<void> {
     this.#isStopped = true;
-    this.#pollDelay.wake();
+    this.#pollSleeper.wake();
     this.integrity.close();
     await this.#archiver?.close();
   }

@@ -1,6 +1,6 @@
 /**
  * Copies the log into the archive. Runs on the leader, on nodes with --archive (docs/archive.md). Each range of the log
- * is archived exactly once, across any changes of leader:
+ * is archived exactly once, across any changes of leader (rules in docs/protocol.md):
  *
  * - J1: file boundaries depend only on the log (range-splitter.ts).
  * - J2: an `archive` entry continues where the latest one ended (`ControlProposer.proposeArchive`), so a range that
@@ -9,7 +9,7 @@
  *
  * Deleted traces are not archived, and are purged from existing files (archive-purger.ts).
  *
- * A cluster that has inherited the archive does not change it until it has taken it over (rule J8, take-over.ts).
+ * A cluster that has inherited the archive does not change it until it has taken it over (rule J8; see take-over.ts).
  *
  * When more than one file is due, followers write some of them (write-delegator.ts).
  *
@@ -96,12 +96,12 @@ export type ArchiveStep =
 export class Archiver {
   readonly #node: RaftNode;
   readonly #options: ArchiveOptions;
-  readonly #pollDelay: Sleeper;
+  readonly #pollSleeper: Sleeper;
   #isStopped = false;
   #loop: Promise<void> | null = null;
   /** Null unless this node is the leader. */
   #splitter: RangeSplitter | null = null;
-  /** `#splitter` starts after this entry. */
+  /** The index up to which the log is archived. `#splitter` starts after this entry. */
   #archivedTo = emptyLog.index;
   /** Files that are written but not yet recorded in the log, keyed by the first index of their range. */
   readonly #writtenFiles = new Map<LogIndex, readonly ArchivedFile[]>();
@@ -133,7 +133,7 @@ export class Archiver {
   constructor(node: RaftNode, options: ArchiveOptions) {
     this.#node = node;
     this.#options = options;
-    this.#pollDelay = new Sleeper(node.context.platform.clock);
+    this.#pollSleeper = new Sleeper(node.context.platform.clock);
     this.#delegator = new WriteDelegator({
       node,
       worker: options.worker,
@@ -172,7 +172,7 @@ export class Archiver {
   /** Polls immediately and resets the backoff. Called after an operator has changed something. */
   wake(): void {
     this.#backoff.reset();
-    this.#pollDelay.wake();
+    this.#pollSleeper.wake();
   }
 
   get progress(): ArchiverProgress {
@@ -180,7 +180,8 @@ export class Archiver {
     const { log, platform } = this.#node.context;
     const group = this.#groupIfLeader;
     if (group === null) return idleProgress;
-    // If no range is due, for example because the log is unreadable, the lag is the duration of the current failure.
+    // The lag is how long the next due range has waited. If no range is due, for example because the log is unreadable,
+    // it is the duration of the current failure.
     const lagMs =
       nextDueRange === null
         ? platform.clock.monotonicMs() - (this.#failingSinceMs ?? Infinity)
@@ -219,7 +220,7 @@ export class Archiver {
         (error: unknown) => this.#handleFailure(toError(error)),
       );
       // Skip the delay during shutdown.
-      if (!this.#isStopped) await this.#pollDelay.sleep(delayMs);
+      if (!this.#isStopped) await this.#pollSleeper.sleep(delayMs);
     }
   }
 
@@ -269,14 +270,15 @@ export class Archiver {
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
       );
     if (ownership === 'taking-over') return this.#takeOver();
-    if (ownership === 'owned' && (await this.#inheritIfForeign(group, archive))) return;
-    if (ownership === 'owned') await this.#publish(group);
+    if (ownership === 'owned' && (await this.#inheritFromPredecessor(group, archive))) return;
+    if (ownership === 'owned') await this.#publishState(group);
     const splitter = await this.#scanLog(group, archive);
     // The journal may have advanced in the meantime.
     if (getOwnership(this.#node.context.journal.entries) !== 'owned') return;
     const [range] = splitter.dueRanges;
-    const dueTo = range?.last ?? asIndex(splitter.nextIndex - 1);
-    this.#didPurgeLast = (range === undefined || !this.#didPurgeLast) && (await this.#purge(group, archive, dueTo));
+    const nextFileLastIndex = range?.last ?? asIndex(splitter.nextIndex - 1);
+    this.#didPurgeLast =
+      (range === undefined || !this.#didPurgeLast) && (await this.#purge(group, archive, nextFileLastIndex));
     if (this.#didPurgeLast) return;
     if (range === undefined) {
       this.#advanceLogTimeIfIdle(group, splitter);
@@ -292,17 +294,17 @@ export class Archiver {
   }
 
   /**
-   * A recovered cluster has no `inherit` entry if it was recovered by 0.6.0 or older, or if its log ends before the
-   * archive began. If the location belongs to its predecessor, this appends the entry, so that all nodes report the
-   * files missing from their journal. Returns true in that case.
+   * Proposes an `inherit` entry, and returns true, if the location belongs to this cluster's predecessor. All nodes
+   * then report that files are missing from their journal. A recovered cluster lacks that entry if it was recovered by
+   * 0.6.0 or older, or if its log ends before the archive began.
    */
-  async #inheritIfForeign(group: LogGroup, archive: ArchiveState): Promise<boolean> {
+  async #inheritFromPredecessor(group: LogGroup, archive: ArchiveState): Promise<boolean> {
     const { control } = this.#options.worker;
-    const cluster = this.#node.context.log.clusterId ?? '';
-    const mayNeedInherit = isRecovered(cluster) && group.replica.status.formatLevel >= formatLevelOfTakeOver;
+    const clusterId = this.#node.context.log.clusterId ?? '';
+    const mayNeedInherit = isRecovered(clusterId) && group.replica.status.formatLevel >= formatLevelOfTakeOver;
     if (control === undefined || this.#isOwnerChecked || !mayNeedInherit || !this.#isNewArchive) return false;
     const { owner } = await control.survey({ epoch: this.#epoch });
-    if (owner?.writer !== 'nodes' || owner.cluster === cluster || !isSameLineage(owner.cluster, cluster)) {
+    if (owner?.writer !== 'nodes' || owner.cluster === clusterId || !isSameLineage(owner.cluster, clusterId)) {
       this.#isOwnerChecked = true;
       return false;
     }
@@ -321,14 +323,14 @@ export class Archiver {
     const { settings, worker } = this.#options;
     const request = this.#node.context.journal.entries.findLast((entry) => entry.what === 'take-over');
     if (request === undefined || worker.control === undefined) throw new Error('this archive cannot be taken over');
-    // Discard these, because their backoff and cached state predate the take-over.
+    // Discard the purger and the publisher, because their backoff and cached state predate the take-over.
     this.#purger = null;
     this.#publisher = null;
     const isStopped = (): boolean => this.#isStopped;
     await new TakeOver({ node: this.#node, control: worker.control, settings, isStopped }).run(request);
   }
 
-  async #publish(group: LogGroup): Promise<void> {
+  async #publishState(group: LogGroup): Promise<void> {
     const { control } = this.#options.worker;
     if (control === undefined) return;
     this.#publisher ??= new StatePublisher(this.#node, control);
@@ -336,9 +338,9 @@ export class Archiver {
   }
 
   /** Runs one purge step. Returns whether it proposed an entry. */
-  async #purge(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<boolean> {
+  async #purge(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<boolean> {
     this.#purger ??= new ArchivePurger({ node: this.#node, ...this.#options });
-    const step = await this.#purger.runStep(group, archive, dueTo);
+    const step = await this.#purger.runStep(group, archive, nextFileLastIndex);
     if (step !== null) this.#propose(group, archive, step);
     return step !== null;
   }
@@ -396,8 +398,8 @@ export class Archiver {
    * are not archived.
    */
   #proposeBegin(group: LogGroup, archive: ArchiveState | null): void {
-    const base = group.replica.base.position.index;
-    this.#propose(group, archive, { what: 'begin', to: asIndex(Math.max(base, archive?.to ?? 0)) });
+    const baseIndex = group.replica.base.position.index;
+    this.#propose(group, archive, { what: 'begin', to: asIndex(Math.max(baseIndex, archive?.to ?? 0)) });
   }
 
   #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
@@ -417,7 +419,8 @@ export class Archiver {
   /** Feeds the entries applied since the last poll to the range splitter. */
   async #scanLog({ replica }: LogGroup, archive: ArchiveState): Promise<RangeSplitter> {
     const { journal, limits: nodeLimits, platform } = this.#node.context;
-    // Read this first: the journal loaded below has the settings only for files that start at or before this index.
+    // Read the applied index first: the journal loaded below has the settings only for files that start at or before
+    // this index.
     const { applied } = replica.status;
     await journal.loadUpTo(archive);
     let splitter = this.#splitter;
@@ -455,8 +458,8 @@ export class Archiver {
     if (this.#removedUpTo !== archive.newest.index) {
       const files = listFilesToDelete(entries, this.#removedUpTo);
       if (files.length > 0) await this.#options.worker.remove(files, listHeldCopies(journal));
-      const skipped = listSkippedRanges(entries);
-      if (skipped.length > 0) await this.#options.worker.removeRanges(skipped);
+      const skippedRanges = listSkippedRanges(entries);
+      if (skippedRanges.length > 0) await this.#options.worker.removeRanges(skippedRanges);
       this.#removedUpTo = archive.newest.index;
     }
     const nowMs = platform.clock.monotonicMs();
@@ -519,35 +522,37 @@ export class Archiver {
     const { first, last, settings } = range;
     const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
-    const snapshot = tombstones.asOf(tombstones.newest);
-    const blocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> => this.#readBlocks(from, last, snapshot);
+    const tombstoneSnapshot = tombstones.asOf(tombstones.newest);
+    const readBlocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> =>
+      this.#readBlocks(from, last, tombstoneSnapshot);
     const { keep, proofs = false } = settings;
-    const files = this.#options.worker.write({
+    const pendingFiles = this.#options.worker.write({
       cluster: this.#node.context.log.clusterId ?? '',
       isNew: this.#isNewArchive,
       epoch: this.#epoch,
       first,
       last,
-      cleanTo: snapshot.newest,
+      cleanTo: tombstoneSnapshot.newest,
       keep,
       proofs,
       isUrgent,
-      blocks,
-      adjacentBlocks: () => this.#readAdjacentBlocks(range, snapshot),
+      blocks: readBlocks,
+      adjacentBlocks: () => this.#readAdjacentBlocks(range, tombstoneSnapshot),
     });
     const clearActiveWrite = (): void => {
       this.#activeWrite = null;
     };
-    this.#activeWrite = files.then(clearActiveWrite, clearActiveWrite);
-    return files;
+    this.#activeWrite = pendingFiles.then(clearActiveWrite, clearActiveWrite);
+    return pendingFiles;
   }
 
   #readAdjacentBlocks(range: Omit<ArchiveRange, 'dueMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
     const { journal, limits: nodeLimits, log } = this.#node.context;
-    const { metadata: facts, index, replica } = this.#node.requireGroup();
+    const { metadata: currentMetadata, index, replica } = this.#node.requireGroup();
     // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
-    // assigned to different files. The base can be ahead of what this node has applied.
-    const archivedIndexes = [facts.current, replica.base.facts].map(
+    // assigned to different files. The log's base is checked too, because it can be ahead of what this node has
+    // applied.
+    const archivedIndexes = [currentMetadata.current, replica.base.facts].map(
       (metadata) => (metadata && getArchiveState(metadata, log.clusterId)?.to) ?? 0,
     );
     if (Math.max(...archivedIndexes) >= range.first)
@@ -560,7 +565,7 @@ export class Archiver {
       base: replica.base.position.index,
       windows: index.windows,
       read: (from, last) => this.#readEntries(from, last),
-      blocks: (from, last) => this.#readBlocks(from, last, tombstones),
+      readBlocks: (from, last) => this.#readBlocks(from, last, tombstones),
     });
   }
 
@@ -598,7 +603,7 @@ export class Archiver {
 
   async close(): Promise<void> {
     this.#isStopped = true;
-    this.#pollDelay.wake();
+    this.#pollSleeper.wake();
     await this.#options.worker.close();
     await this.#loop;
   }

@@ -17,7 +17,7 @@ export interface CompliancePlan {
   readonly addedHolds: readonly Hold[];
   /** Inherited holds on traces that the previous cluster has deleted, which it could do only after releasing them. */
   readonly endedHolds: readonly Hold[];
-  /** Each fits into one `erase` entry. */
+  /** Each deletion fits into one tombstone entry. */
   readonly deletions: readonly InheritedDeletion[];
   /**
    * Holds that this cluster placed on traces that the previous cluster has deleted. The take-over does not delete these
@@ -47,36 +47,36 @@ export const unknownHoldTicket = 'held by the previous cluster';
 const toIdBytes = (traceId: string): Uint8Array => Buffer.from(traceId, 'hex');
 
 /**
- * Whether a log that ends at `end` contains the entries that `published` was derived from (Leader Completeness and Log
- * Matching). Comparing indexes is not enough: the log of a deposed leader can be longer and still lack a committed
+ * Whether a log that ends at `logEnd` contains the entries that `published` was derived from (Leader Completeness and
+ * Log Matching). Comparing indexes is not enough: the log of a deposed leader can be longer and still lack a committed
  * hold.
  */
-const isCoveredBy = (published: LogVersion, end: LogVersion): boolean =>
-  end.epoch === published.epoch && end.term >= published.term && end.index >= published.index;
+const isCoveredBy = (published: LogVersion, logEnd: LogVersion): boolean =>
+  logEnd.epoch === published.epoch && logEnd.term >= published.term && logEnd.index >= published.index;
 
 export function planCompliance(input: ComplianceInput): CompliancePlan {
   const { published, holds, erased, inheritedAtMs, nowMs } = input;
-  const parts = published.flatMap((state) =>
+  const deletionParts = published.flatMap((state) =>
     state.kind === 'deletions' ? decodeDeletions(state.list, 'the published list of deletions').parts : [],
   );
-  const deleted = toTraceSet(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
-  const affected = holds.filter(({ traceId }) => deleted.has(toIdBytes(traceId)));
-  const conflicts = affected.filter(({ sinceMs }) => sinceMs > inheritedAtMs);
-  const exempt = toTraceSet(Buffer.concat(conflicts.map(({ traceId }) => toIdBytes(traceId))));
+  const deletedTraces = toTraceSet(Buffer.concat(deletionParts.map(({ traceIds }) => traceIds)));
+  const affectedHolds = holds.filter(({ traceId }) => deletedTraces.has(toIdBytes(traceId)));
+  const conflicts = affectedHolds.filter(({ sinceMs }) => sinceMs > inheritedAtMs);
+  const exemptTraces = toTraceSet(Buffer.concat(conflicts.map(({ traceId }) => toIdBytes(traceId))));
 
-  const deletions = parts.flatMap(({ traceIds, isLast, spans, ticket, by, atMs }) => {
+  const deletions = deletionParts.flatMap(({ traceIds, isLast, spans, ticket, by, atMs }) => {
     const ids: Uint8Array[] = [];
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (!erased.has(traceIds, offset) && !exempt.has(traceIds, offset))
+      if (!erased.has(traceIds, offset) && !exemptTraces.has(traceIds, offset))
         ids.push(traceIds.subarray(offset, offset + traceIdBytes));
     // Every part of a deletion carries the total span count, so count it only once.
     return ids.length === 0 ? [] : [{ traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
   });
 
-  // A list that the inherited log covers adds nothing, and may be stale: it would restore a hold that has since been
-  // released.
+  // Ignore a published list of holds if an inherited log already covers it. It adds nothing, and may be stale: it would
+  // restore a hold that has since been released.
   const newerHolds = published.flatMap((state) =>
-    state.kind === 'holds' && !input.inheritedLogs.some((end) => isCoveredBy(state.asOf, end)) ? state.holds : [],
+    state.kind === 'holds' && !input.inheritedLogs.some((logEnd) => isCoveredBy(state.asOf, logEnd)) ? state.holds : [],
   );
   const previousHolds = [...input.otherHolds, ...newerHolds];
   const heldIds = new Set([...holds, ...previousHolds].map(({ traceId }) => traceId));
@@ -85,7 +85,7 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     .filter((traceId) => !heldIds.has(traceId))
     .map((traceId) => ({ traceId, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));
   const addedHolds = findMissingHolds(holds, [...previousHolds, ...impliedHolds]).filter(
-    ({ traceId }) => !deleted.has(toIdBytes(traceId)) && !erased.has(toIdBytes(traceId)),
+    ({ traceId }) => !deletedTraces.has(toIdBytes(traceId)) && !erased.has(toIdBytes(traceId)),
   );
-  return { addedHolds, endedHolds: affected.filter((hold) => !conflicts.includes(hold)), deletions, conflicts };
+  return { addedHolds, endedHolds: affectedHolds.filter((hold) => !conflicts.includes(hold)), deletions, conflicts };
 }

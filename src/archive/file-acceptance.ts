@@ -3,8 +3,8 @@
  * is lost.
  *
  * The leader's purger rewrites the accepted contents under a new name with a new filter, and records that in a `clean`
- * entry, exactly as for a deletion (rule J4). This class hands one request at a time to the purger and waits for the
- * entry.
+ * entry, exactly as for a deletion (rule J4 in docs/protocol.md). This class hands one request at a time to the
+ * purger and waits for the entry.
  */
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -12,7 +12,7 @@ import { waitUntil } from '../platform/timers.ts';
 import { formatLevelOfDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
-import { spansKey } from './file-name.ts';
+import { toSpansKey } from './file-name.ts';
 
 export interface Acceptance {
   readonly file: ArchivedFile;
@@ -48,7 +48,7 @@ export class FileAcceptance {
   async accept(acceptance: Acceptance): Promise<string | null> {
     const { file, sha256, ticket, by } = acceptance;
     const { logger, platform } = this.#node.context;
-    this.#requireCanAccept();
+    this.#checkPreconditions();
     const failures: Error[] = [];
     this.#pending = {
       ...acceptance,
@@ -58,9 +58,9 @@ export class FileAcceptance {
       },
     };
     const request = this.#pending;
-    const fields = { file: spansKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
+    const logFields = { file: toSpansKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
     // Logged first, because the entry can be committed after this node has stopped.
-    logger.warn(fields, 'accepting an archive file that differs from the log');
+    logger.warn(logFields, 'accepting an archive file that differs from the log');
     const isDone = (): boolean => this.pending !== request || this.#isClosed || !this.#isLeader;
     await waitUntil(platform.clock, isDone, {
       deadlineMs: platform.clock.monotonicMs() + acceptTimeoutMs,
@@ -68,16 +68,16 @@ export class FileAcceptance {
     });
     if (this.#pending === request) this.#pending = null;
     const removal = this.#findRemovalEntry(file);
-    if (removal?.what === 'clean') return removal.files.map(({ name }) => spansKey(name))[0] ?? null;
-    if (removal !== undefined) throw new QuorateError('conflict', `archive file ${fields.file} has expired`);
+    if (removal?.what === 'clean') return removal.files.map(({ name }) => toSpansKey(name))[0] ?? null;
+    if (removal !== undefined) throw new QuorateError('conflict', `archive file ${logFields.file} has expired`);
     const [failure] = failures;
     if (failure === undefined)
       throw new QuorateError(
         'unavailable',
         'the change was not confirmed: inspect the file again, and retry if needed',
       );
-    logger.warn({ ...fields, error: failure.message }, 'an archive file was not accepted');
-    throw new QuorateError('conflict', `${fields.file} was not accepted: ${failure.message}`);
+    logger.warn({ ...logFields, error: failure.message }, 'an archive file was not accepted');
+    throw new QuorateError('conflict', `${logFields.file} was not accepted: ${failure.message}`);
   }
 
   close(): void {
@@ -88,7 +88,7 @@ export class FileAcceptance {
     return this.#node.group?.replica.status.role === 'leader';
   }
 
-  #requireCanAccept(): void {
+  #checkPreconditions(): void {
     if (!this.#isLeader)
       throw new QuorateError(
         'conflict',

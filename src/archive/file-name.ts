@@ -69,11 +69,11 @@ export type FileNameRange = Pick<FileNameParts, 'epoch' | 'first' | 'last'>;
 /** Returns null if the name is not a valid archive file name. */
 export function parseFileRange(name: string): (FileNameRange & Pick<FileNameParts, 'cleanTo'>) | null {
   const pattern = /\/(?:adopted-)?([\da-f]{8})-(\d{12,16})-(\d{12,16})(?:-c(\d{12,16}))?(?:-[\da-f]{32})?$/;
-  const [, epoch = '', ...numbers] = pattern.exec(name) ?? [];
-  const [first, last, cleanTo] = numbers.map((digitString) => asIndex(Number(digitString ?? 0)));
+  const [, epoch = '', ...digitGroups] = pattern.exec(name) ?? [];
+  const [first, last, cleanTo] = digitGroups.map((digits) => asIndex(Number(digits ?? 0)));
   return first === undefined || last === undefined || cleanTo === undefined ? null : { epoch, first, last, cleanTo };
 }
 
 /** The object keys of a Parquet file and its filter, relative to the archive's location. */
-export const spansKey = (name: string): string => `spans/${name}.parquet`;
-export const filterKey = (name: string): string => `filters/${name}.filter`;
+export const toSpansKey = (name: string): string => `spans/${name}.parquet`;
+export const toFilterKey = (name: string): string => `filters/${name}.filter`;

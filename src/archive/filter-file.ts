@@ -85,8 +85,8 @@ export class FilterBuilder {
     prefix.writeUInt32BE(headerJson.length, checksumBytes);
     writeChecksum(prefix);
     const parts = Array.from({ length: filterShards }, (_, part) => {
-      const shards = this.#groups.map(({ header: { shardBytes: size }, shards: groupShards }) =>
-        groupShards.subarray(part * size, (part + 1) * size),
+      const shards = this.#groups.map(({ header: { shardBytes: lengthBytes }, shards: groupShards }) =>
+        groupShards.subarray(part * lengthBytes, (part + 1) * lengthBytes),
       );
       const bytes = Buffer.concat([new Uint8Array(checksumBytes), ...shards]);
       writeChecksum(bytes);
@@ -100,19 +100,19 @@ export class FilterBuilder {
 export class FilterReader {
   readonly #groups: readonly GroupHeader[];
   readonly #traces: readonly DataView[];
-  /** The length of the prefix. */
+  /** The length of everything before the parts. */
   readonly bytes: number;
-  readonly #context: string;
+  readonly #errorContext: string;
 
   /** Throws `CorruptionError`. */
-  constructor(file: Uint8Array, context: string) {
-    this.#context = context;
+  constructor(file: Uint8Array, errorContext: string) {
+    this.#errorContext = errorContext;
     const headerEnd = file.length < headerOffset ? Infinity : headerOffset + toDataView(file).getUint32(checksumBytes);
-    if (headerEnd > file.length) throw new CorruptionError(context, 'it is cut');
-    this.#groups = parseHeader(file.subarray(headerOffset, headerEnd), context);
+    if (headerEnd > file.length) throw new CorruptionError(errorContext, 'it is cut');
+    this.#groups = parseHeader(file.subarray(headerOffset, headerEnd), errorContext);
     this.bytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
-    if (this.bytes > file.length) throw new CorruptionError(context, 'it is cut');
-    verifyChecksum(file.subarray(0, this.bytes), context);
+    if (this.bytes > file.length) throw new CorruptionError(errorContext, 'it is cut');
+    verifyChecksum(file.subarray(0, this.bytes), errorContext);
     let offset = headerEnd;
     this.#traces = this.#groups.map(({ traceBytes }) => {
       offset += traceBytes;
@@ -134,34 +134,34 @@ export class FilterReader {
 
   /** Returns the byte range of the part that covers this attribute hash. */
   getPartRange(hash: number): { readonly start: number; readonly end: number } {
-    const size = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
-    const start = this.bytes + getFilterShard(hash) * size;
-    return { start, end: start + size };
+    const lengthBytes = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
+    const start = this.bytes + getFilterShard(hash) * lengthBytes;
+    return { start, end: start + lengthBytes };
   }
 
   /** Returns the row groups that may contain an attribute with this hash. Throws `CorruptionError`. */
   findGroupsWithAttribute(hash: number, part: Uint8Array): number[] {
-    verifyChecksum(part, this.#context);
+    verifyChecksum(part, this.#errorContext);
     let offset = checksumBytes;
     return this.#groups.flatMap(({ shardBytes }, group) => {
       offset += shardBytes;
-      const mayHave = new ValueFilter(part, shardBytes, computeSalt(group)).mayContain(offset - shardBytes, hash);
-      return mayHave ? [group] : [];
+      const mayContain = new ValueFilter(part, shardBytes, computeSalt(group)).mayContain(offset - shardBytes, hash);
+      return mayContain ? [group] : [];
     });
   }
 }
 
-function parseHeader(header: Uint8Array, context: string): readonly GroupHeader[] {
+function parseHeader(header: Uint8Array, errorContext: string): readonly GroupHeader[] {
   let parsed: { readonly format: number; readonly groups: readonly GroupHeader[] };
   try {
     parsed = JSON.parse(Buffer.from(header).toString()) as typeof parsed;
   } catch {
-    throw new CorruptionError(context, 'its header cannot be read');
+    throw new CorruptionError(errorContext, 'its header cannot be read');
   }
   if (parsed.format === formatVersion) return parsed.groups;
   const reason =
     parsed.format < formatVersion
       ? 'a development version of Quorate wrote it, so this archive needs a new place'
       : 'a newer version of Quorate wrote it';
-  throw new CorruptionError(context, reason);
+  throw new CorruptionError(errorContext, reason);
 }

@@ -30,9 +30,9 @@ export function planHoldChange(
 ): ReturnType<typeof createHoldsUpdate> | Rejection | null {
   const { traceId, ticket } = change;
   const traceHolds = holds.filter((hold) => hold.traceId === traceId);
-  const matching = traceHolds.filter((hold) => ticket === null || hold.ticket === ticket);
+  const matchingHolds = traceHolds.filter((hold) => ticket === null || hold.ticket === ticket);
   if (change.what === 'release') {
-    const [match, secondMatch] = matching;
+    const [match, secondMatch] = matchingHolds;
     if (traceHolds.length === 0) return createNotHeldRejection(change);
     if (match === undefined)
       return createRejection(
@@ -42,13 +42,13 @@ export function planHoldChange(
     if (secondMatch !== undefined)
       return createRejection(
         'conflict',
-        `trace ${traceId} is held for ${formatTickets(matching)}: give the ticket that has ended`,
+        `trace ${traceId} is held for ${formatTickets(matchingHolds)}: give the ticket that has ended`,
       );
     return createHoldsUpdate(holdsEntries, { added: [], ended: [{ traceId, ticket: match.ticket }] });
   }
-  if (matching.length > 0) return null;
+  if (matchingHolds.length > 0) return null;
   // The trace may have been in a file that has expired since the caller looked it up.
-  if (entries.some(({ index, what }) => index > change.seen && (what === 'expire' || what === 'skip')))
+  if (entries.some(({ index, what: action }) => index > change.seen && (action === 'expire' || action === 'skip')))
     return createRejection('unavailable', 'a part of the archive has expired in the meantime: retry');
   if (holds.length >= limits.holdsMax)
     return createRejection(
@@ -65,29 +65,29 @@ const lookupConcurrency = 64;
 
 /** Returns the holds whose traces have spans in the log range [first, last]. */
 export async function findHoldsInRange(
-  index: Pick<TraceIndexer, 'lookup'>,
+  traceIndex: Pick<TraceIndexer, 'lookup'>,
   holds: readonly Hold[],
   { first, last }: { readonly first: LogIndex; readonly last: LogIndex },
 ): Promise<readonly Hold[]> {
-  const affected: Hold[] = [];
+  const affectedHolds: Hold[] = [];
   for (let start = 0; start < holds.length; start += lookupConcurrency) {
     const batch = holds.slice(start, start + lookupConcurrency);
     const blocks = await Promise.all(
-      batch.map(({ traceId }) => index.lookup(computeFingerprint(Buffer.from(traceId, 'hex')))),
+      batch.map(({ traceId }) => traceIndex.lookup(computeFingerprint(Buffer.from(traceId, 'hex')))),
     );
-    affected.push(...batch.filter((_, i) => blocks[i]?.some((block) => block >= first && block <= last)));
+    affectedHolds.push(...batch.filter((_, i) => blocks[i]?.some((block) => block >= first && block <= last)));
   }
-  return affected;
+  return affectedHolds;
 }
 
 /** Explains that an operator cannot skip a range or stop the archive, because held traces would lose spans. */
-export const formatHoldConflict = (what: 'skip' | 'stop', affectedHolds: readonly Hold[]): string =>
-  `traces that are held for ${formatTickets(affectedHolds)} would lose spans: ${what === 'stop' ? 'start all nodes with --archive until these are archived, or release the traces' : 'first release them'} (\`quorate trace holds\` lists them)`;
+export const formatHoldConflict = (action: 'skip' | 'stop', affectedHolds: readonly Hold[]): string =>
+  `traces that are held for ${formatTickets(affectedHolds)} would lose spans: ${action === 'stop' ? 'start all nodes with --archive until these are archived, or release the traces' : 'first release them'} (\`quorate trace holds\` lists them)`;
 
 const maxListedTickets = 5;
 
 function formatTickets(holds: readonly Hold[]): string {
   const tickets = [...new Set(holds.map(({ ticket }) => JSON.stringify(ticket)))];
-  const more = tickets.length > maxListedTickets ? [`${tickets.length - maxListedTickets} more tickets`] : [];
-  return new Intl.ListFormat('en-GB').format([...tickets.slice(0, maxListedTickets), ...more]);
+  const overflowNote = tickets.length > maxListedTickets ? [`${tickets.length - maxListedTickets} more tickets`] : [];
+  return new Intl.ListFormat('en-GB').format([...tickets.slice(0, maxListedTickets), ...overflowNote]);
 }

@@ -20,12 +20,12 @@ const getRemovedNames = (entry: JournalEntry): readonly string[] =>
 /** Returns the files that are currently part of the archive, oldest first. */
 export function listLiveFiles(entries: readonly JournalEntry[]): readonly ArchivedFile[] {
   // Replay in journal order, because a removed name can be added again.
-  const live = new Map<string, ArchivedFile>();
+  const liveFiles = new Map<string, ArchivedFile>();
   for (const entry of entries) {
-    for (const name of 'names' in entry ? entry.names : []) live.delete(name);
-    for (const file of getAddedFiles(entry)) live.set(file.name, file);
+    for (const name of 'names' in entry ? entry.names : []) liveFiles.delete(name);
+    for (const file of getAddedFiles(entry)) liveFiles.set(file.name, file);
   }
-  return [...live.values()].toSorted((a, b) => a.first - b.first);
+  return [...liveFiles.values()].toSorted((a, b) => a.first - b.first);
 }
 
 export interface UnpurgedFile {
@@ -40,7 +40,7 @@ export const getPurgeWatermark = (entries: readonly JournalEntry[]): LogIndex =>
 
 /** Returns the live files that may still contain traces deleted up to `deletionIndex`. */
 export function listUnpurgedFiles(entries: readonly JournalEntry[], deletionIndex: LogIndex): readonly UnpurgedFile[] {
-  const live = new Set(listLiveFiles(entries));
+  const liveFiles = new Set(listLiveFiles(entries));
   const unpurged: UnpurgedFile[] = [];
   // The watermark of a `clean` entry applies to all files that were added before it.
   let watermark = asIndex(0);
@@ -49,7 +49,7 @@ export function listUnpurgedFiles(entries: readonly JournalEntry[], deletionInde
     if (watermark >= deletionIndex) break;
     for (const file of getAddedFiles(entry)) {
       const cleanTo = asIndex(Math.max(watermark, file.cleanTo));
-      if (cleanTo < deletionIndex && live.has(file)) unpurged.push({ file, cleanTo });
+      if (cleanTo < deletionIndex && liveFiles.has(file)) unpurged.push({ file, cleanTo });
     }
   }
   return unpurged;
@@ -65,18 +65,22 @@ export interface ArchivePurgeProgress {
   readonly sinceMs: number | null;
 }
 
-/** `deletionIndex` is the last `erase` entry of the deletion. Returns null if no file is affected. */
+/** `deletionIndex` is the last tombstone entry of the deletion. Returns null if no file is affected. */
 export function computePurgeProgress(
   entries: readonly JournalEntry[],
   deletionIndex: LogIndex,
 ): ArchivePurgeProgress | null {
-  const left = listUnpurgedFiles(entries, deletionIndex).length;
+  const remainingFileCount = listUnpurgedFiles(entries, deletionIndex).length;
   const purgeEntries = entries.filter((entry) => entry.what === 'clean').filter(({ index }) => index > deletionIndex);
-  const completionIndex = purgeEntries.findIndex(({ cleanTo }) => cleanTo >= deletionIndex);
-  const relevant = completionIndex < 0 ? purgeEntries : purgeEntries.slice(0, completionIndex + 1);
-  const files = relevant.reduce((sum, { names }) => sum + names.length, 0);
-  if (files === 0 && completionIndex < 0 && left === 0) return null;
-  return { files, left, sinceMs: left > 0 ? null : (purgeEntries[completionIndex]?.atMs ?? null) };
+  const completionPosition = purgeEntries.findIndex(({ cleanTo }) => cleanTo >= deletionIndex);
+  const relevantEntries = completionPosition < 0 ? purgeEntries : purgeEntries.slice(0, completionPosition + 1);
+  const purgedFileCount = relevantEntries.reduce((sum, { names }) => sum + names.length, 0);
+  if (purgedFileCount === 0 && completionPosition < 0 && remainingFileCount === 0) return null;
+  return {
+    files: purgedFileCount,
+    left: remainingFileCount,
+    sinceMs: remainingFileCount > 0 ? null : (purgeEntries[completionPosition]?.atMs ?? null),
+  };
 }
 
 /**
@@ -116,7 +120,7 @@ const skipLookbackEntries = 32;
 
 /**
  * Returns the ranges that operators skipped recently. A writer may have stored some of their files, which no entry will
- * ever list, because the next file starts after the range (rule J2).
+ * ever list, because the next file starts after the range (rule J2 in docs/protocol.md).
  */
 export function listSkippedRanges(entries: readonly JournalEntry[]): readonly FileNameRange[] {
   return entries.slice(-skipLookbackEntries).flatMap((entry) => {
@@ -134,15 +138,18 @@ export function listSkippedRanges(entries: readonly JournalEntry[]): readonly Fi
 const removalLookbackEntries = 32;
 
 /**
- * Returns the files that were removed from the journal after the entry `after`. If `after` is null, returns those that
- * a previous leader may have left behind.
+ * Returns the files that were removed from the journal after the entry at `afterIndex`. If that is null, returns the
+ * files that a previous leader may have left behind.
  */
-export function listFilesToDelete(entries: readonly JournalEntry[], after: LogIndex | null): readonly ArchivedFile[] {
+export function listFilesToDelete(
+  entries: readonly JournalEntry[],
+  afterIndex: LogIndex | null,
+): readonly ArchivedFile[] {
   const names = new Set(
     entries
       .filter((entry) => getRemovedNames(entry).length > 0)
       .slice(-removalLookbackEntries)
-      .filter(({ index }) => index > (after ?? 0))
+      .filter(({ index }) => index > (afterIndex ?? 0))
       .flatMap(getRemovedNames),
   );
   if (names.size > 0) for (const { name } of listLiveFiles(entries)) names.delete(name);

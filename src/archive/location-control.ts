@@ -1,6 +1,6 @@
 /**
- * The operations on an archive's location that establish who owns it (rule J8). The writing process implements them
- * (process/writing-worker.ts).
+ * The operations on an archive's location that establish who owns it (rule J8 in docs/protocol.md). The writing process
+ * implements them (process/writing-worker.ts).
  */
 import type { ArchivedFile, Hold, SkippedFile } from '../store/log/archive-record.ts';
 
@@ -9,7 +9,9 @@ export interface OwnerClaim {
   readonly cluster: string;
   /** True if the log has never listed a file, so the location may be new. */
   readonly isNew: boolean;
-  /** The name of the newest file. If it exists, the location is the right one even without a marker. */
+  /**
+   * The name of the newest file. If that file exists, the location is the right one even without an ownership marker.
+   */
   readonly newest: string | null;
   /** The epochs of this cluster and of all clusters whose files the log lists. */
   readonly epochs: readonly string[];
@@ -32,7 +34,7 @@ export type PublishedState =
   | { readonly kind: 'deletions'; readonly list: Uint8Array };
 
 export interface LocationSurvey {
-  /** Null if the location has no marker. */
+  /** Null if the location has no ownership marker. */
   readonly owner: { readonly cluster: string; readonly writer: 'nodes' | 'command' } | null;
   /** The names of the Parquet files that have a filter. */
   readonly names: readonly string[];
@@ -47,9 +49,8 @@ export interface LocationSurvey {
 /** The part of a file's record that can be derived from its bytes. */
 export type FileContents = Omit<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>;
 
-/** Requests and their results. */
 export interface LocationOperations {
-  /** Read-only. */
+  /** Reads the location's owner, file names and published state, without changing anything. */
   readonly survey: (request: { readonly epoch: string }) => Promise<LocationSurvey>;
   /**
    * Makes `cluster` the owner, and fences the clusters with these epochs. Rejects unless the marker names `from` or
@@ -60,7 +61,10 @@ export interface LocationOperations {
     readonly from: string | null;
     readonly epochs: readonly string[];
   }) => Promise<void>;
-  /** Read-only. Rejects if the file or its filter cannot be parsed. */
+  /**
+   * Derives a file's record from its bytes, without changing anything. Rejects if the file or its filter cannot be
+   * parsed.
+   */
   readonly inspect: (request: { readonly name: string }) => Promise<FileContents>;
   /** Copies a file and its filter byte for byte, and then removes the originals. */
   readonly rename: (request: { readonly from: string; readonly to: string }) => Promise<void>;
@@ -74,7 +78,7 @@ export type LocationRequest<Operation extends keyof LocationOperations = keyof L
 
 export interface LocationControl extends LocationOperations {
   /** Makes every later write and removal by the worker first check that this cluster owns the location. */
-  readonly guard: (claim: () => OwnerClaim) => void;
+  readonly guard: (getClaim: () => OwnerClaim) => void;
 }
 
 /**

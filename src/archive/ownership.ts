@@ -1,4 +1,7 @@
-/** What the journal records about the ownership of the archive (rule J8). */
+/**
+ * Derives the ownership of the archive from the journal. An archive has exactly one owner (rule J8 in
+ * docs/protocol.md).
+ */
 import { getClusterEpoch } from '../store/epoch.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { parseFileRange, toStem } from './file-name.ts';
@@ -10,9 +13,11 @@ import type { AdoptedFiles } from './sweep.ts';
 export type Ownership = 'owned' | 'inherited' | 'taking-over';
 
 export function getOwnership(entries: readonly JournalEntry[]): Ownership {
-  const newest = entries.findLast(({ what }) => what === 'inherit' || what === 'take-over' || what === 'taken-over');
-  if (newest?.what === 'inherit') return 'inherited';
-  return newest?.what === 'take-over' ? 'taking-over' : 'owned';
+  const latestEntry = entries.findLast(
+    ({ what }) => what === 'inherit' || what === 'take-over' || what === 'taken-over',
+  );
+  if (latestEntry?.what === 'inherit') return 'inherited';
+  return latestEntry?.what === 'take-over' ? 'taking-over' : 'owned';
 }
 
 export const hasEverListedFiles = (entries: readonly JournalEntry[]): boolean =>
@@ -27,16 +32,16 @@ export function buildClaim(entries: readonly JournalEntry[], cluster: string): O
   // Only the owner may write a missing marker.
   if (getOwnership(entries) !== 'owned') return { cluster, isNew: false, newest: null, epochs: [] };
   const names = entries.flatMap(getAddedFiles).map(({ name }) => name);
-  const [newest] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
+  const [newestFile] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
   return {
     cluster,
     isNew: names.length === 0,
-    newest: newest?.name ?? null,
+    newest: newestFile?.name ?? null,
     epochs: [getClusterEpoch(cluster), ...listEpochs(names)],
   };
 }
 
-/** Classifies the stems of the files that came from other clusters. `epoch` is that of this cluster. */
+/** Classifies the files that came from other clusters, for the sweep. `epoch` is that of this cluster. */
 export function findAdoptedFiles(entries: readonly JournalEntry[], epoch: string): AdoptedFiles {
   const current = new Map<string, string | null>();
   const exempt = new Set<string>();
@@ -49,7 +54,7 @@ export function findAdoptedFiles(entries: readonly JournalEntry[], epoch: string
     }
   }
   for (const { name } of listLiveFiles(entries)) if (current.has(toStem(name))) current.set(toStem(name), name);
-  const skipped = entries.findLast((entry) => entry.what === 'taken-over')?.skipped ?? [];
-  for (const { name } of skipped) exempt.add(toStem(name));
+  const skippedFiles = entries.findLast((entry) => entry.what === 'taken-over')?.skipped ?? [];
+  for (const { name } of skippedFiles) exempt.add(toStem(name));
   return { current, exempt };
 }

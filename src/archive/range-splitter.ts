@@ -1,6 +1,6 @@
 /**
- * Splits the log into the ranges that archive files cover (rule J1). The boundaries depend only on the log, so every
- * node computes the same ones:
+ * Splits the log into the ranges that archive files cover (rule J1 in docs/protocol.md). The boundaries depend only on
+ * the log, so every node computes the same ones:
  *
  *   A range ends before the first entry outside the period of its first span, or before the block that would make it too large.
  *
@@ -10,7 +10,7 @@
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings } from '../store/log/archive-record.ts';
 
-/** The log entries that one file covers, or one file per retention period. */
+/** A range of log entries that becomes one archive file per retention period. */
 export interface ArchiveRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
@@ -38,10 +38,10 @@ export class RangeSplitter {
   readonly #dueRanges: ArchiveRange[] = [];
   /** Closed ranges whose margin has not elapsed yet, oldest first. */
   readonly #pendingRanges: Omit<ArchiveRange, 'seenTo'>[] = [];
-  #first: LogIndex;
+  #firstIndex: LogIndex;
   #nextIndex: LogIndex;
   #settings: ArchiveSettings;
-  /** The time of the entry `#first`, or null if it has not been added yet. */
+  /** The time of the entry at `#firstIndex`, or null if it has not been added yet. */
   #firstEntryMs: number | null = null;
   /** When the period of the open range ends, or null while it has no spans. */
   #periodEndMs: number | null = null;
@@ -49,7 +49,7 @@ export class RangeSplitter {
 
   constructor(options: RangeSplitterOptions) {
     this.#options = options;
-    this.#first = options.first;
+    this.#firstIndex = options.first;
     this.#nextIndex = options.first;
     this.#settings = options.getSettings(options.first);
   }
@@ -64,7 +64,8 @@ export class RangeSplitter {
   }
   /**
    * The entry time that the next range is waiting for, or null if there are no entries. For a range without spans, this
-   * is the time after which it no longer needs the preceding margin, so that those spans can expire (archive-lookback.ts).
+   * is the time after which the minute before the range is no longer needed, so that the spans in that minute can
+   * expire (src/replication/maintenance/archive-lookback.ts).
    */
   get awaitedTimeMs(): number | null {
     const marginEndMs = this.#firstEntryMs === null ? null : this.#firstEntryMs + this.#options.marginMs;
@@ -94,8 +95,8 @@ export class RangeSplitter {
   #closeRange(nextIndex: LogIndex, timeMs: number): void {
     const settings = this.#settings;
     const dueMs = timeMs + (settings.keep.length > 0 ? this.#options.marginMs : 0);
-    this.#pendingRanges.push({ first: this.#first, last: asIndex(nextIndex - 1), settings, dueMs });
-    this.#first = nextIndex;
+    this.#pendingRanges.push({ first: this.#firstIndex, last: asIndex(nextIndex - 1), settings, dueMs });
+    this.#firstIndex = nextIndex;
     this.#firstEntryMs = timeMs;
     this.#settings = this.#options.getSettings(nextIndex);
     this.#periodEndMs = null;

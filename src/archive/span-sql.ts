@@ -1,7 +1,7 @@
 /**
  * Translates span conditions to SQL over the archive's columns (docs/archive.md). The SQL is only a prefilter: every
- * span that meets the condition passes, and others may too (rule S1). The regular search code then evaluates the
- * complete traces.
+ * span that meets the condition passes, and others may too (rule S1 in docs/protocol.md). The regular search code
+ * then evaluates the complete traces.
  *
  * Each condition has two bounds. `may` over-approximates it (no false negatives), and `must` under-approximates it (no
  * false positives). Negation swaps the two.
@@ -24,8 +24,8 @@ const maxDurationNs = 1n << 62n;
 const toMicros = (ns: bigint): bigint => ns / 1_000n;
 
 const unbounded: SqlBounds = { may: 'true', must: 'false' };
-const exactBounds = (sql: string): SqlBounds => ({ may: sql, must: sql });
-const upperBoundOnly = (may: string): SqlBounds => ({ may, must: 'false' });
+const createExactBounds = (sql: string): SqlBounds => ({ may: sql, must: sql });
+const createUpperBound = (may: string): SqlBounds => ({ may, must: 'false' });
 
 /** Returns a SQL predicate that passes every span that meets the condition and starts in the time range. */
 export const buildSpanSql = (condition: SpanCondition, { fromNs, toNs }: TimeRangeNs): string =>
@@ -68,7 +68,7 @@ function computeBounds(condition: SpanCondition): SqlBounds {
       return { may: sqlNot(must), must: sqlNot(may) };
     }
     case 'checked':
-      return upperBoundOnly(computeBounds(condition.of).may);
+      return createUpperBound(computeBounds(condition.of).may);
     default:
       return computeLeafBounds(condition);
   }
@@ -83,16 +83,16 @@ function computeLeafBounds(condition: LeafCondition): SqlBounds {
     case 'version':
       // A span without the attribute can match a pattern or an empty string.
       return hasNonEmptyLiteral(condition.test)
-        ? upperBoundOnly(buildAttributeSql('service.version', condition.test))
+        ? createUpperBound(buildAttributeSql('service.version', condition.test))
         : unbounded;
     case 'span-kind':
       return computeEnumBounds('SpanKind', kindNames[condition.value]);
     case 'status':
       return computeEnumBounds('StatusCode', statusNames[condition.value]);
     case 'trace-id':
-      return exactBounds(`(TraceId = ${quoteString(condition.id)})`);
+      return createExactBounds(`(TraceId = ${quoteString(condition.id)})`);
     case 'root':
-      return exactBounds("(replace(ParentSpanId, '0', '') = '')");
+      return createExactBounds("(replace(ParentSpanId, '0', '') = '')");
     case 'duration': {
       const { compare, ns } = condition;
       if (ns >= maxDurationNs) return unbounded;
@@ -102,14 +102,14 @@ function computeLeafBounds(condition: LeafCondition): SqlBounds {
       };
     }
     case 'attribute':
-      return upperBoundOnly(buildAttributeSql(condition.key, condition.test));
+      return createUpperBound(buildAttributeSql(condition.key, condition.test));
     default:
       return unbounded;
   }
 }
 
 const computeEnumBounds = (column: string, name: string | undefined): SqlBounds =>
-  name === undefined ? unbounded : exactBounds(`(${column} = '${name}')`);
+  name === undefined ? unbounded : createExactBounds(`(${column} = '${name}')`);
 
 const hasNonEmptyLiteral = (test: StringTest): boolean => test.kind !== 'pattern' && test.text !== '';
 
@@ -117,7 +117,7 @@ function computeStringBounds(column: string, test: StringTest): SqlBounds {
   if (test.kind === 'pattern' || !isExpressible(test.text)) return unbounded;
   const literal = quoteString(test.text);
   const sql = test.kind === 'equals' ? `(${column} = ${literal})` : `starts_with(${column}, ${literal})`;
-  return test.text.includes(replacementCharacter) ? upperBoundOnly(sql) : exactBounds(sql);
+  return test.text.includes(replacementCharacter) ? createUpperBound(sql) : createExactBounds(sql);
 }
 
 /** A NUL character would terminate the SQL statement. */
@@ -130,42 +130,45 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
   if (!literals.every(isExpressible) || (key === null && test.kind === 'exists')) return 'true';
   const scalarSql = buildScalarSql(test);
   const nestedSql = buildNestedSql(test);
-  const anyEntryMatches = (entries: string, check: string): string => {
+  const buildAnyEntrySql = (entries: string, valueSql: string): string => {
     // A repeated key is stored as `KEY#2`.
     const keySql =
       key === null ? 'true' : `(e.key = ${quoteString(key)} OR starts_with(e.key, ${quoteString(`${key}#`)}))`;
-    return `len([e FOR e IN ${entries} IF ${sqlAnd([keySql, check])}]) > 0`;
+    return `len([e FOR e IN ${entries} IF ${sqlAnd([keySql, valueSql])}]) > 0`;
   };
   const scalarOrNestedSql = sqlOr([scalarSql, nestedSql]);
-  const columnHasKey = (column: string): string =>
+  const buildHasKeySql = (column: string): string =>
     key === null ? 'true' : `list_contains(map_keys(${column}), ${quoteString(key)})`;
-  const anyChildMatches = (column: string): string =>
+  const buildAnyChildSql = (column: string): string =>
     sqlAnd([
       `len(${column}) > 0`,
-      anyEntryMatches(`flatten([map_entries(one.Attributes) FOR one IN ${column}])`, scalarOrNestedSql),
+      buildAnyEntrySql(`flatten([map_entries(one.Attributes) FOR one IN ${column}])`, scalarOrNestedSql),
     ]);
   return sqlOr([
     sqlAnd([
-      columnHasKey('SpanAttributes'),
+      buildHasKeySql('SpanAttributes'),
       buildValuePrefilter(test),
-      anyEntryMatches('map_entries(SpanAttributes)', scalarSql),
+      buildAnyEntrySql('map_entries(SpanAttributes)', scalarSql),
     ]),
-    // Only spans without a form can have array or map values.
-    sqlAnd(["Form = ''", columnHasKey('SpanAttributes'), anyEntryMatches('map_entries(SpanAttributes)', nestedSql)]),
-    sqlAnd([columnHasKey('ResourceAttributes'), anyEntryMatches('map_entries(ResourceAttributes)', scalarOrNestedSql)]),
-    anyChildMatches('Events'),
-    anyChildMatches('Links'),
+    // A span with an array or map value is always stored as raw bytes, so its `Form` column is empty (span-form.ts).
+    sqlAnd(["Form = ''", buildHasKeySql('SpanAttributes'), buildAnyEntrySql('map_entries(SpanAttributes)', nestedSql)]),
+    sqlAnd([
+      buildHasKeySql('ResourceAttributes'),
+      buildAnyEntrySql('map_entries(ResourceAttributes)', scalarOrNestedSql),
+    ]),
+    buildAnyChildSql('Events'),
+    buildAnyChildSql('Links'),
     buildScopeSql(key, test),
   ]);
 }
 
 /** Returns the stored spellings of all scalars that equal this literal: `1.50` is a string, and also the number 1.5. */
-function listEqualSpellings(text: string, isText: boolean): readonly string[] {
-  const number = isText ? Number.NaN : parseDecimal(text);
+function listEqualSpellings(text: string, isString: boolean): readonly string[] {
+  const number = isString ? Number.NaN : parseDecimal(text);
   return Number.isNaN(number) ? [text] : [...new Set([text, String(number)])];
 }
 
-/** Passes if the scalar `e.value` may match. */
+/** Returns SQL that is true if the scalar `e.value` may match. */
 function buildScalarSql(test: ValueTest | StringTest): string {
   switch (test.kind) {
     case 'equals':
@@ -184,23 +187,23 @@ function buildScalarSql(test: ValueTest | StringTest): string {
 
 const formatDouble = (value: number): string => `CAST('${value}' AS DOUBLE)`;
 
-/** Rejects most spans cheaply: `list_contains` is faster than iterating over keys and values. */
+/** Returns SQL that rejects most spans cheaply: `list_contains` is faster than iterating over keys and values. */
 function buildValuePrefilter(test: ValueTest | StringTest): string {
   if (test.kind !== 'equals') return 'true';
   const spellings = listEqualSpellings(test.text, 'isString' in test ? test.isString : true);
   return sqlOr(spellings.map((text) => `list_contains(map_values(SpanAttributes), ${quoteString(text)})`));
 }
 
-/** Passes if `e.value` is a JSON array or map that contains a value that may match. */
+/** Returns SQL that is true if `e.value` is a JSON array or map that contains a value that may match. */
 function buildNestedSql(test: ValueTest | StringTest): string {
-  const isNested = "e.value[1] IN ('[', '{')";
-  if (test.kind !== 'equals' && test.kind !== 'prefix') return isNested;
+  const isNestedSql = "e.value[1] IN ('[', '{')";
+  if (test.kind !== 'equals' && test.kind !== 'prefix') return isNestedSql;
   const spellings =
     test.kind === 'prefix' ? [test.text] : listEqualSpellings(test.text, 'isString' in test ? test.isString : true);
   const substringChecks = spellings.map(
     (text) => `contains(e.value, ${quoteString(JSON.stringify(text).slice(1, -1))})`,
   );
-  return sqlAnd([isNested, sqlOr(substringChecks)]);
+  return sqlAnd([isNestedSql, sqlOr(substringChecks)]);
 }
 
 /** Scope attributes have no column, so this searches the scope's raw bytes. Almost no scope has attributes. */

@@ -60,9 +60,13 @@ export class StatePublisher {
     const clusterId = log.clusterId ?? '';
     // A new location stays untouched until there is something to store.
     if (holdsEntries.length === 0 && tombstones.isEmpty && !hasEverListedFiles(entries)) return;
-    const publish = async (kind: PublishedState['kind'], index: number, build: () => PublishedState): Promise<void> => {
+    const publishIfChanged = async (
+      kind: PublishedState['kind'],
+      index: number,
+      buildState: () => PublishedState,
+    ): Promise<void> => {
       if (this.#publishedIndexes.get(kind) === index) return;
-      await this.#control.publish({ epoch: getClusterEpoch(clusterId), state: build() });
+      await this.#control.publish({ epoch: getClusterEpoch(clusterId), state: buildState() });
       this.#publishedIndexes.set(kind, index);
     };
     const asOf = {
@@ -70,10 +74,10 @@ export class StatePublisher {
       term: replica.status.term,
       index: holdsEntries.at(-1)?.index ?? 0,
     };
-    await publish('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
+    await publishIfChanged('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
     if (metadata.current.erased !== undefined) {
       const deletions = await tombstoneJournal.loadUpTo(metadata.current.erased);
-      await publish('deletions', deletions.at(-1)?.index ?? 0, () => ({
+      await publishIfChanged('deletions', deletions.at(-1)?.index ?? 0, () => ({
         kind: 'deletions',
         list: encodeDeletions({
           clusterId,
@@ -82,6 +86,9 @@ export class StatePublisher {
         }),
       }));
     }
-    await publish('files', entries.at(-1)?.index ?? 0, () => ({ kind: 'files', files: listLiveFiles(entries) }));
+    await publishIfChanged('files', entries.at(-1)?.index ?? 0, () => ({
+      kind: 'files',
+      files: listLiveFiles(entries),
+    }));
   }
 }

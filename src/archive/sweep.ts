@@ -4,8 +4,8 @@
  * duplicate spans and deleted traces in them.
  *
  * The leader runs the sweep. It may itself be the node that was paused, so it deletes only files that no later entry
- * can list (rule J4): a new file for an already archived range has a revision at or above the index of the latest
- * `archive` entry.
+ * can list (rule J4 in docs/protocol.md): a new file for an already archived range has a revision at or above the index
+ * of the latest `archive` entry.
  *
  * Files of other clusters are swept only if they are obsolete revisions or copies of a file that this cluster has
  * adopted.
@@ -13,12 +13,12 @@
 import type { LogIndex } from '../raft/types.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import {
-  filterKey,
+  toFilterKey,
   hasAdoptedPrefix,
   type FileNameRange,
   parseFileRange,
   parseRevision,
-  spansKey,
+  toSpansKey,
   toStem,
   parseHeldTraceId,
 } from './file-name.ts';
@@ -40,7 +40,7 @@ export interface SweepTask {
   readonly adopted?: AdoptedFiles;
 }
 
-/** The files that this cluster has inherited or adopted, by stem. */
+/** The files that this cluster has inherited or adopted, by stem (the file name without its revision). */
 export interface AdoptedFiles {
   /** The live name for each stem, or null if the file has expired or all its traces were deleted. */
   readonly current: ReadonlyMap<string, string | null>;
@@ -66,12 +66,12 @@ const maxFilterBytes = 2 ** 30;
 export async function sweep(store: SweepStore, task: SweepTask): Promise<void> {
   await store.removeStaleTempFiles(task.completesDeletion ?? false);
   await removeMatching(store, (name) => isOrphan(store, name, task));
-  const newest = [...task.names].at(-1);
+  const newestName = [...task.names].at(-1);
   const isOrphanKey = async (key: string): Promise<boolean> => {
     const name = parseKey(key);
     return name !== null && isOrphan(store, name, task);
   };
-  await store.removeVersions?.(isOrphanKey, newest === undefined ? null : spansKey(newest));
+  await store.removeVersions?.(isOrphanKey, newestName === undefined ? null : toSpansKey(newestName));
 }
 
 /** Deletes every file that covers exactly one of these ranges. */
@@ -83,14 +83,14 @@ export function removeRanges(store: SweepStore, ranges: readonly FileNameRange[]
 }
 
 async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promise<boolean> {
-  const { epoch, to, newest, names, adopted } = task;
+  const { epoch, to: archivedTo, newest: latestEntryIndex, names, adopted } = task;
   const range = parseFileRange(name);
   if (adopted !== undefined && range !== null && !names.has(name)) {
     if (adopted.exempt.has(toStem(name))) return false;
     if (range.epoch !== epoch || adopted.current.has(toStem(name)))
-      return isAdoptedOrphan(store, name, adopted, newest);
+      return isAdoptedOrphan(store, name, adopted, latestEntryIndex);
   }
-  const isSweepable = range?.epoch === epoch && range.last <= to && range.cleanTo < newest;
+  const isSweepable = range?.epoch === epoch && range.last <= archivedTo && range.cleanTo < latestEntryIndex;
   if (!isSweepable || names.has(name)) return false;
   const traceId = parseHeldTraceId(name);
   if (traceId === null) return true;
@@ -101,32 +101,34 @@ async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promi
   return true;
 }
 
-/** `name` is not a live file. A later entry can list only a revision above both the current one and `newest`. */
+/**
+ * `name` is not a live file. A later entry can list only a revision above both the current one and `latestEntryIndex`.
+ */
 async function isAdoptedOrphan(
   store: SweepStore,
   name: string,
-  { current }: AdoptedFiles,
-  newest: LogIndex,
+  { current: liveNameByStem }: AdoptedFiles,
+  latestEntryIndex: LogIndex,
 ): Promise<boolean> {
   const stem = toStem(name);
   const traceId = parseHeldTraceId(name);
   if (traceId === null) {
-    const liveName = current.get(stem);
+    const liveName = liveNameByStem.get(stem);
     if (liveName == null) return liveName === null;
     return (
       (hasAdoptedPrefix(liveName) && !hasAdoptedPrefix(name)) ||
-      parseRevision(name) < Math.max(newest, parseRevision(liveName))
+      parseRevision(name) < Math.max(latestEntryIndex, parseRevision(liveName))
     );
   }
   const suffix = stem.slice(stem.indexOf('/'), -traceId.length - 1);
-  const sources = [...current].filter(([otherStem]) => otherStem.endsWith(suffix));
+  const sources = [...liveNameByStem].filter(([otherStem]) => otherStem.endsWith(suffix));
   for (const [, source] of sources) if (source !== null && (await mayHaveTrace(store, source, traceId))) return false;
-  return sources.length > 0 || current.has(stem);
+  return sources.length > 0 || liveNameByStem.has(stem);
 }
 
 /** Returns true if the filter is missing, because a later leader may have expired that file and listed the copy. */
 async function mayHaveTrace(store: SweepStore, name: string, traceId: string): Promise<boolean> {
-  const filter = await store.read(filterKey(name), 0, maxFilterBytes);
+  const filter = await store.read(toFilterKey(name), 0, maxFilterBytes);
   const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
   return filter === null || new FilterReader(filter, `the filter ${name}`).findGroupsWithTrace(fingerprint).length > 0;
 }
@@ -143,6 +145,6 @@ async function removeMatching(store: SweepStore, matches: (name: string) => bool
 
 /** Returns the name of the file that a spans or filter key belongs to, or null for any other key. */
 export function parseKey(key: string): string | null {
-  const [, spans, filter] = /^(?:spans\/(.+)\.parquet|filters\/(.+)\.filter)$/.exec(key) ?? [];
-  return spans ?? filter ?? null;
+  const [, spansName, filterName] = /^(?:spans\/(.+)\.parquet|filters\/(.+)\.filter)$/.exec(key) ?? [];
+  return spansName ?? filterName ?? null;
 }

@@ -19,20 +19,20 @@ export interface TakeOverPlan extends AdoptionPlan, CompliancePlan {
 }
 
 /**
- * `from` and `inPlace` are as in the `take-over` record. Rejects with `unavailable` while either journal is incomplete
- * on this node.
+ * `from` is the previous owner of the location, and `inPlace` keeps adopted files from being renamed. Rejects with
+ * `unavailable` while the archive journal or the tombstone journal is incomplete on this node.
  */
 export async function planTakeOver(
   node: RaftNode,
   survey: LocationSurvey,
-  { from, inPlace }: { readonly from: string | null; readonly inPlace: boolean },
+  { from: previousOwner, inPlace }: { readonly from: string | null; readonly inPlace: boolean },
 ): Promise<TakeOverPlan> {
   const { journal, log, platform } = node.context;
   const group = node.requireGroup();
-  const cluster = log.clusterId ?? '';
-  const archive = getArchiveState(group.metadata.current, cluster);
+  const clusterId = log.clusterId ?? '';
+  const archive = getArchiveState(group.metadata.current, clusterId);
   if (archive !== null) await journal.loadUpTo(archive);
-  const abandoned = await journal.findAbandoned();
+  const abandonedJournal = await journal.findAbandoned();
   if (group.tombstoneTracker.rebuilding)
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
   const { entries, holds } = journal;
@@ -40,18 +40,18 @@ export async function planTakeOver(
   const adoption = planAdoption({
     entries,
     survey,
-    otherRecords: (abandoned?.entries ?? []).flatMap(({ index, payload }) =>
+    otherRecords: (abandonedJournal?.entries ?? []).flatMap(({ index, payload }) =>
       getAddedFiles({ ...decodeArchiveRecord(payload), index }),
     ),
-    epoch: getClusterEpoch(cluster),
-    hadOtherOwner: from !== cluster,
+    epoch: getClusterEpoch(clusterId),
+    hadOtherOwner: previousOwner !== clusterId,
     shouldRename: !inPlace && !survey.hasState,
     nowMs,
   });
   const compliance = planCompliance({
     published: survey.published,
     holds,
-    otherHolds: abandoned?.holds ?? [],
+    otherHolds: abandonedJournal?.holds ?? [],
     newNames: adoption.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
     erased: group.tombstones,
     inheritedLogs: entries.flatMap((entry) =>
@@ -114,7 +114,7 @@ export async function previewTakeOver(
   const plan = await planTakeOver(node, survey, { from: owner, inPlace });
   const { adoptions, addedHolds, endedHolds, warnings } = plan;
   const getNames = (files: readonly { readonly name: string }[]): readonly string[] => files.map(({ name }) => name);
-  const last = journal.entries.findLast((entry) => entry.what === 'taken-over');
+  const lastTakeOver = journal.entries.findLast((entry) => entry.what === 'taken-over');
   return {
     owner,
     isOwner: owner === log.clusterId,
@@ -135,7 +135,7 @@ export async function previewTakeOver(
     endedHolds,
     deletedTraces: plan.deletions.reduce((sum, { traceIds }) => sum + traceIds.length / traceIdBytes, 0),
     warnings,
-    last: last === undefined ? null : { skippedFiles: last.skipped, warnings: last.warnings },
+    last: lastTakeOver === undefined ? null : { skippedFiles: lastTakeOver.skipped, warnings: lastTakeOver.warnings },
   };
 }
 

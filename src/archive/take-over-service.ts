@@ -14,13 +14,17 @@ import { previewTakeOver, type TakeOverOptions, type TakeOverPreview } from './t
 export class TakeOverService {
   readonly #node: RaftNode;
   readonly #control: LocationControl | null;
-  readonly #change: (change: ArchiveChange) => Promise<void>;
+  readonly #submitChange: (change: ArchiveChange) => Promise<void>;
 
   /** `control` is null without --archive. */
-  constructor(node: RaftNode, control: LocationControl | null, change: (change: ArchiveChange) => Promise<void>) {
+  constructor(
+    node: RaftNode,
+    control: LocationControl | null,
+    submitChange: (submitChange: ArchiveChange) => Promise<void>,
+  ) {
     this.#node = node;
     this.#control = control;
-    this.#change = change;
+    this.#submitChange = submitChange;
   }
 
   /**
@@ -53,6 +57,6 @@ export class TakeOverService {
   async takeOver(options: TakeOverOptions & { readonly by: string }): Promise<void> {
     const { refusal, owner } = await this.preview(options);
     if (refusal !== null) throw new QuorateError('conflict', refusal);
-    await this.#change({ what: 'take-over', from: owner, inPlace: options.inPlace, by: options.by });
+    await this.#submitChange({ what: 'take-over', from: owner, inPlace: options.inPlace, by: options.by });
   }
 }

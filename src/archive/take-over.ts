@@ -1,5 +1,5 @@
 /**
- * Carries out a requested take-over of the archive on the leader (rule J8), in this order:
+ * Carries out a requested take-over of the archive on the leader (rule J8 in docs/protocol.md), in this order:
  *
  *   1. fence the previous owner, so that the location stops changing
  *   2. add its later holds, and then its later deletions, so that no adopted file expires or exposes a deleted trace
@@ -28,7 +28,10 @@ import type { LocationControl } from './location-control.ts';
 import { listEpochs } from './ownership.ts';
 import { planTakeOver, type TakeOverPlan } from './take-over-plan.ts';
 
-/** `to` defaults to the current value. `isSnapshot` marks a list of all holds. */
+/**
+ * `to` is the index up to which the log is archived, and defaults to its current value. `isSnapshot` marks a list of
+ * all holds.
+ */
 type TakeOverStep<Variant = ArchiveRecord> = Variant extends ArchiveRecord
   ? Omit<Variant, 'epoch' | 'previous' | 'settings' | 'to'> & { readonly to?: LogIndex; readonly isSnapshot?: boolean }
   : never;
@@ -54,7 +57,7 @@ export class TakeOver {
   readonly #group: LogGroup;
   readonly #term: number;
   readonly #epoch: string;
-  readonly #skipped: SkippedFile[] = [];
+  readonly #skippedFiles: SkippedFile[] = [];
   readonly #warnings: string[] = [];
 
   /** An instance covers one attempt, within one term of this leader. */
@@ -79,16 +82,16 @@ export class TakeOver {
     await this.#changeHolds(plan);
     for (const deletion of plan.deletions) await this.#proposeDeletion(deletion);
     await this.#adoptAll(plan.adoptions);
-    await this.#dropAbsent(plan);
+    await this.#dropAbsentFiles(plan);
 
-    const skipped = [...plan.skipped, ...this.#skipped];
+    const skipped = [...plan.skipped, ...this.#skippedFiles];
     const warnings = [...plan.warnings, ...this.#warnings];
     await this.#commit(() => {
       if (journal.entries.findLast(({ what }) => what === 'take-over')?.index !== request.index)
         throw new Error('the take-over was requested again, so it starts over');
       return { what: 'taken-over', skipped, warnings };
     });
-    const counts = { adopted: plan.adoptions.length - this.#skipped.length, missing: plan.missing.length };
+    const counts = { adopted: plan.adoptions.length - this.#skippedFiles.length, missing: plan.missing.length };
     logger.warn(
       { from: request.from, by: request.by, ...counts, skipped: skipped.length, warnings },
       'took over the archive',
@@ -111,30 +114,35 @@ export class TakeOver {
     const traces = toTraceSet(deletion.traceIds);
     await this.#append(async () => {
       const { erased } = metadata.current;
-      const newest = erased === undefined ? undefined : (await tombstoneJournal.loadUpTo(erased)).at(-1);
+      const latestTombstone = erased === undefined ? undefined : (await tombstoneJournal.loadUpTo(erased)).at(-1);
       await this.#readJournal();
       if (journal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
         throw new Error('a hold was placed during the take-over, so it starts over');
-      const { index, hash } = newest ?? emptyLog;
-      const record = { ...deletion, previous: { index, hash }, deletion: (newest?.deletion ?? 0) + 1, isLast: true };
+      const { index, hash } = latestTombstone ?? emptyLog;
+      const record = {
+        ...deletion,
+        previous: { index, hash },
+        deletion: (latestTombstone?.deletion ?? 0) + 1,
+        isLast: true,
+      };
       return replica.control.proposeTombstone(encodeTombstoneRecord(record)) === 'appended';
     });
   }
 
   async #adoptAll(adoptions: readonly Adoption[]): Promise<void> {
-    let [names, files, reads] = [[] as string[], [] as ArchivedFile[], 0];
+    let [names, files, readCount] = [[] as string[], [] as ArchivedFile[], 0];
     for (const [index, adoption] of adoptions.entries()) {
       this.#assertLeading();
       const file = await this.#adopt(adoption);
       if (file !== null) files.push(file);
       if (file !== null && adoption.replaces !== null) names.push(adoption.replaces.name);
-      if (adoption.record === null || adoption.renameTo !== null) reads += 1;
+      if (adoption.record === null || adoption.renameTo !== null) readCount += 1;
       const shouldFlush =
-        files.length >= maxFilesPerEntry || reads >= maxReadsPerEntry || index === adoptions.length - 1;
+        files.length >= maxFilesPerEntry || readCount >= maxReadsPerEntry || index === adoptions.length - 1;
       if (!shouldFlush || files.length === 0) continue;
       const step = { what: 'adopt', names, files, holdsBack: true } as const;
       await this.#commit(() => step);
-      [names, files, reads] = [[], [], 0];
+      [names, files, readCount] = [[], [], 0];
     }
   }
 
@@ -146,7 +154,7 @@ export class TakeOver {
     const contents =
       record ??
       (await control.inspect({ name }).catch((error: unknown) => {
-        this.#skipped.push({ name, reason: toError(error).message });
+        this.#skippedFiles.push({ name, reason: toError(error).message });
         return null;
       }));
     if (contents === null) return null;
@@ -170,7 +178,7 @@ export class TakeOver {
     });
   }
 
-  async #dropAbsent({ removed, missing }: TakeOverPlan): Promise<void> {
+  async #dropAbsentFiles({ removed, missing }: TakeOverPlan): Promise<void> {
     const names = [...removed, ...missing].map(({ name }) => name);
     if (names.length === 0) return;
     await this.#commit(({ to }) => ({
@@ -178,7 +186,7 @@ export class TakeOver {
       names,
       files: [],
       holdsBack: true,
-      to: this.#rewind(to, missing),
+      to: this.#findResumeIndex(to, missing),
     }));
   }
 
@@ -186,22 +194,27 @@ export class TakeOver {
    * Returns the index after which archiving resumes. If the log still has the spans of missing files, they are archived
    * again.
    */
-  #rewind(to: LogIndex, missing: readonly ArchivedFile[]): LogIndex {
+  #findResumeIndex(archivedTo: LogIndex, missingFiles: readonly ArchivedFile[]): LogIndex {
     const { entries } = this.#deps.node.context.journal;
     // Do not rewind past files that this cluster wrote, because they would get the same names again.
-    if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return to;
+    if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return archivedTo;
     const base = this.#group.replica.base.position.index;
-    const inLog = missing.filter(({ name, last }) => last > base && parseHeldTraceId(name) === null);
-    return asIndex(inLog.reduce((min: number, { first }) => Math.min(min, Math.max(base, first - 1)), to));
+    const recoverableFiles = missingFiles.filter(({ name, last }) => last > base && parseHeldTraceId(name) === null);
+    return asIndex(
+      recoverableFiles.reduce((min: number, { first }) => Math.min(min, Math.max(base, first - 1)), archivedTo),
+    );
   }
 
-  /** Appends an `archive` entry, which `build` derives from the current journal (rule J2). */
-  #commit(build: (archive: ArchiveState) => TakeOverStep): Promise<void> {
+  /**
+   * Appends an `archive` entry, which `buildStep` derives from the current journal, so that it continues exactly where
+   * the previous entry ended (rule J2).
+   */
+  #commit(buildStep: (archive: ArchiveState) => TakeOverStep): Promise<void> {
     const { journal } = this.#deps.node.context;
     return this.#append(async () => {
       const archive = await this.#readJournal();
       const settings = journal.entries.at(-1)?.settings ?? this.#deps.settings;
-      const { isSnapshot = false, ...step } = build(archive);
+      const { isSnapshot = false, ...step } = buildStep(archive);
       const links = isSnapshot ? { previous: journal.links.previous } : journal.links;
       const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };
       return this.#group.replica.control.proposeArchive(record, archive.newest.index) === 'appended';

@@ -1,8 +1,8 @@
 /**
  * Delegates due archive ranges to followers when the leader alone cannot keep up. Every node computes the same
- * boundaries and writes the same bytes (rule J1), and the leader appends the records in order (rule J2). A follower
- * that is down, slow or faulty therefore costs only time: the leader verifies the files in the object store, and writes
- * the range itself if that fails.
+ * boundaries and writes the same bytes (rule J1 in docs/protocol.md), and the leader appends the records in order (rule
+ * J2). A follower that is down, slow or faulty therefore costs only time: the leader verifies the files in the object
+ * store, and writes the range itself if that fails.
  */
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -59,8 +59,8 @@ export class WriteDelegator {
    */
   isAssigned({ first }: ArchiveRange, timeoutMs: number): boolean {
     const { peers } = this.#options.node.context;
-    for (const [node, { assignedAtMs, range }] of this.#assignments)
-      if (peers.get(node)?.connected !== true || this.#nowMs - assignedAtMs > timeoutMs) this.#revoke(node);
+    for (const [nodeId, { assignedAtMs, range }] of this.#assignments)
+      if (peers.get(nodeId)?.connected !== true || this.#nowMs - assignedAtMs > timeoutMs) this.#revoke(nodeId);
       else if (range.first === first) return true;
     return false;
   }
@@ -75,12 +75,12 @@ export class WriteDelegator {
         !this.#assignments.has(peer.node) &&
         (this.#backoffUntilMs.get(peer.node) ?? 0) <= this.#nowMs,
     );
-    for (const [index, { node }] of idlePeers.entries()) {
+    for (const [index, { node: nodeId }] of idlePeers.entries()) {
       const range = ranges[index];
       if (range === undefined) return;
       const { first, last, seenTo } = range;
-      if (link.send(node, { kind: 'write-archive', first, last, seenTo }))
-        this.#assignments.set(node, { range, assignedAtMs: this.#nowMs });
+      if (link.send(nodeId, { kind: 'write-archive', first, last, seenTo }))
+        this.#assignments.set(nodeId, { range, assignedAtMs: this.#nowMs });
     }
   }
 
@@ -93,27 +93,27 @@ export class WriteDelegator {
     return this.#options.node.context.platform.clock.monotonicMs();
   }
 
-  #revoke(node: NodeId): void {
-    this.#assignments.delete(node);
-    this.#backoffUntilMs.set(node, this.#nowMs + limits.archiveRetryMsMax);
+  #revoke(nodeId: NodeId): void {
+    this.#assignments.delete(nodeId);
+    this.#backoffUntilMs.set(nodeId, this.#nowMs + limits.archiveRetryMsMax);
   }
 
   async #handleResponse(
     { first, last, payload }: PeerMessage & { readonly kind: 'archive-written' },
-    { node }: Hello,
+    { node: nodeId }: Hello,
   ): Promise<void> {
-    const assignment = this.#assignments.get(node);
+    const assignment = this.#assignments.get(nodeId);
     if (assignment?.range.first !== first || assignment.range.last !== last) return;
     const elapsedMs = Math.max(1, this.#nowMs - assignment.assignedAtMs);
     const files = decodeFiles(payload);
     const isValid = files !== null && (await this.#verifyFiles(assignment.range, files));
-    if (this.#assignments.get(node) !== assignment) return;
+    if (this.#assignments.get(nodeId) !== assignment) return;
     if (!isValid) {
-      this.#revoke(node);
+      this.#revoke(nodeId);
       return;
     }
-    this.#assignments.delete(node);
-    this.#options.onWritten(assignment.range, files, node, elapsedMs);
+    this.#assignments.delete(nodeId);
+    this.#options.onWritten(assignment.range, files, nodeId, elapsedMs);
   }
 
   /** Every range contains at least one span, so an empty list of files is invalid. */

@@ -7,7 +7,7 @@
  * reading every file, so the outlier ranges of a file are queried separately.
  */
 import type { ArchiveReader } from '../archive/archive-reader.ts';
-import { spansKey } from '../archive/file-name.ts';
+import { toSpansKey } from '../archive/file-name.ts';
 import { buildSpanSql } from '../archive/span-sql.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
@@ -70,7 +70,7 @@ async function* findCandidates(
     let limit = initialLimit;
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
-      const readableFiles = batchFiles.filter(({ name }) => !skipped.has(spansKey(name)));
+      const readableFiles = batchFiles.filter(({ name }) => !skipped.has(toSpansKey(name)));
       const result = await reader.findCandidates({
         files: readableFiles,
         where: buildSpanSql(spans, { fromNs, toNs }),

@@ -12,7 +12,7 @@ import {
   type TraceLocation,
   UnindexedFilesError,
 } from '../archive/archive-reader.ts';
-import { spansKey } from '../archive/file-name.ts';
+import { toSpansKey } from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -159,7 +159,7 @@ function describeGaps(
   trace: Uint8Array | null,
   { located: { uncheckedFiles, error }, skipped, visibility }: GapInputs,
 ): Pick<TracePage, 'lacksArchive' | 'skippedFiles'> {
-  const relevant = new Set(selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => spansKey(name)));
+  const relevant = new Set(selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => toSpansKey(name)));
   if (error !== null && relevant.size > 0 && error.faults.length === 0) {
     if (trace === null) throw error;
     return { lacksArchive: true };
@@ -240,13 +240,13 @@ async function readIntact(
   locations: readonly TraceLocation[],
   skipped: FileFault[],
 ): Promise<readonly Uint8Array[]> {
-  const intact = locations.filter(({ file }) => !skipped.some(({ name }) => name === spansKey(file.name)));
+  const intact = locations.filter(({ file }) => !skipped.some(({ name }) => name === toSpansKey(file.name)));
   if (intact.length === 0) return [];
   try {
     return await reader.readTrace(traceId, intact);
   } catch (error) {
     const fileErrors = listSkippedFiles(error).filter(({ name }) =>
-      intact.some(({ file }) => spansKey(file.name) === name),
+      intact.some(({ file }) => toSpansKey(file.name) === name),
     );
     if (fileErrors.length === 0) throw error;
     skipped.push(...fileErrors);

@@ -89,7 +89,7 @@ class FakeLeader {
 
   async listAdjacentIndexes(first: LogIndex, last: LogIndex): Promise<LogIndex[]> {
     const { base, read, windows } = this;
-    async function* blocks(from: LogIndex, to: LogIndex): AsyncGenerator<readonly Entry[]> {
+    async function* readBlocks(from: LogIndex, to: LogIndex): AsyncGenerator<readonly Entry[]> {
       for (let next = from; next <= to; next = asIndex(next + 1))
         yield (await read(next, next)).filter(({ kind }) => kind === 'block');
     }
@@ -100,7 +100,7 @@ class FakeLeader {
       base: base.position.index,
       windows,
       read,
-      blocks,
+      readBlocks,
     };
     const indexes: LogIndex[] = [];
     for await (const batch of readAdjacentBlocks(range, options)) indexes.push(...batch.map(({ index }) => index));

@@ -1,5 +1,5 @@
 /** Presents in-memory archive files as an object store, so that tests and the simulator run the production sweep. */
-import { filterKey, spansKey } from '../../src/archive/file-name.ts';
+import { toFilterKey, toSpansKey } from '../../src/archive/file-name.ts';
 import { FilterBuilder } from '../../src/archive/filter-file.ts';
 import { parseKey, type SweepStore } from '../../src/archive/sweep.ts';
 import { scanTraceIds } from '../sim/deleted-traces.ts';
@@ -18,19 +18,19 @@ export function createMemoryStore(files: MemoryFiles): SweepStore {
   return {
     async *list(prefix) {
       await files.delay();
-      const keys = [...files.names()].flatMap((name) => [spansKey(name), filterKey(name)]);
+      const keys = [...files.names()].flatMap((name) => [toSpansKey(name), toFilterKey(name)]);
       for (const key of keys) if (key.startsWith(prefix)) yield { key };
     },
     async read(key, start, end) {
       await files.delay();
       const name = parseKey(key);
-      if (name === null || key !== filterKey(name)) throw new Error(`only filters can be read, not ${key}`);
+      if (name === null || key !== toFilterKey(name)) throw new Error(`only filters can be read, not ${key}`);
       const payloads = files.payloads(name);
       return payloads === undefined ? null : buildFilter(payloads).subarray(start, end);
     },
     async remove(key) {
       const name = parseKey(key);
-      if (name === null || key !== spansKey(name)) return;
+      if (name === null || key !== toSpansKey(name)) return;
       await files.delay();
       files.remove(name);
     },

@@ -19,7 +19,7 @@ export async function proofRoutes(
 
   serve(routes.proveTrace, async ({ params, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');
-    const { proof, spanIds, lacksTree, provableFromMs, skippedFiles } = await archive.proofs.prove(traceId);
+    const { proof, spanIds, hasSpansWithoutTree, provableFromMs, skippedFiles } = await archive.proofs.prove(traceId);
     // Read the trace after building the proof, because it may have been deleted in the meantime.
     const { trace, release } = await store.getScopedReads(null).read(traceId, null);
     release();
@@ -32,7 +32,7 @@ export async function proofRoutes(
     return {
       proof,
       unproven: unprovenSpanCount,
-      provableFromMs: lacksTree ? null : provableFromMs,
+      provableFromMs: hasSpansWithoutTree ? null : provableFromMs,
       ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
     };
   });

@@ -5,7 +5,7 @@ import { zstdDecompressSync } from 'node:zlib';
 import { parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { MiB, nsPerUs } from '../../common/units.ts';
 import { fullSha256 } from '../../platform/digest.ts';
-import { filterKey, spansKey } from '../file-name.ts';
+import { toFilterKey, toSpansKey } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import type { FileContents } from '../location-control.ts';
 import { hashBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
@@ -25,18 +25,18 @@ async function* readChunks(store: ObjectStore, key: string): AsyncGenerator<Uint
 /** Derives the record of a file from its bytes. Corruption that leaves the file parseable cannot be detected. */
 export async function inspectFile(store: ObjectStore, name: string): Promise<FileContents> {
   const chunks: Uint8Array[] = [];
-  for await (const chunk of readChunks(store, filterKey(name))) chunks.push(chunk);
+  for await (const chunk of readChunks(store, toFilterKey(name))) chunks.push(chunk);
   const filter = Buffer.concat(chunks);
   // The Merkle tree leaves follow the filter's last part, which is the one for the highest attribute hash.
   const leaves = filter.subarray(new FilterReader(filter, `the filter ${name}`).getPartRange(0xffff_ffff).end);
   const hash = createHash('sha256');
   let bytes = 0;
-  for await (const chunk of readChunks(store, spansKey(name))) {
+  for await (const chunk of readChunks(store, toSpansKey(name))) {
     hash.update(chunk);
     bytes += chunk.length;
   }
   return {
-    ...(await readStartTimes(store, spansKey(name), bytes)),
+    ...(await readStartTimes(store, toSpansKey(name), bytes)),
     bytes,
     sha256: hash.digest('hex'),
     filterBytes: filter.length,
@@ -60,37 +60,41 @@ async function readStartTimes(
     metadata,
     columns: ['Timestamp'],
     compressors: { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) },
-    parsers: { timestampFromMicroseconds: (us: bigint) => us },
+    parsers: { timestampFromMicroseconds: (startUs: bigint) => startUs },
   };
-  let [spans, earliestUs, latestUs] = [0, 2n ** 64n / nsPerUs, 0n];
+  let [spanCount, earliestUs, latestUs] = [0, 2n ** 64n / nsPerUs, 0n];
   for (const group of metadata.row_groups) {
-    const rowEnd = spans + Number(group.num_rows);
-    for (const row of await parquetReadObjects({ ...options, rowStart: spans, rowEnd })) {
-      const us = row['Timestamp'] as bigint;
-      if (us < earliestUs) earliestUs = us;
-      if (us > latestUs) latestUs = us;
+    const rowEnd = spanCount + Number(group.num_rows);
+    for (const row of await parquetReadObjects({ ...options, rowStart: spanCount, rowEnd })) {
+      const startUs = row['Timestamp'] as bigint;
+      if (startUs < earliestUs) earliestUs = startUs;
+      if (startUs > latestUs) latestUs = startUs;
     }
-    spans = rowEnd;
+    spanCount = rowEnd;
   }
-  return { spans, earliestNanos: String(earliestUs * nsPerUs), latestNanos: String((latestUs + 1n) * nsPerUs - 1n) };
+  return {
+    spans: spanCount,
+    earliestNanos: String(earliestUs * nsPerUs),
+    latestNanos: String((latestUs + 1n) * nsPerUs - 1n),
+  };
 }
 
 /** The steps are ordered so that, at every moment, one of the two names has both the Parquet file and the filter. */
-export async function renameFile(store: ObjectStore, from: string, to: string): Promise<void> {
-  for (const toKey of [filterKey, spansKey]) await copyObject(store, toKey(from), toKey(to));
-  for (const toKey of [spansKey, filterKey]) await store.remove(toKey(from));
+export async function renameFile(store: ObjectStore, oldName: string, newName: string): Promise<void> {
+  for (const toKey of [toFilterKey, toSpansKey]) await copyObject(store, toKey(oldName), toKey(newName));
+  for (const toKey of [toSpansKey, toFilterKey]) await store.remove(toKey(oldName));
   // Otherwise the old versions would outlive the file's expiry.
-  for (const toKey of [spansKey, filterKey]) await store.removeVersionsOf?.(toKey(from));
+  for (const toKey of [toSpansKey, toFilterKey]) await store.removeVersionsOf?.(toKey(oldName));
 }
 
-async function copyObject(store: ObjectStore, from: string, to: string): Promise<void> {
+async function copyObject(store: ObjectStore, sourceKey: string, targetKey: string): Promise<void> {
   const path = await store.createTempPath();
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
   let bytes = 0;
   try {
     const tempFile = await open(path, 'wx');
     try {
-      for await (const chunk of readChunks(store, from)) {
+      for await (const chunk of readChunks(store, sourceKey)) {
         await tempFile.writeFile(chunk);
         for (const hash of [sha256, md5]) hash.update(chunk);
         bytes += chunk.length;
@@ -99,7 +103,7 @@ async function copyObject(store: ObjectStore, from: string, to: string): Promise
     } finally {
       await tempFile.close();
     }
-    await store.put(to, { path, bytes, sha256: sha256.digest('hex'), md5: md5.digest('hex') });
+    await store.put(targetKey, { path, bytes, sha256: sha256.digest('hex'), md5: md5.digest('hex') });
   } finally {
     await rm(path, { force: true });
   }

@@ -16,7 +16,7 @@ export interface ArchiveProcessConfig {
   readonly duckdb: string | null;
 }
 
-/** Holds new files until they have been uploaded. */
+/** The subdirectory of `--data` for new files that have not been uploaded yet. */
 const writerDirectory = 'archive-drafts';
 const readerDirectory = 'archive';
 

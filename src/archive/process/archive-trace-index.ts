@@ -38,7 +38,7 @@ const retryDelayMs = 15_000;
  */
 const buildWaitMs = 2_000;
 /** Expired files stay in the index until they outnumber the live files by this many. */
-const minExpiredFiles = 1_000;
+const compactionSlackFiles = 1_000;
 
 interface IndexState {
   /** File names, indexed by the file numbers that run entries refer to. */
@@ -56,31 +56,31 @@ const emptyState: IndexState = { names: [], fileNumbers: new Map(), runs: [] };
 
 export class ArchiveTraceIndex {
   readonly #directory: string;
-  readonly #fetch: (file: ArchivedFile) => Promise<Uint8Array>;
+  readonly #fetchFilter: (file: ArchivedFile) => Promise<Uint8Array>;
   readonly #nowMs: () => number;
   readonly #shutdown = new AbortController();
   #state = emptyState;
   #opening: Promise<void> | null = null;
   /** Serializes changes to the index. */
   #changeQueue: Promise<unknown> = Promise.resolve();
-  #build: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
+  #activeBuild: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
   #failure: { readonly error: unknown; readonly retryAtMs: number } | null = null;
   /**
    * Keyed by file name. Copied on every removal, so that a lookup can keep the version that matches its index state.
    */
-  #faulty = new Map<string, FaultyFile>();
+  #faultyFiles = new Map<string, FaultyFile>();
   #isRetrying = false;
-  /** Each of these files is in the index or in `#faulty`. */
+  /** Each of these files is in the index or in `#faultyFiles`. */
   #coveredFiles: readonly ArchivedFile[] = [];
 
-  /** `fetch` reads the prefix of a file's filter, which lists its traces, from the archive. */
+  /** `fetchFilter` reads the prefix of a file's filter, which lists its traces, from the archive. */
   constructor(
     directory: string,
-    fetch: (file: ArchivedFile) => Promise<Uint8Array>,
+    fetchFilter: (file: ArchivedFile) => Promise<Uint8Array>,
     nowMs = (): number => performance.now(),
   ) {
     this.#directory = directory;
-    this.#fetch = fetch;
+    this.#fetchFilter = fetchFilter;
     this.#nowMs = nowMs;
   }
 
@@ -88,7 +88,7 @@ export class ArchiveTraceIndex {
     for (let isRetry = false; ; isRetry = true) {
       const { names, fileNumbers, runs, faulty, failure } = await this.#ensureIndexed(files).then(
         (state) => ({ ...state, failure: null }),
-        (error: unknown) => ({ ...this.#state, faulty: this.#faulty, failure: toError(error) }),
+        (error: unknown) => ({ ...this.#state, faulty: this.#faultyFiles, failure: toError(error) }),
       );
       this.#shutdown.signal.throwIfAborted();
       try {
@@ -116,9 +116,9 @@ export class ArchiveTraceIndex {
 
   /** Makes the next lookup fetch the filter of a previously faulty file. */
   retry({ name }: ArchivedFile): void {
-    if (!this.#faulty.has(name)) return;
-    this.#faulty = new Map(this.#faulty);
-    this.#faulty.delete(name);
+    if (!this.#faultyFiles.has(name)) return;
+    this.#faultyFiles = new Map(this.#faultyFiles);
+    this.#faultyFiles.delete(name);
     this.#coveredFiles = [];
   }
 
@@ -126,20 +126,21 @@ export class ArchiveTraceIndex {
   async #retryFaultyFiles(files: readonly ArchivedFile[]): Promise<void> {
     if (this.#isRetrying) return;
     this.#isRetrying = true;
-    const getRetryAtMs = ({ name }: ArchivedFile): number => this.#faulty.get(name)?.retryAtMs ?? Infinity;
-    const due = files
+    const getRetryAtMs = ({ name }: ArchivedFile): number => this.#faultyFiles.get(name)?.retryAtMs ?? Infinity;
+    const dueFiles = files
       .filter((file) => getRetryAtMs(file) <= this.#nowMs())
       .sort((a, b) => getRetryAtMs(a) - getRetryAtMs(b));
-    for (const file of due.slice(0, fetchConcurrency))
-      await this.#fetch(file).then(
+    for (const file of dueFiles.slice(0, fetchConcurrency))
+      await this.#fetchFilter(file).then(
         () => this.retry(file),
-        (error: unknown) => this.#recordFault(file, listSkippedFiles(error)[0] ?? this.#faulty.get(file.name)?.fault),
+        (error: unknown) =>
+          this.#recordFault(file, listSkippedFiles(error)[0] ?? this.#faultyFiles.get(file.name)?.fault),
       );
     this.#isRetrying = false;
   }
 
   #recordFault({ name }: ArchivedFile, fault: FileFault | undefined): void {
-    if (fault !== undefined) this.#faulty.set(name, { fault, retryAtMs: this.#nowMs() + retryDelayMs });
+    if (fault !== undefined) this.#faultyFiles.set(name, { fault, retryAtMs: this.#nowMs() + retryDelayMs });
   }
 
   /** Resolves with an index state that covers all these files, except those in `faulty`. */
@@ -149,89 +150,90 @@ export class ArchiveTraceIndex {
     this.#shutdown.signal.throwIfAborted();
     this.#opening ??= this.#enqueueChange(() => this.#open());
     await this.#opening;
-    while (this.#listMissing(files).length > 0) {
+    while (this.#listUnindexedFiles(files).length > 0) {
       const nowMs = this.#nowMs();
       if (this.#failure !== null && nowMs < this.#failure.retryAtMs) throw this.#failure.error;
-      const { sinceMs, done } = (this.#build ??= { sinceMs: nowMs, done: this.#addAll(files) });
+      const { sinceMs, done } = (this.#activeBuild ??= { sinceMs: nowMs, done: this.#indexFiles(files) });
       if (nowMs - sinceMs > buildWaitMs) {
         const progress = `${this.#state.names.length} of ${files.length}`;
         throw new QuorateError('unavailable', `this node still reads which traces the archive has: ${progress} files`);
       }
       await done;
     }
-    return { ...this.#state, faulty: this.#faulty };
+    return { ...this.#state, faulty: this.#faultyFiles };
   }
 
   /** Almost always, `files` is the same list as in the previous lookup, so the common prefix is skipped. */
-  #listMissing(files: readonly ArchivedFile[]): readonly ArchivedFile[] {
-    let commonPrefix = 0;
-    while (commonPrefix < files.length && files[commonPrefix] === this.#coveredFiles[commonPrefix]) commonPrefix += 1;
-    const missing = files
-      .slice(commonPrefix)
-      .filter(({ name }) => !this.#state.fileNumbers.has(name) && !this.#faulty.has(name));
-    if (missing.length === 0 && commonPrefix < files.length) this.#coveredFiles = files;
-    return missing;
+  #listUnindexedFiles(files: readonly ArchivedFile[]): readonly ArchivedFile[] {
+    let commonPrefixLength = 0;
+    while (commonPrefixLength < files.length && files[commonPrefixLength] === this.#coveredFiles[commonPrefixLength])
+      commonPrefixLength += 1;
+    const unindexedFiles = files
+      .slice(commonPrefixLength)
+      .filter(({ name }) => !this.#state.fileNumbers.has(name) && !this.#faultyFiles.has(name));
+    if (unindexedFiles.length === 0 && commonPrefixLength < files.length) this.#coveredFiles = files;
+    return unindexedFiles;
   }
 
-  async #addAll(files: readonly ArchivedFile[]): Promise<void> {
+  async #indexFiles(files: readonly ArchivedFile[]): Promise<void> {
     try {
-      while (this.#listMissing(files).length > 0) {
-        await this.#enqueueChange(() => this.#addRun(this.#listMissing(files)));
+      while (this.#listUnindexedFiles(files).length > 0) {
+        await this.#enqueueChange(() => this.#addRun(this.#listUnindexedFiles(files)));
         // If the merge fails, for example because the disk is full, the index just has more runs until the next merge.
-        this.#enqueueChange(() => this.#merge(files)).catch(() => undefined);
+        this.#enqueueChange(() => this.#mergeRuns(files)).catch(() => undefined);
       }
       this.#failure = null;
     } catch (error) {
       this.#failure = { error, retryAtMs: this.#nowMs() + retryDelayMs };
       throw error;
     } finally {
-      this.#build = null;
+      this.#activeBuild = null;
     }
   }
 
-  /** Indexes a batch from the start of `missing`. An unreadable file does not block the others. */
-  async #addRun(missing: readonly ArchivedFile[]): Promise<void> {
+  /** Indexes a batch from the start of `unindexedFiles`. An unreadable file does not block the others. */
+  async #addRun(unindexedFiles: readonly ArchivedFile[]): Promise<void> {
     const filters = new Map<string, FilterReader>();
     let bytes = 0;
     for (
       let start = 0;
-      start < missing.length && filters.size < maxFilesPerRun && bytes < maxBytesPerRun;
+      start < unindexedFiles.length && filters.size < maxFilesPerRun && bytes < maxBytesPerRun;
       start += fetchConcurrency
     ) {
       this.#shutdown.signal.throwIfAborted();
-      const batch = missing.slice(start, start + fetchConcurrency);
-      const read = async (file: ArchivedFile): Promise<void> => {
-        const fetched = await this.#fetch(file).catch((error: unknown) => {
+      const batch = unindexedFiles.slice(start, start + fetchConcurrency);
+      const loadFilter = async (file: ArchivedFile): Promise<void> => {
+        const filterPrefix = await this.#fetchFilter(file).catch((error: unknown) => {
           if (!(error instanceof ArchiveFileError)) throw error;
           this.#recordFault(file, listSkippedFiles(error)[0]);
           return null;
         });
-        if (fetched === null) return;
-        const filter = new FilterReader(fetched, `the filter ${file.name}`);
+        if (filterPrefix === null) return;
+        const filter = new FilterReader(filterPrefix, `the filter ${file.name}`);
         filters.set(file.name, filter);
         bytes += filter.bytes;
       };
-      const failed = (await Promise.allSettled(batch.map(read))).find((result) => result.status === 'rejected');
+      const failure = (await Promise.allSettled(batch.map(loadFilter))).find((result) => result.status === 'rejected');
       // Fail early, or every file would be tried while the archive is unreachable.
-      if (failed !== undefined && filters.size === 0) throw toError(failed.reason);
+      if (failure !== undefined && filters.size === 0) throw toError(failure.reason);
     }
     if (filters.size === 0) return;
     const { names, runs } = this.#state;
-    const added = await this.#writeRun([await buildEntries([...filters.values()], names.length)], null);
-    await this.#commitState([...names, ...filters.keys()], [...runs, added]);
+    const newRun = await this.#writeRun([await buildEntries([...filters.values()], names.length)], null);
+    await this.#commitState([...names, ...filters.keys()], [...runs, newRun]);
   }
 
   /** `files` are the current live files. */
-  async #merge(files: readonly ArchivedFile[]): Promise<void> {
+  async #mergeRuns(files: readonly ArchivedFile[]): Promise<void> {
     const { names, runs } = this.#state;
-    const needsCompaction = names.length > 2 * files.length + minExpiredFiles;
-    let from = runs.length;
-    for (let length = 0; from > 0; from -= 1) {
-      const runLength = countEntries(runs[from - 1] as IndexRun);
-      if (!needsCompaction && length > 0 && runLength >= 2 * length) break;
-      length += runLength;
+    const needsCompaction = names.length > 2 * files.length + compactionSlackFiles;
+    let firstMergedRun = runs.length;
+    for (let mergedLength = 0; firstMergedRun > 0; firstMergedRun -= 1) {
+      const runLength = countEntries(runs[firstMergedRun - 1] as IndexRun);
+      if (!needsCompaction && mergedLength > 0 && runLength >= 2 * mergedLength) break;
+      mergedLength += runLength;
     }
-    if (runs.length - from < 2 && !needsCompaction) return;
+    if (runs.length - firstMergedRun < 2 && !needsCompaction) return;
     const liveNames = new Set(files.map(({ name }) => name));
     const remainingNames = needsCompaction ? names.filter((name) => liveNames.has(name)) : names;
     const fileNumbers = needsCompaction
@@ -239,8 +241,8 @@ export class ArchiveTraceIndex {
       : null;
     try {
       await this.#commitState(remainingNames, [
-        ...runs.slice(0, from),
-        await this.#writeRun(runs.slice(from), fileNumbers),
+        ...runs.slice(0, firstMergedRun),
+        await this.#writeRun(runs.slice(firstMergedRun), fileNumbers),
       ]);
     } catch (error) {
       if (error instanceof CorruptionError) await this.#reset();
@@ -249,14 +251,14 @@ export class ArchiveTraceIndex {
   }
 
   async #writeRun(
-    parts: Parameters<typeof writeRun>[1],
+    sources: Parameters<typeof writeRun>[1],
     fileNumbers: ReadonlyMap<number, number> | null,
   ): Promise<IndexRun> {
     const name = `${1 + Math.max(0, ...this.#state.runs.map((run) => Number.parseInt(run.name, 10)))}.run`;
     const path = join(this.#directory, name);
     await mkdir(this.#directory, { recursive: true });
     try {
-      await writeRun(path, parts, { renumbering: fileNumbers, signal: this.#shutdown.signal });
+      await writeRun(path, sources, { renumbering: fileNumbers, signal: this.#shutdown.signal });
       return await openRun(this.#directory, name);
     } catch (error) {
       await rm(path, { force: true });
@@ -293,17 +295,17 @@ export class ArchiveTraceIndex {
   }
 
   async #open(): Promise<void> {
-    const opened: IndexRun[] = [];
+    const openedRuns: IndexRun[] = [];
     try {
       const manifest = decodeJsonRecord(await readFile(join(this.#directory, 'table')), 'the table of archived traces');
       const { names, runs } = manifest as { readonly names: readonly string[]; readonly runs: readonly string[] };
-      for (const name of runs) opened.push(await openRun(this.#directory, name));
-      this.#setState(names, opened);
+      for (const name of runs) openedRuns.push(await openRun(this.#directory, name));
+      this.#setState(names, openedRuns);
       // Remove the leftovers of a node that was killed during a write.
       for (const name of await readdir(this.#directory))
         if (name !== 'table' && !runs.includes(name)) await rm(join(this.#directory, name), { recursive: true });
     } catch {
-      this.#setState([], opened);
+      this.#setState([], openedRuns);
       await this.#reset().catch(() => undefined);
     }
   }

@@ -93,11 +93,11 @@ export async function runDuckDbQuery({ program, sql, directory, signal }: DuckDb
   // DuckDB may exit before it has read all its input. It then reports the cause on stderr.
   child.stdin.on('error', () => undefined);
   child.stdin.end(`${[...settings, statement].join(';\n')};\n`);
-  const [code, rows, stderr] = await Promise.all([exited, text(child.stdout), text(child.stderr)]);
+  const [exitCode, stdout, stderr] = await Promise.all([exited, text(child.stdout), text(child.stderr)]);
   signal.removeEventListener('abort', kill);
   signal.throwIfAborted();
-  if (code !== 0 || /\berror:/i.test(stderr)) throw toQueryError(stderr);
-  return rows.split('\n').flatMap((line) => (line === '' ? [] : [line.split(',')]));
+  if (exitCode !== 0 || /\berror:/i.test(stderr)) throw toQueryError(stderr);
+  return stdout.split('\n').flatMap((line) => (line === '' ? [] : [line.split(',')]));
 }
 
 function toQueryError(stderr: string): QuorateError {

@@ -63,7 +63,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
   /** Lookups run one at a time, because the decoded rows of a few row groups would exhaust memory. */
   async readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
     // Verify before queuing, so that other lookups do not wait for the download of a large file.
-    await Promise.all(locations.map(({ file }) => this.#options.files.prepare(toSpansObject(file))));
+    await Promise.all(locations.map(({ file }) => this.#options.files.ensureVerified(toSpansObject(file))));
     const messages = this.#readQueue.then(() =>
       Promise.all(locations.map(({ file, groups }) => readTraceFromFile(this.#openBytes(file, true), traceId, groups))),
     );
@@ -99,12 +99,12 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     try {
       const paths: string[] = [];
       const skipped: FileFault[] = [];
-      const isNeeded = (column: string): boolean => isColumnUsed(column, where);
+      const isColumnNeeded = (column: string): boolean => isColumnUsed(column, where);
       for (const file of files) {
         signal.throwIfAborted();
         const path = join(directory, `${file.name.replaceAll('/', ' ')}.parquet`);
         try {
-          await copySparsely(this.#openBytes(file, false), path, { isNeeded, signal });
+          await copySparsely(this.#openBytes(file, false), path, { isColumnNeeded, signal });
           paths.push(path);
         } catch (error) {
           if (!(error instanceof ArchiveFileError)) throw error;
@@ -117,9 +117,9 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
         FROM read_parquet([${pathList}], hive_partitioning = false) WHERE ${where}
         GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${limit}`;
       const rows = await runDuckDbQuery({ program, sql, directory, signal });
-      const traces = rows.map(([traceId = '', us = '0']) => ({
+      const traces = rows.map(([traceId = '', startUs = '0']) => ({
         traceId,
-        newestNs: BigInt(us) * nsPerUs + nsPerUs - 1n,
+        newestNs: BigInt(startUs) * nsPerUs + nsPerUs - 1n,
       }));
       return { traces, skipped };
     } finally {
@@ -127,12 +127,12 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     }
   }
 
-  #openBytes(file: ArchivedFile, useCache: boolean): FileBytes {
+  #openBytes(file: ArchivedFile, shouldCache: boolean): FileBytes {
     const object = toSpansObject(file);
     return {
       byteLength: file.bytes,
       slice: async (start, end = file.bytes) => {
-        const bytes = await (useCache
+        const bytes = await (shouldCache
           ? this.#readCached(object, start, end)
           : this.#options.files.read(object, start, end));
         return bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.length) as ArrayBuffer;
@@ -155,5 +155,5 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
 /**
  * A string literal in the predicate can also match a column name, which only causes an unneeded column to be copied.
  */
-const isColumnUsed = (column: string, where: string): boolean =>
-  column === 'TraceId' || column === 'Timestamp' || where.includes(column);
+const isColumnUsed = (column: string, predicateSql: string): boolean =>
+  column === 'TraceId' || column === 'Timestamp' || predicateSql.includes(column);

@@ -6,7 +6,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { BlockBuilder } from '../../store/blocks/block-builder.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { filterKey, toHeldCopyName, spansKey, parseHeldTraceId } from '../file-name.ts';
+import { toFilterKey, toHeldCopyName, toSpansKey, parseHeldTraceId } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { FileReader } from './file-reader.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
@@ -16,63 +16,67 @@ import type { VerifiedFiles } from './object-store/verified-files.ts';
 
 /** Skips traces that the file does not contain. The same file always produces the same bytes. */
 export async function copyHeldTraces(
-  files: VerifiedFiles,
+  verifiedFiles: VerifiedFiles,
   codec: Codec,
   file: ArchivedFile,
   traceIds: readonly string[],
 ): Promise<readonly ArchivedFile[]> {
-  const { store } = files;
-  const reader = createReader(files);
-  const groups = new Map<Fingerprint, number[]>(
+  const { store } = verifiedFiles;
+  const reader = createReader(verifiedFiles);
+  const groupsByTrace = new Map<Fingerprint, number[]>(
     traceIds.map((traceId) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
-  for (const [fingerprint, group] of await listTraces(reader, file)) groups.get(fingerprint)?.push(group);
+  for (const [fingerprint, group] of await listTraces(reader, file)) groupsByTrace.get(fingerprint)?.push(group);
   const copies: ArchivedFile[] = [];
   for (const traceId of traceIds) {
     const id = Buffer.from(traceId, 'hex');
-    const traceGroups = groups.get(computeFingerprint(id)) ?? [];
+    const traceGroups = groupsByTrace.get(computeFingerprint(id)) ?? [];
     if (traceGroups.length === 0) continue;
     const path = await store.createTempPath();
     const blocks = readTraceBlocks(reader, codec, { file, id, groups: traceGroups });
-    const written = await writeParquetFile(path, readSpanBatches(blocks, { codec, includesTrace: null }), {
+    const writtenFile = await writeParquetFile(path, readSpanBatches(blocks, { codec, includesTrace: null }), {
       proofs: file.tree !== undefined,
     });
-    if (written === null) continue;
-    copies.push(await storeFile(store, { ...file, name: toHeldCopyName(file.name, traceId) }, { path, written }));
+    if (writtenFile === null) continue;
+    copies.push(
+      await storeFile(store, { ...file, name: toHeldCopyName(file.name, traceId) }, { path, written: writtenFile }),
+    );
   }
   return copies;
 }
 
 /**
  * Deletes the copies made from an expired file that the log does not list. They are left behind if the leader crashed,
- * or the trace was released, while they were being made. `copies` names the listed ones. Returns the deleted keys.
+ * or the trace was released, while they were being made. `listedCopies` names the copies that the log does list.
+ * Returns the deleted keys.
  */
 export async function removeOrphanedCopies(
-  files: VerifiedFiles,
+  verifiedFiles: VerifiedFiles,
   file: ArchivedFile,
-  copies: ReadonlySet<string>,
+  listedCopies: ReadonlySet<string>,
 ): Promise<readonly string[]> {
-  const { store } = files;
+  const { store } = verifiedFiles;
   const prefix = toHeldCopyName(file.name, '');
   const orphans: string[] = [];
-  for await (const { key } of store.list(`${dirname(filterKey(prefix))}/`)) {
+  for await (const { key } of store.list(`${dirname(toFilterKey(prefix))}/`)) {
     const name = key.replace(/^filters\/|\.filter$/g, '');
-    if (name.startsWith(prefix) && !copies.has(name)) orphans.push(name);
+    if (name.startsWith(prefix) && !listedCopies.has(name)) orphans.push(name);
   }
   if (orphans.length === 0) return [];
   // Delete only copies of this file's traces. A file with another retention rule can have the same range, and its
   // copies may be about to be recorded in the log.
   const fileTraces = new Set<Fingerprint>();
-  for (const [fingerprint] of await listTraces(createReader(files), file).catch(() => [])) fileTraces.add(fingerprint);
+  for (const [fingerprint] of await listTraces(createReader(verifiedFiles), file).catch(() => []))
+    fileTraces.add(fingerprint);
   const keys = orphans
     .filter((name) => fileTraces.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
-    .flatMap((name) => [spansKey(name), filterKey(name)]);
+    .flatMap((name) => [toSpansKey(name), toFilterKey(name)]);
   for (const key of keys) await store.remove(key);
   return keys;
 }
 
-const createReader = (files: VerifiedFiles): FileReader =>
-  new FileReader({ files, duckdb: null, scratchDirectory: '' });
+const createReader = (verifiedFiles: VerifiedFiles): FileReader =>
+  new FileReader({ files: verifiedFiles, duckdb: null, scratchDirectory: '' });
 
 const listTraces = async (
   reader: FileReader,
@@ -89,9 +93,9 @@ async function* readTraceBlocks(
   for (const group of groups)
     for (const message of await reader.readTrace(id, [{ file, groups: [group] }])) {
       const walked = walkExportSync(message, noSpanLimits);
-      for (let next = 0; next < walked.spanCount;) {
+      for (let nextSpan = 0; nextSpan < walked.spanCount;) {
         const builder = new BlockBuilder({ codec, bootId: '0'.repeat(32) });
-        next = builder.add(message, walked, next);
+        nextSpan = builder.add(message, walked, nextSpan);
         yield builder.seal(0, file.firstMs).payload;
       }
     }

@@ -30,8 +30,8 @@ const noEntries = new Uint8Array(0);
 interface BucketedEntries {
   /** The end of each bucket, counted in entries. */
   readonly ends: Uint32Array;
-  /** Returns the entries of each bucket in [from, to). */
-  readonly read: (from: number, to: number) => Promise<readonly Uint8Array[]>;
+  /** Returns the entries of each bucket in [firstBucket, endBucket). */
+  readonly read: (firstBucket: number, endBucket: number) => Promise<readonly Uint8Array[]>;
 }
 
 export interface IndexRun extends BucketedEntries {
@@ -98,7 +98,11 @@ export async function buildEntries(
     const [start, end] = [getBucketStart(ends, bucket), ends[bucket] as number];
     return start === end ? noEntries : bytes.subarray(entryBytes * start, entryBytes * end);
   };
-  return { ends, read: async (from, to) => Array.from({ length: to - from }, (_, n) => getBucketEntries(from + n)) };
+  return {
+    ends,
+    read: async (firstBucket, endBucket) =>
+      Array.from({ length: endBucket - firstBucket }, (_, n) => getBucketEntries(firstBucket + n)),
+  };
 }
 
 export interface WriteRunOptions {
@@ -107,40 +111,47 @@ export interface WriteRunOptions {
   readonly signal: AbortSignal;
 }
 
-/** Merges the entries of `parts` into one run file. */
+/** Merges the entries of `sources` into one run file. */
 export async function writeRun(
   path: string,
-  parts: readonly BucketedEntries[],
+  sources: readonly BucketedEntries[],
   { renumbering, signal }: WriteRunOptions,
 ): Promise<void> {
   const bucketBytes =
-    checksumBytes + (entryBytes * parts.reduce((sum, part) => sum + countEntries(part), 0)) / bucketCount;
-  const step = Math.min(maxBucketsPerStep, 2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / bucketBytes))));
+    checksumBytes + (entryBytes * sources.reduce((sum, source) => sum + countEntries(source), 0)) / bucketCount;
+  const bucketsPerStep = Math.min(
+    maxBucketsPerStep,
+    2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / bucketBytes))),
+  );
   const header = new Uint8Array(headerBytes);
   const ends = toDataView(header);
-  let end = 0;
+  let entryCount = 0;
   const file = await open(path, 'w');
   try {
     await file.writeFile(header);
-    for (let from = 0; from < bucketCount; from += step) {
+    for (let firstBucket = 0; firstBucket < bucketCount; firstBucket += bucketsPerStep) {
       signal.throwIfAborted();
-      const partBuckets = await Promise.all(parts.map((part) => part.read(from, from + step)));
-      const size = partBuckets.flat().reduce((sum, { length }) => sum + length, checksumBytes * step);
-      const bytes = new Uint8Array(size);
+      const bucketsBySource = await Promise.all(
+        sources.map((source) => source.read(firstBucket, firstBucket + bucketsPerStep)),
+      );
+      const chunkBytes = bucketsBySource
+        .flat()
+        .reduce((sum, { length }) => sum + length, checksumBytes * bucketsPerStep);
+      const bytes = new Uint8Array(chunkBytes);
       let offset = 0;
-      for (let n = 0; n < step; n += 1) {
+      for (let n = 0; n < bucketsPerStep; n += 1) {
         const start = offset;
         offset += checksumBytes;
-        for (const part of partBuckets) {
-          const entries = part[n] ?? noEntries;
+        for (const source of bucketsBySource) {
+          const entries = source[n] ?? noEntries;
           if (entries.length === 0) continue;
           const output = renumbering === null ? entries : renumberEntries(entries, renumbering);
           bytes.set(output, offset);
           offset += output.length;
         }
         if (offset > start + checksumBytes) writeChecksum(bytes.subarray(start, offset));
-        end += (offset - start - checksumBytes) / entryBytes;
-        ends.setUint32(checksumBytes + 4 * (from + n), end);
+        entryCount += (offset - start - checksumBytes) / entryBytes;
+        ends.setUint32(checksumBytes + 4 * (firstBucket + n), entryCount);
       }
       await file.writeFile(bytes.subarray(0, offset));
     }
@@ -154,16 +165,16 @@ export async function writeRun(
 function renumberEntries(entries: Uint8Array, renumbering: ReadonlyMap<number, number>): Uint8Array {
   const output = Uint8Array.from(entries);
   const view = toDataView(output);
-  let end = 0;
+  let outputOffset = 0;
   for (let offset = 0; offset < output.length; offset += entryBytes) {
     const position = view.getUint32(offset + 4);
     const fileNumber = renumbering.get(Math.floor(position / maxRowGroups));
     if (fileNumber === undefined) continue;
-    view.setUint32(end, view.getUint32(offset));
-    view.setUint32(end + 4, fileNumber * maxRowGroups + (position % maxRowGroups));
-    end += entryBytes;
+    view.setUint32(outputOffset, view.getUint32(offset));
+    view.setUint32(outputOffset + 4, fileNumber * maxRowGroups + (position % maxRowGroups));
+    outputOffset += entryBytes;
   }
-  return output.subarray(0, end);
+  return output.subarray(0, outputOffset);
 }
 
 /** Throws `CorruptionError`, as do the run's reads. */
@@ -181,13 +192,13 @@ export async function openRun(directory: string, name: string): Promise<IndexRun
     for (let bucket = 0; bucket < bucketCount; bucket += 1) ends[bucket] = header.getUint32(4 * bucket);
     const getBucketOffset = (bucket: number): number =>
       headerBytes + checksumBytes * bucket + entryBytes * getBucketStart(ends, bucket);
-    const read = async (from: number, to: number): Promise<Uint8Array[]> => {
-      const start = getBucketOffset(from);
-      const bytes = await readBytes(start, getBucketOffset(to) - start);
-      return Array.from({ length: to - from }, (_, n) => {
-        if (getBucketStart(ends, from + n) === ends[from + n]) return noEntries;
+    const read = async (firstBucket: number, endBucket: number): Promise<Uint8Array[]> => {
+      const start = getBucketOffset(firstBucket);
+      const bytes = await readBytes(start, getBucketOffset(endBucket) - start);
+      return Array.from({ length: endBucket - firstBucket }, (_, n) => {
+        if (getBucketStart(ends, firstBucket + n) === ends[firstBucket + n]) return noEntries;
         return verifyChecksum(
-          bytes.subarray(getBucketOffset(from + n) - start, getBucketOffset(from + n + 1) - start),
+          bytes.subarray(getBucketOffset(firstBucket + n) - start, getBucketOffset(firstBucket + n + 1) - start),
           context,
         );
       });

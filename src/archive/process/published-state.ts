@@ -14,7 +14,7 @@ import type { ObjectStore } from './object-store/object-store.ts';
 const statePrefix = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
 
-const publishedHolds = shape({
+const parsePublishedHolds = shape({
   holds: list(storedHold),
   asOf: shape({ epoch: string, term: wholeNumber, index: wholeNumber }),
 });
@@ -30,17 +30,20 @@ function encodeState(state: PublishedState): readonly Uint8Array[] {
 function decodeState(kind: string, bytes: Uint8Array): PublishedState {
   if (kind === 'deletions') return { kind, list: bytes };
   const value: unknown = JSON.parse(Buffer.from(bytes).toString());
-  return kind === 'holds' ? { kind, ...publishedHolds(value) } : { kind: 'files', files: list(archivedFile)(value) };
+  return kind === 'holds'
+    ? { kind, ...parsePublishedHolds(value) }
+    : { kind: 'files', files: list(archivedFile)(value) };
 }
 
 export async function publishState(store: ObjectStore, epoch: string, state: PublishedState): Promise<void> {
-  const obsolete = new Set<string>();
-  for await (const { key } of store.list(statePrefix)) if (keyPattern.exec(key)?.[2] === state.kind) obsolete.add(key);
+  const obsoleteKeys = new Set<string>();
+  for await (const { key } of store.list(statePrefix))
+    if (keyPattern.exec(key)?.[2] === state.kind) obsoleteKeys.add(key);
   for (const bytes of encodeState(state)) {
     const key = `${statePrefix}${epoch}-${state.kind}-${sha256Hex(bytes)}`;
-    if (!obsolete.delete(key)) await store.putBytes(key, bytes);
+    if (!obsoleteKeys.delete(key)) await store.putBytes(key, bytes);
   }
-  for (const key of obsolete) await store.remove(key);
+  for (const key of obsoleteKeys) await store.remove(key);
 }
 
 /** Reads the state of all clusters except the one with `ownEpoch`. Rejects if the store cannot be read. */
@@ -56,7 +59,7 @@ export async function readPublishedState(
     hasState ||= epoch !== undefined;
     if (epoch === undefined || epoch === ownEpoch) continue;
     const content = await store.read(key, 0, bytes + 1);
-    // An owner that is not fenced yet has just replaced it.
+    // An owner that is not fenced yet has replaced the object since it was listed.
     if (content === null) continue;
     try {
       if (sha256Hex(content) !== checksum) throw new Error('its checksum does not match');

@@ -13,7 +13,7 @@ import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { AcceptedContents, PurgeTask } from '../archive-worker.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
-import { toPurgedName, spansKey, parseHeldTraceId } from '../file-name.ts';
+import { toPurgedName, toSpansKey, parseHeldTraceId } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
@@ -22,24 +22,24 @@ import { readStoredSpans } from './parquet/stored-spans.ts';
 import { toFilterObject, toSpansObject, type VerifiedFiles } from './object-store/verified-files.ts';
 
 /** See `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
-export async function purgeFile(files: VerifiedFiles, task: PurgeTask): Promise<readonly ArchivedFile[]> {
+export async function purgeFile(verifiedFiles: VerifiedFiles, task: PurgeTask): Promise<readonly ArchivedFile[]> {
   const { file, traceIds, cleanTo, accepted } = task;
-  const { store } = files;
+  const { store } = verifiedFiles;
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
-    const exists = await downloadSource(files, task, sourcePath);
-    const written = !exists
+    const sourceExists = await downloadSource(verifiedFiles, task, sourcePath);
+    const written = !sourceExists
       ? null
       : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(traceIds))).catch(
           (error: unknown) => {
-            throw new Error(`archive file ${spansKey(file.name)} could not be rewritten: ${toError(error).message}`);
+            throw new Error(`archive file ${toSpansKey(file.name)} could not be rewritten: ${toError(error).message}`);
           },
         );
-    if (accepted !== undefined) await requireHeldTraces(files, file, accepted, written);
+    if (accepted !== undefined) await requireHeldTraces(verifiedFiles, file, accepted, written);
     if (written === null) return [];
     if (written.spans === file.spans && accepted === undefined) return [file];
     // The old Merkle tree is kept, so a span that was altered in an accepted file can never be proven.
-    const leaves = await readMerkleLeaves(files, file).catch(nullIfLost);
+    const leaves = await readMerkleLeaves(verifiedFiles, file).catch(ignoreLostFile);
     const record = { ...file, name: buildNextName(task), cleanTo };
     return [await storeFile(store, record, { path, written: { ...written, leaves } })];
   } finally {
@@ -48,21 +48,25 @@ export async function purgeFile(files: VerifiedFiles, task: PurgeTask): Promise<
 }
 
 /** Returns false if the file does not exist and its loss was accepted. */
-async function downloadSource(files: VerifiedFiles, { file, accepted }: PurgeTask, path: string): Promise<boolean> {
+async function downloadSource(
+  verifiedFiles: VerifiedFiles,
+  { file, accepted }: PurgeTask,
+  path: string,
+): Promise<boolean> {
   const object = toSpansObject(file);
-  const copy = await open(path, 'wx');
-  const append = (chunk: Uint8Array): Promise<void> => copy.writeFile(chunk);
+  const localFile = await open(path, 'wx');
+  const append = (chunk: Uint8Array): Promise<void> => localFile.writeFile(chunk);
   try {
     if (accepted === undefined) {
-      await files.copy(object, append);
+      await verifiedFiles.copy(object, append);
       return true;
     }
-    const checksum = await files.download(object.key, append);
+    const checksum = await verifiedFiles.download(object.key, append);
     if ((checksum?.sha256 ?? null) !== accepted.sha256)
       throw new Error(`archive file ${object.key} has changed since it was inspected: inspect it again`);
     return checksum !== null;
   } finally {
-    await copy.close();
+    await localFile.close();
   }
 }
 
@@ -75,10 +79,10 @@ function buildNextName({ file: { name }, cleanTo }: PurgeTask): string {
 }
 
 /**
- * A permanently lost filter does not block a deletion. A cold or unreadable one does, because it may become available
- * again.
+ * Returns null if the error reports a permanently lost filter, which must not block a deletion. Rethrows for a filter
+ * that is in cold storage or unreadable, because it may become available again.
  */
-function nullIfLost(error: unknown): null {
+function ignoreLostFile(error: unknown): null {
   const [fault] = listSkippedFiles(error);
   if (fault === undefined || fault.problem === 'cold' || fault.problem === 'unreadable') throw error;
   return null;
@@ -88,7 +92,7 @@ function nullIfLost(error: unknown): null {
  * Rejects if the new file lacks a held trace that the original contained, according to the original's filter or name.
  */
 async function requireHeldTraces(
-  files: VerifiedFiles,
+  verifiedFiles: VerifiedFiles,
   file: ArchivedFile,
   { heldTraceIds }: AcceptedContents,
   written: WrittenFile | null,
@@ -98,14 +102,16 @@ async function requireHeldTraces(
     new Set(
       filter == null ? [] : Array.from(new FilterReader(filter, 'a filter').traces(), ([fingerprint]) => fingerprint),
     );
-  const before = listTraces(await files.readAll(toFilterObject(file)).catch(nullIfLost));
-  const after = listTraces(written?.filter);
-  const lost = heldTraceIds.find((traceId) => {
+  const originalTraces = listTraces(await verifiedFiles.readAll(toFilterObject(file)).catch(ignoreLostFile));
+  const remainingTraces = listTraces(written?.filter);
+  const lostTraceId = heldTraceIds.find((traceId) => {
     const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
-    return (before.has(fingerprint) || parseHeldTraceId(file.name) === traceId) && !after.has(fingerprint);
+    return (
+      (originalTraces.has(fingerprint) || parseHeldTraceId(file.name) === traceId) && !remainingTraces.has(fingerprint)
+    );
   });
-  if (lost !== undefined)
+  if (lostTraceId !== undefined)
     throw new Error(
-      `held trace ${lost} is no longer in archive file ${spansKey(file.name)}: restore the file from a copy, or release the hold first`,
+      `held trace ${lostTraceId} is no longer in archive file ${toSpansKey(file.name)}: restore the file from a copy, or release the hold first`,
     );
 }

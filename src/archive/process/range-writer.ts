@@ -4,7 +4,7 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile, KeepRule } from '../../store/log/archive-record.ts';
-import { filterKey, formatFileName, spansKey } from '../file-name.ts';
+import { toFilterKey, formatFileName, toSpansKey } from '../file-name.ts';
 import { buildMerkleTree } from '../proofs/merkle-tree.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { formatRetention, TraceRetention } from './trace-retention.ts';
@@ -63,20 +63,20 @@ async function writeRangeFile(
   range: LogRange,
 ): Promise<ArchivedFile | null> {
   const path = await store.createTempPath();
-  let [first, last, times]: [LogIndex | null, LogIndex | null, number[]] = [range.first, range.last, []];
+  let [first, last, blockTimeRangeMs]: [LogIndex | null, LogIndex | null, number[]] = [range.first, range.last, []];
   async function* readBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const { index, kind, timeMs, payload } of range.entries()) {
       first ??= index;
       if (range.last === null) last = index;
       if (kind !== 'block') continue;
-      times = [times[0] ?? timeMs, timeMs];
+      blockTimeRangeMs = [blockTimeRangeMs[0] ?? timeMs, timeMs];
       yield payload;
     }
   }
   const written = await writeParquetFile(path, readSpanBatches(readBlocks(), options), {
     proofs: range.proofs ?? false,
   });
-  const [firstMs, lastMs] = times;
+  const [firstMs, lastMs] = blockTimeRangeMs;
   if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined) return null;
   const { cleanTo } = range;
   const name = formatFileName({ epoch: range.epoch, keep, first, last, firstMs, cleanTo });
@@ -99,8 +99,8 @@ export async function storeFile(
   const { filter: baseFilter, leaves, md5, earliestNanos, latestNanos, ...file } = written;
   const filter = leaves === null ? baseFilter : Buffer.concat([baseFilter, leaves]);
   // Store the filter first, so that a Parquet file never exists without one.
-  await store.putBytes(filterKey(name), filter);
-  await store.put(spansKey(name), { path, md5, bytes: file.bytes, sha256: file.sha256 });
+  await store.putBytes(toFilterKey(name), filter);
+  await store.put(toSpansKey(name), { path, md5, bytes: file.bytes, sha256: file.sha256 });
   return {
     ...file,
     name,

@@ -62,8 +62,8 @@ export class ReadingProcess implements ArchiveReader {
     return this.#request({ kind: 'leaves', file });
   }
 
-  findCandidates({ signal, ...task }: CandidateQuery): Promise<CandidateResult> {
-    return this.#request({ kind: 'candidates', ...task }, signal);
+  findCandidates({ signal, ...query }: CandidateQuery): Promise<CandidateResult> {
+    return this.#request({ kind: 'candidates', ...query }, signal);
   }
 
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {

@@ -1,7 +1,7 @@
 /** Deletes archive files that have expired or were replaced, including their old versions in a versioned bucket. */
 import { toError } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { filterKey, spansKey, parseHeldTraceId } from '../file-name.ts';
+import { toFilterKey, toSpansKey, parseHeldTraceId } from '../file-name.ts';
 import { removeOrphanedCopies } from './held-copies.ts';
 import { ObjectStoreError, UnreachableError } from './object-store/object-store.ts';
 import type { VerifiedFiles } from './object-store/verified-files.ts';
@@ -21,20 +21,20 @@ export async function removeFiles(
   let failure: Error | null = null;
   for (const file of files)
     try {
-      const orphans =
+      const orphanKeys =
         listedCopies !== null && parseHeldTraceId(file.name) === null
           ? await removeOrphanedCopies(verifiedFiles, file, listedCopies)
           : [];
-      const keys = [spansKey(file.name), filterKey(file.name)];
+      const keys = [toSpansKey(file.name), toFilterKey(file.name)];
       for (const key of keys) await store.remove(key);
-      for (const key of [...keys, ...orphans])
+      for (const key of [...keys, ...orphanKeys])
         await store.removeVersionsOf?.(key).catch((error: unknown) => {
           if (!(error instanceof ObjectStoreError) || error instanceof UnreachableError) throw error;
           warning = error.message;
         });
     } catch (error) {
       if (error instanceof UnreachableError) throw error;
-      failure ??= new Error(`archive file ${spansKey(file.name)} could not be deleted: ${toError(error).message}`);
+      failure ??= new Error(`archive file ${toSpansKey(file.name)} could not be deleted: ${toError(error).message}`);
     }
   if (failure !== null) throw failure;
   return warning;

@@ -16,22 +16,22 @@ const forever = Infinity;
 export class TraceRetention {
   readonly #traces = new FingerprintTable();
   /** Retention in days, indexed by the trace's number in `#traces`. */
-  readonly #days: number[] = [];
-  readonly #rules: ReadonlyMap<string, number>;
+  readonly #daysByTrace: number[] = [];
+  readonly #daysByService: ReadonlyMap<string, number>;
   readonly #defaultDays: number;
 
   constructor(rules: readonly KeepRule[]) {
-    this.#rules = new Map(rules.map(({ service, days: ruleDays }) => [service, ruleDays]));
-    this.#defaultDays = this.#rules.get('*') ?? forever;
+    this.#daysByService = new Map(rules.map(({ service, days: ruleDays }) => [service, ruleDays]));
+    this.#defaultDays = this.#daysByService.get('*') ?? forever;
   }
 
   /** The distinct retention periods, shortest first. */
   get distinctDays(): readonly number[] {
-    return [...new Set(this.#days)].toSorted((a, b) => a - b);
+    return [...new Set(this.#daysByTrace)].toSorted((a, b) => a - b);
   }
 
   getDays(trace: Fingerprint): number {
-    return this.#days[this.#traces.find(trace)] ?? forever;
+    return this.#daysByTrace[this.#traces.find(trace)] ?? forever;
   }
 
   /** Throws `CorruptionError` for a corrupt block. */
@@ -44,23 +44,23 @@ export class TraceRetention {
     this.#applyRules(payload, codec, (fingerprint) => this.#traces.find(fingerprint));
   }
 
-  #applyRules(payload: Uint8Array, codec: Codec, getTraceNumber: (trace: Fingerprint) => number): void {
+  #applyRules(payload: Uint8Array, codec: Codec, getTraceNumber: (traceNumber: Fingerprint) => number): void {
     const daysByScope: number[] = [];
     for (const { fingerprint, raw, start, end, scopes } of new BlockReader(payload, codec).slices()) {
-      const trace = getTraceNumber(fingerprint);
-      if (trace < 0) continue;
+      const traceNumber = getTraceNumber(fingerprint);
+      if (traceNumber < 0) continue;
       const cursor = new SpanCursor(raw, start, end);
       while (cursor.next()) {
         const serviceDays = (daysByScope[cursor.scope] ??= this.#getServiceDays(
           Buffer.from(readServiceName(getScope(scopes, cursor.scope).resourceBytes)).toString(),
         ));
-        this.#days[trace] = Math.max(this.#days[trace] ?? 0, serviceDays);
+        this.#daysByTrace[traceNumber] = Math.max(this.#daysByTrace[traceNumber] ?? 0, serviceDays);
       }
     }
   }
 
   #getServiceDays(name: string): number {
-    return this.#rules.get(name) ?? this.#defaultDays;
+    return this.#daysByService.get(name) ?? this.#defaultDays;
   }
 }
 

@@ -58,7 +58,7 @@ const heapLimitMb = 96;
 export class WorkerClient<Request, Source = never> {
   listener: ArchiveListener | null = null;
   readonly #options: WorkerClientOptions;
-  readonly #pending = new PendingRequests<RequestOptions<Source>>();
+  readonly #pendingRequests = new PendingRequests<RequestOptions<Source>>();
   #child: ChildProcess | null = null;
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -67,15 +67,15 @@ export class WorkerClient<Request, Source = never> {
   }
 
   get isIdle(): boolean {
-    return this.#pending.size === 0;
+    return this.#pendingRequests.size === 0;
   }
 
   request<Result>(request: Request, options: RequestOptions<Source> = {}): Promise<Result> {
     const child = (this.#child ??= this.#start());
     clearTimeout(this.#idleTimer);
-    return this.#pending.add((id) => {
+    return this.#pendingRequests.add((id) => {
       options.signal?.addEventListener('abort', () => {
-        if (this.#pending.get(id) !== undefined && child.connected) this.#send(child, { kind: 'cancel', id });
+        if (this.#pendingRequests.get(id) !== undefined && child.connected) this.#send(child, { kind: 'cancel', id });
       });
       this.#send(child, { kind: 'request', id, request });
     }, options);
@@ -111,7 +111,7 @@ export class WorkerClient<Request, Source = never> {
   #receive(child: ChildProcess, message: FromWorker<Source>): void {
     if (message.kind === 'event') return this.listener?.(message.event);
     if (message.kind === 'pull') return void this.#sendInput(child, message.id, message.source);
-    const request = this.#pending.take(message.id);
+    const request = this.#pendingRequests.take(message.id);
     if (request === undefined) return;
     if (message.kind === 'result') request.resolve(message.result);
     else if (message.faults.length > 0) request.reject(new ArchiveFileError(message.faults));
@@ -121,10 +121,10 @@ export class WorkerClient<Request, Source = never> {
 
   async #sendInput(child: ChildProcess, id: number, source: Source): Promise<void> {
     try {
-      const input = await this.#pending.get(id)?.context.readInput?.(source);
-      if (this.#pending.get(id) !== undefined) this.#send(child, { kind: 'input', id, input });
+      const input = await this.#pendingRequests.get(id)?.context.readInput?.(source);
+      if (this.#pendingRequests.get(id) !== undefined) this.#send(child, { kind: 'input', id, input });
     } catch (error) {
-      this.#pending.take(id)?.reject(toError(error));
+      this.#pendingRequests.take(id)?.reject(toError(error));
       // The worker would wait for its input forever.
       if (child === this.#child) void this.stop('the log could not be read');
     }
@@ -134,7 +134,7 @@ export class WorkerClient<Request, Source = never> {
     if (child !== this.#child) return;
     this.#child = null;
     clearTimeout(this.#idleTimer);
-    this.#pending.rejectAll(this.#options.toExitError(reason));
+    this.#pendingRequests.rejectAll(this.#options.toExitError(reason));
   }
 }
 
@@ -152,12 +152,12 @@ export function serveRequests<Request, Source = never>(
   handle: RequestHandler<Request, Source>,
   onDisconnect: () => void,
 ): void {
-  const running = new Map<number, AbortController>();
+  const runningRequests = new Map<number, AbortController>();
   const inputWaiters = new Map<number, (input: unknown) => void>();
 
   async function respond(id: number, request: Request): Promise<void> {
     const controller = new AbortController();
-    running.set(id, controller);
+    runningRequests.set(id, controller);
     const pull = (source: Source): Promise<unknown> =>
       new Promise((resolve) => {
         inputWaiters.set(id, resolve);
@@ -169,20 +169,20 @@ export function serveRequests<Request, Source = never>(
       const code = error instanceof QuorateError ? error.code : 'unavailable';
       sendToNode({ kind: 'error', id, code, message: toError(error).message, faults: listSkippedFiles(error) });
     }
-    running.delete(id);
+    runningRequests.delete(id);
     inputWaiters.delete(id);
   }
 
   process.on('message', (message: ToWorker<Request>) => {
     if (message.kind === 'request') void respond(message.id, message.request);
-    else if (message.kind === 'cancel') running.get(message.id)?.abort();
+    else if (message.kind === 'cancel') runningRequests.get(message.id)?.abort();
     else inputWaiters.get(message.id)?.(message.input);
   });
   // Ctrl-C and systemd signal the whole process group. A worker exits only with its node, so that it can clean up.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
   process.once('disconnect', () => {
     onDisconnect();
-    for (const controller of running.values()) controller.abort();
+    for (const controller of runningRequests.values()) controller.abort();
   });
 }
 

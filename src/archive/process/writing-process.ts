@@ -53,11 +53,11 @@ export const createWritingProcess = (
 class WritingProcess implements ArchiveWorker {
   readonly control = createLocationControl(
     (request) => this.#request<unknown>({ kind: 'control', request }),
-    (claim) => void (this.#claim = claim),
+    (getClaim) => void (this.#getClaim = getClaim),
   );
   readonly #directory: string;
   readonly #worker: WorkerClient<WriterRequest, BlockSource>;
-  #claim: () => OwnerClaim | null = () => null;
+  #getClaim: () => OwnerClaim | null = () => null;
   /** Whether the worker runs at the node's priority rather than below it. */
   #isUrgent = false;
 
@@ -72,8 +72,8 @@ class WritingProcess implements ArchiveWorker {
     });
   }
 
-  async write(source: WriteTask): Promise<readonly ArchivedFile[]> {
-    const { blocks: _, adjacentBlocks: __, isUrgent = false, ...task } = source;
+  async write(writeTask: WriteTask): Promise<readonly ArchivedFile[]> {
+    const { blocks: _, adjacentBlocks: __, isUrgent = false, ...task } = writeTask;
     // Only root may raise the priority of a running process, so a change of priority requires a restart.
     if (this.#isUrgent !== isUrgent && this.#worker.isIdle) {
       void this.#worker.stop();
@@ -82,7 +82,9 @@ class WritingProcess implements ArchiveWorker {
     let batches: AsyncIterator<readonly Entry[]> | undefined;
     const readBlocks: BlockBatchReader = async (stream) => {
       if (stream !== 'next')
-        batches = (stream === 'blocks' ? source.blocks(source.first) : source.adjacentBlocks())[Symbol.asyncIterator]();
+        batches = (stream === 'blocks' ? writeTask.blocks(writeTask.first) : writeTask.adjacentBlocks())[
+          Symbol.asyncIterator
+        ]();
       const batch = await batches?.next();
       if (batch === undefined || batch.done === true) return null;
       return batch.value.map(({ index, kind, timeMs, payload }) => ({ index, kind, timeMs, payload }));
@@ -128,6 +130,6 @@ class WritingProcess implements ArchiveWorker {
 
   async #request<Result>(call: WriterCall, readInput?: BlockBatchReader): Promise<Result> {
     await mkdir(this.#directory, { recursive: true });
-    return this.#worker.request({ ...call, claim: this.#claim() }, { readInput });
+    return this.#worker.request({ ...call, claim: this.#getClaim() }, { readInput });
   }
 }

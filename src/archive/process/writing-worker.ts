@@ -4,7 +4,7 @@ import { setPriority } from 'node:os';
 import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
-import { filterKey } from '../file-name.ts';
+import { toFilterKey } from '../file-name.ts';
 import type { LocationRequest, LocationSurvey, OwnerClaim } from '../location-control.ts';
 import { removeRanges, sweep, type SweepStore } from '../sweep.ts';
 import { inspectFile, renameFile } from './adopt-file.ts';
@@ -28,14 +28,14 @@ import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 import type { BlockSource, WriterRequest } from './writing-process.ts';
 
 const niceness = 10;
-const [, , location = '', scratchDirectory = '', urgent] = process.argv;
-/** Make changes only through `guardStore`. */
+const [, , location = '', scratchDirectory = '', urgentFlag] = process.argv;
+/** Wrap this store with `guardStore` before changing it, so that ownership is checked. */
 const unguardedStore = openObjectStore(location, scratchDirectory);
 
 // On Linux, each thread has its own priority, which new threads inherit.
-const threads = process.platform === 'linux' ? readdirSync('/proc/self/task').map(Number) : [process.pid];
+const threadIds = process.platform === 'linux' ? readdirSync('/proc/self/task').map(Number) : [process.pid];
 try {
-  if (urgent === undefined) for (const thread of threads) setPriority(thread, niceness);
+  if (urgentFlag === undefined) for (const threadId of threadIds) setPriority(threadId, niceness);
 } catch {
   // Changing the priority may be forbidden, as in the systemd unit. The process then keeps the node's priority.
 }
@@ -54,9 +54,9 @@ async function* pullBlocks({ pull }: Context, stream: BlockSource): AsyncGenerat
 const createVerifiedFiles = (store: ObjectStore): VerifiedFiles => new VerifiedFiles(store, { listener: emitEvent });
 
 async function findIntactFiles(store: ObjectStore, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
-  const intact: ArchivedFile[] = [];
-  for (const file of files) if ((await createVerifiedFiles(store).verify(file)).length === 0) intact.push(file);
-  return intact;
+  const intactFiles: ArchivedFile[] = [];
+  for (const file of files) if ((await createVerifiedFiles(store).verify(file)).length === 0) intactFiles.push(file);
+  return intactFiles;
 }
 
 /**
@@ -70,7 +70,7 @@ function createSweepStore(store: ObjectStore, files: readonly ArchivedFile[]): S
     removeStaleTempFiles: (includeRecent) => store.removeStaleTempFiles(includeRecent),
     removeVersions: async (matches, recentKey) => store.removeVersions?.(matches, recentKey),
     async read(key, start, end) {
-      const file = files.find((candidate) => filterKey(candidate.name) === key);
+      const file = files.find((candidate) => toFilterKey(candidate.name) === key);
       if (file === undefined) return null;
       try {
         return (

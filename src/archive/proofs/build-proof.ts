@@ -8,7 +8,7 @@ import { walkExportSync } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, UnindexedFilesError } from '../archive-reader.ts';
-import { spansKey } from '../file-name.ts';
+import { toSpansKey } from '../file-name.ts';
 import { initialChainHash, extendChainHash } from './checkpoint.ts';
 import { hashBytes, buildInclusionPath } from './merkle-tree.ts';
 import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
@@ -32,7 +32,7 @@ export interface ProofResult {
   /** The IDs of the spans that the proof covers. */
   readonly spanIds: ReadonlySet<string>;
   /** Whether some spans of the trace are in a file without a Merkle tree. */
-  readonly lacksTree: boolean;
+  readonly hasSpansWithoutTree: boolean;
   /** Faulty files that could not be indexed, and so may contain more spans. */
   readonly skippedFiles: readonly FileFault[];
 }
@@ -40,7 +40,7 @@ export interface ProofResult {
 export async function buildProof(traceId: Uint8Array, { files, payloads, reader }: ProofSources): Promise<ProofResult> {
   const locatedParts: LocatedPart[] = [];
   const spanIds = new Set<string>();
-  let [bytes, lacksTree] = [0, false];
+  let [bytes, hasSpansWithoutTree] = [0, false];
   const { locations, faults: skippedFiles } = await reader.locateTrace(traceId, files).then(
     (allLocations) => ({ locations: allLocations, faults: [] }),
     (error: unknown) => {
@@ -53,7 +53,7 @@ export async function buildProof(traceId: Uint8Array, { files, payloads, reader 
     // A false positive: another trace has the same fingerprint.
     if (messages.length === 0) continue;
     if (!hasTree(file)) {
-      lacksTree = true;
+      hasSpansWithoutTree = true;
       continue;
     }
     bytes += messages.reduce((sum, { length }) => sum + length, 0);
@@ -66,7 +66,7 @@ export async function buildProof(traceId: Uint8Array, { files, payloads, reader 
   }
   const proof =
     locatedParts.length === 0 ? null : { traceId: Buffer.from(traceId), ...buildChain(payloads, locatedParts) };
-  return { proof: proof && encodeProof(proof), spanIds, lacksTree, skippedFiles };
+  return { proof: proof && encodeProof(proof), spanIds, hasSpansWithoutTree, skippedFiles };
 }
 
 /** A span that was stored twice is listed once. */
@@ -77,14 +77,14 @@ function groupSpansByScope(message: Uint8Array): ProofPart['scopes'][number][] {
     scope: Buffer.from(scopeBytes),
     spans: [] as Buffer[],
   }));
-  const seen = new Set<string>();
-  const hashes = scopes.map(hashScope);
+  const seenHashes = new Set<string>();
+  const scopeHashes = scopes.map(hashScope);
   for (let row = 0; row < spanCount; row += 1) {
     const scope = spans.scope[row] as number;
     const span = Buffer.from(message.subarray(spans.start[row], spans.end[row]));
-    const hash = hashSpan(hashes[scope] as Buffer, span).toString('hex');
-    if (!seen.has(hash)) result[scope]?.spans.push(span);
-    seen.add(hash);
+    const hash = hashSpan(scopeHashes[scope] as Buffer, span).toString('hex');
+    if (!seenHashes.has(hash)) result[scope]?.spans.push(span);
+    seenHashes.add(hash);
   }
   return result;
 }
@@ -94,18 +94,18 @@ async function findLeaf(
   reader: ProofReader,
   { file, traceId, scopes }: { readonly file: FileWithTree; readonly traceId: Uint8Array } & Pick<ProofPart, 'scopes'>,
 ): Promise<Pick<ProofPart, 'leaf' | 'path'>> {
-  const hashes = scopes.flatMap(({ resource, scope, spans }) => {
+  const spanHashes = scopes.flatMap(({ resource, scope, spans }) => {
     const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
     return spans.map((span) => hashSpan(scopeDigest, span));
   });
-  const expectedLeaf = computeTraceLeaf(traceId, hashes);
+  const expectedLeaf = computeTraceLeaf(traceId, spanHashes);
   const leaves = Buffer.from((await reader.readLeaves(file)) ?? []);
-  for (let leaf = 0; hashBytes * leaf < leaves.length; leaf += 1)
-    if (expectedLeaf.equals(leaves.subarray(hashBytes * leaf, hashBytes * (leaf + 1))))
-      return { leaf, path: buildInclusionPath(leaves, leaf).map((hash) => Buffer.from(hash)) };
+  for (let leafIndex = 0; hashBytes * leafIndex < leaves.length; leafIndex += 1)
+    if (expectedLeaf.equals(leaves.subarray(hashBytes * leafIndex, hashBytes * (leafIndex + 1))))
+      return { leaf: leafIndex, path: buildInclusionPath(leaves, leafIndex).map((hash) => Buffer.from(hash)) };
   throw new QuorateError(
     'conflict',
-    `this trace cannot be proven: its spans in archive file ${spansKey(file.name)} differ from those that were archived, because the file was rewritten by hand`,
+    `this trace cannot be proven: its spans in archive file ${toSpansKey(file.name)} differ from those that were archived, because the file was rewritten by hand`,
   );
 }
 
@@ -124,14 +124,16 @@ function buildChain(
     const entry = records.findIndex((record) => findFileIndex(record) >= 0);
     return { ...part, entry, file: findFileIndex(records[entry] as (typeof records)[number]) };
   });
-  const first = Math.min(...parts.map(({ entry }) => entry));
-  const referenced = new Set(parts.map(({ entry }) => entry));
-  const hashes = payloads.map((payload) => fullSha256(payload));
+  const firstEntry = Math.min(...parts.map(({ entry }) => entry));
+  const referencedEntries = new Set(parts.map(({ entry }) => entry));
+  const payloadHashes = payloads.map((payload) => fullSha256(payload));
   return {
-    before: { entries: first, hash: hashes.slice(0, first).reduce(extendChainHash, initialChainHash) },
+    before: { entries: firstEntry, hash: payloadHashes.slice(0, firstEntry).reduce(extendChainHash, initialChainHash) },
     chain: payloads.flatMap((payload, index) =>
-      index < first ? [] : [referenced.has(index) ? Buffer.from(payload).toString() : (hashes[index] as Buffer)],
+      index < firstEntry
+        ? []
+        : [referencedEntries.has(index) ? Buffer.from(payload).toString() : (payloadHashes[index] as Buffer)],
     ),
-    parts: parts.map((part) => ({ ...part, entry: part.entry - first })),
+    parts: parts.map((part) => ({ ...part, entry: part.entry - firstEntry })),
   };
 }

@@ -33,14 +33,14 @@ export function formatCheckpoint({ epoch, entries, hash, timeMs }: Checkpoint): 
 export type NumberedCheckpoint = Checkpoint & { readonly line: number };
 
 /** Parses the contents of a checkpoint file. Throws if any line is invalid. */
-export function parseCheckpoints(file: string): NumberedCheckpoint[] {
-  return file.split('\n').flatMap((rawLine, index) => {
+export function parseCheckpoints(contents: string): NumberedCheckpoint[] {
+  return contents.split('\n').flatMap((rawLine, index) => {
     const text = rawLine.trim();
     if (text === '') return [];
-    const [, body = '', epoch = '', entries = '', hash = '', time = '', checksum] =
+    const [, body = '', epoch = '', entryCount = '', hash = '', time = '', checksum] =
       /^(quorate-checkpoint 1 ([\da-f]{8}) (\d{1,15}) ([\da-f]{64}) (\S{24})) ([\da-f]{16})$/.exec(text) ?? [];
     if (checksum === undefined || checksum !== computeChecksum(body))
       throw new Error(`line ${index + 1} is no checkpoint, or it was changed or cut`);
-    return [{ epoch, entries: Number(entries), hash, timeMs: Date.parse(time), line: index + 1 }];
+    return [{ epoch, entries: Number(entryCount), hash, timeMs: Date.parse(time), line: index + 1 }];
   });
 }

@@ -16,8 +16,8 @@ const countLeftLeaves = (count: number): number => 2 ** Math.ceil(Math.log2(coun
 /** Requires at least one leaf. */
 function computeRoot(leaves: Uint8Array): Uint8Array {
   if (leaves.length === hashBytes) return leaves;
-  const left = hashBytes * countLeftLeaves(leaves.length / hashBytes);
-  return hashNode(computeRoot(leaves.subarray(0, left)), computeRoot(leaves.subarray(left)));
+  const leftBytes = hashBytes * countLeftLeaves(leaves.length / hashBytes);
+  return hashNode(computeRoot(leaves.subarray(0, leftBytes)), computeRoot(leaves.subarray(leftBytes)));
 }
 
 export const buildMerkleTree = (leaves: Uint8Array): MerkleTreeHead => ({
@@ -28,11 +28,14 @@ export const buildMerkleTree = (leaves: Uint8Array): MerkleTreeHead => ({
 /** Returns the sibling hashes from the leaf at `leafIndex` up to the root, lowest first. */
 export function buildInclusionPath(leaves: Uint8Array, leafIndex: number): Uint8Array[] {
   if (leaves.length === hashBytes) return [];
-  const left = countLeftLeaves(leaves.length / hashBytes);
-  const [leftLeaves, rightLeaves] = [leaves.subarray(0, hashBytes * left), leaves.subarray(hashBytes * left)];
-  return leafIndex < left
+  const leftLeafCount = countLeftLeaves(leaves.length / hashBytes);
+  const [leftLeaves, rightLeaves] = [
+    leaves.subarray(0, hashBytes * leftLeafCount),
+    leaves.subarray(hashBytes * leftLeafCount),
+  ];
+  return leafIndex < leftLeafCount
     ? [...buildInclusionPath(leftLeaves, leafIndex), computeRoot(rightLeaves)]
-    : [...buildInclusionPath(rightLeaves, leafIndex - left), computeRoot(leftLeaves)];
+    : [...buildInclusionPath(rightLeaves, leafIndex - leftLeafCount), computeRoot(leftLeaves)];
 }
 
 /**
@@ -50,10 +53,12 @@ export function computeRootFromPath(
   const sibling = path.at(-1);
   if (count === 1 || sibling === undefined)
     return count === 1 && leafIndex === 0 && sibling === undefined ? leaf : null;
-  const left = countLeftLeaves(count);
-  const isLeft = leafIndex < left;
+  const leftLeafCount = countLeftLeaves(count);
+  const isLeft = leafIndex < leftLeafCount;
   const subtreeRoot = computeRootFromPath(leaf, {
-    ...(isLeft ? { leafIndex, count: left } : { leafIndex: leafIndex - left, count: count - left }),
+    ...(isLeft
+      ? { leafIndex, count: leftLeafCount }
+      : { leafIndex: leafIndex - leftLeafCount, count: count - leftLeafCount }),
     path: path.slice(0, -1),
   });
   if (subtreeRoot === null) return null;

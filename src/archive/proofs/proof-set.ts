@@ -7,8 +7,8 @@ import { hashScope, hashSpan } from './trace-leaves.ts';
 import { decodeProof, type ProvenPart, type TraceProof, verifyProof } from './trace-proof.ts';
 
 /** Throws if any proof in the file was modified or truncated. */
-export const decodeProofs = (file: string): readonly TraceProof[] =>
-  file.split(/^(?=quorate-proof )/m).map(decodeProof);
+export const decodeProofs = (contents: string): readonly TraceProof[] =>
+  contents.split(/^(?=quorate-proof )/m).map(decodeProof);
 
 /** Returns the parts of all proofs. Throws if a proof is invalid, or if the proofs do not belong together. */
 export function verifyProofs(

@@ -31,13 +31,13 @@ interface LeafRow {
 }
 
 export class LeafBuilder {
-  readonly #spans = new SortedRecords(traceIdBytes + hashBytes);
+  readonly #spanRecords = new SortedRecords(traceIdBytes + hashBytes);
 
   /** Each row's span is raw[start, end), and its `scope` is an index into `scopes`. */
   addGroup({ rows, scopes }: { readonly rows: readonly LeafRow[]; readonly scopes: readonly Scope[] }): void {
     const scopeDigests = scopes.map(hashScope);
     for (const { raw, start, end, traceIdOffset, scope } of rows)
-      this.#spans.add(
+      this.#spanRecords.add(
         raw.subarray(traceIdOffset, traceIdOffset + traceIdBytes),
         hashSpan(scopeDigests[scope] as Buffer, raw.subarray(start, end)),
       );
@@ -47,7 +47,7 @@ export class LeafBuilder {
     const leaves = new SortedRecords(hashBytes);
     let traceId: Uint8Array | null = null;
     let spanHashes: Uint8Array[] = [];
-    for (const record of this.#spans.sorted()) {
+    for (const record of this.#spanRecords.iterateSorted()) {
       const recordTraceId = record.subarray(0, traceIdBytes);
       if (traceId !== null && Buffer.compare(recordTraceId, traceId) !== 0) {
         leaves.add(computeTraceLeaf(traceId, spanHashes));
@@ -57,7 +57,7 @@ export class LeafBuilder {
       spanHashes.push(record.subarray(traceIdBytes));
     }
     if (traceId !== null) leaves.add(computeTraceLeaf(traceId, spanHashes));
-    return Buffer.concat([...leaves.sorted()]);
+    return Buffer.concat([...leaves.iterateSorted()]);
   }
 }
 
@@ -93,20 +93,20 @@ class SortedRecords {
   }
 
   /** Sorts by the first four bytes, and compares whole records only to break ties. */
-  *sorted(): Generator<Buffer, void, undefined> {
-    const order = new BigUint64Array(this.#count);
+  *iterateSorted(): Generator<Buffer, void, undefined> {
+    const sortKeys = new BigUint64Array(this.#count);
     // Each 64-bit sort key has the record's prefix in its upper half, and the record's index in its lower half.
-    const halves = new Uint32Array(order.buffer);
+    const halves = new Uint32Array(sortKeys.buffer);
     for (let index = 0; index < this.#count; index += 1) {
       halves[2 * index] = index;
       halves[2 * index + 1] = this.#getRecord(index).readUInt32BE();
     }
-    order.sort();
-    for (let from = 0; from < this.#count;) {
-      const prefix = halves[2 * from + 1];
+    sortKeys.sort();
+    for (let position = 0; position < this.#count;) {
+      const prefix = halves[2 * position + 1];
       const ties: Buffer[] = [];
-      for (; from < this.#count && halves[2 * from + 1] === prefix; from += 1)
-        ties.push(this.#getRecord(halves[2 * from] as number));
+      for (; position < this.#count && halves[2 * position + 1] === prefix; position += 1)
+        ties.push(this.#getRecord(halves[2 * position] as number));
       yield* ties.toSorted((a, b) => Buffer.compare(a, b));
     }
   }

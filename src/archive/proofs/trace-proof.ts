@@ -17,7 +17,7 @@ import { hashBytes, computeRootFromPath } from './merkle-tree.ts';
 import { listProvableFiles } from './provable-files.ts';
 import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
 
-const encodedBytes =
+const createBytesReader =
   (encoding: 'hex' | 'base64', length: number | null = null): Reader<Buffer> =>
   (value) => {
     const bytes = Buffer.from(string(value), encoding);
@@ -25,11 +25,11 @@ const encodedBytes =
       throw new ShapeError(`is not ${length ?? 'some'} bytes as ${encoding}`);
     return bytes;
   };
-const hash = encodedBytes('hex', hashBytes);
-const base64Bytes = encodedBytes('base64');
+const hash = createBytesReader('hex', hashBytes);
+const readBase64 = createBytesReader('base64');
 
 const proofShape = shape({
-  traceId: encodedBytes('hex', traceIdBytes),
+  traceId: createBytesReader('hex', traceIdBytes),
   /** The number of entries that precede `chain`, and the chain hash after them. */
   before: shape({ entries: wholeNumber, hash }),
   /** Each element is the payload of an entry, or only its hash. */
@@ -41,7 +41,7 @@ const proofShape = shape({
       file: wholeNumber,
       leaf: wholeNumber,
       path: list(hash),
-      scopes: list(shape({ resource: base64Bytes, scope: base64Bytes, spans: list(base64Bytes) })),
+      scopes: list(shape({ resource: readBase64, scope: readBase64, spans: list(readBase64) })),
     }),
   ),
 });
@@ -69,11 +69,11 @@ export function encodeProof(proof: TraceProof): string {
 }
 
 /** Throws if the file is not an intact proof. */
-export function decodeProof(file: string): TraceProof {
-  const headerEnd = file.indexOf('\n');
-  const body = file.slice(headerEnd + 1).trimEnd();
-  if (!file.startsWith(headerPrefix)) throw new Error('it is no proof of a trace');
-  if (file.slice(0, headerEnd).trimEnd() !== `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}`)
+export function decodeProof(contents: string): TraceProof {
+  const headerEnd = contents.indexOf('\n');
+  const body = contents.slice(headerEnd + 1).trimEnd();
+  if (!contents.startsWith(headerPrefix)) throw new Error('it is no proof of a trace');
+  if (contents.slice(0, headerEnd).trimEnd() !== `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}`)
     throw new Error('it was changed or cut');
   return readFields(proofShape, JSON.parse(body), 'a proof');
 }
@@ -93,46 +93,58 @@ export interface ProvenPart {
 
 /** Throws if the proof is inconsistent, or contradicts a checkpoint. */
 export function verifyProof(
-  { traceId, before, chain, parts }: TraceProof,
+  { traceId, before: chainPrefix, chain, parts }: TraceProof,
   checkpoints: readonly NumberedCheckpoint[],
 ): readonly ProvenPart[] {
-  const hashes = [before.hash];
+  const chainHashes = [chainPrefix.hash];
   for (const entry of chain)
-    hashes.push(
-      extendChainHash(hashes.at(-1) ?? before.hash, typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry),
+    chainHashes.push(
+      extendChainHash(
+        chainHashes.at(-1) ?? chainPrefix.hash,
+        typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry,
+      ),
     );
   if (parts.length === 0) throw new Error('it has no spans');
-  const trees = new Set<string>();
+  const seenRoots = new Set<string>();
   return parts.map(({ entry, file, leaf, path, scopes }) => {
     const payload = chain[entry];
     if (typeof payload !== 'string') throw new Error('it does not say which file of the archive has the trace');
     const record = decodeArchiveRecord(Buffer.from(payload));
     const provenFile = listProvableFiles(record)[file];
-    const spans = scopes.flatMap(({ resource, scope, spans: scopeSpans }) => {
+    const spanHashes = scopes.flatMap(({ resource, scope, spans: scopeSpans }) => {
       const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
       return scopeSpans.map((span) => hashSpan(scopeDigest, span));
     });
     const root =
       provenFile &&
-      computeRootFromPath(computeTraceLeaf(traceId, spans), { leafIndex: leaf, count: provenFile.tree.leaves, path });
+      computeRootFromPath(computeTraceLeaf(traceId, spanHashes), {
+        leafIndex: leaf,
+        count: provenFile.tree.leaves,
+        path,
+      });
     if (!provenFile || !root || Buffer.from(root).toString('hex') !== provenFile.tree.root)
       throw new Error('the trace is not the one that the archive has');
     // A leaf covers only distinct spans, so a duplicated span or part would otherwise verify as an additional one.
-    if (new Set(spans.map((span) => span.toString('hex'))).size < spans.length || trees.has(provenFile.tree.root))
+    if (
+      new Set(spanHashes.map((span) => span.toString('hex'))).size < spanHashes.length ||
+      seenRoots.has(provenFile.tree.root)
+    )
       throw new Error('it lists a span more than once');
-    trees.add(provenFile.tree.root);
-    const getChainHash = (entries: number): string | undefined => hashes[entries - before.entries]?.toString('hex');
-    for (const { epoch, entries, hash: expected, line } of checkpoints)
-      if (epoch === record.epoch && (getChainHash(entries) ?? expected) !== expected)
+    seenRoots.add(provenFile.tree.root);
+    const getChainHash = (entryCount: number): string | undefined =>
+      chainHashes[entryCount - chainPrefix.entries]?.toString('hex');
+    for (const { epoch, entries, hash: expectedHash, line } of checkpoints)
+      if (epoch === record.epoch && (getChainHash(entries) ?? expectedHash) !== expectedHash)
         throw new Error(
           `the archive was another one at the checkpoint in line ${line}, either because it was altered or because the cluster was restored to an earlier state`,
         );
     // Accept checkpoints of any cluster, because a restored or recovered one continues the chain under a new epoch.
-    const covering = checkpoints.filter(
-      (candidate) => candidate.entries > before.entries + entry && getChainHash(candidate.entries) === candidate.hash,
+    const coveringCheckpoints = checkpoints.filter(
+      (candidate) =>
+        candidate.entries > chainPrefix.entries + entry && getChainHash(candidate.entries) === candidate.hash,
     );
-    const [checkpoint = null] = covering.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
-    const checkpointEpochs = [...new Set(covering.map(({ epoch }) => epoch))];
+    const [checkpoint = null] = coveringCheckpoints.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
+    const checkpointEpochs = [...new Set(coveringCheckpoints.map(({ epoch }) => epoch))];
     return {
       epoch: record.epoch,
       checkpointEpochs,

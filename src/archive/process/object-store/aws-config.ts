@@ -8,9 +8,9 @@ export interface AwsConfig {
   readonly profileName: string;
   /** The paths of the profile files, if environment variables override them. */
   readonly files: { readonly filepath?: string; readonly configFilepath?: string };
-  readonly variable: (name: string) => string | undefined;
+  readonly getEnv: (name: string) => string | undefined;
   /** A nested setting has a dot in its name: `s3.addressing_style`. */
-  readonly profile: (name: string) => string | undefined;
+  readonly getProfileSetting: (name: string) => string | undefined;
   /** A setting in the `services` section that the profile refers to. */
   readonly service: (name: string) => string | undefined;
 }
@@ -19,7 +19,7 @@ export interface AwsConfig {
  * Removes what tools add around a value: the final newline of a Kubernetes Secret made from a file, the carriage return or byte order mark
  * of a Windows editor, and the quotes that `docker run --env-file` keeps.
  */
-export const cleanValue = (value: string | undefined): string | undefined =>
+export const normalizeValue = (value: string | undefined): string | undefined =>
   value
     ?.trim()
     .replace(/^(["'])(.*)\1$/s, '$2')
@@ -27,16 +27,16 @@ export const cleanValue = (value: string | undefined): string | undefined =>
 
 /** Rereads the files on every call, because keys can be rotated while a node runs. */
 export async function loadAwsConfig(environment: Environment): Promise<AwsConfig> {
-  const variable = (name: string): string | undefined => cleanValue(environment[name]);
-  const profileName = variable('AWS_PROFILE') ?? 'default';
-  const [filepath, configFilepath] = [variable('AWS_SHARED_CREDENTIALS_FILE'), variable('AWS_CONFIG_FILE')];
+  const getEnv = (name: string): string | undefined => normalizeValue(environment[name]);
+  const profileName = getEnv('AWS_PROFILE') ?? 'default';
+  const [filepath, configFilepath] = [getEnv('AWS_SHARED_CREDENTIALS_FILE'), getEnv('AWS_CONFIG_FILE')];
   const files = {
     ...(filepath !== undefined && { filepath }),
     ...(configFilepath !== undefined && { configFilepath }),
   };
   const { configFile, credentialsFile } = await loadSharedConfigFiles({ ignoreCache: true, ...files });
   const settings = { ...configFile[profileName], ...credentialsFile[profileName] };
-  const profile = (name: string): string | undefined => cleanValue(settings[name]);
-  const services = configFile[`services.${profile('services')}`];
-  return { profileName, files, variable, profile, service: (name) => cleanValue(services?.[name]) };
+  const getProfileSetting = (name: string): string | undefined => normalizeValue(settings[name]);
+  const services = configFile[`services.${getProfileSetting('services')}`];
+  return { profileName, files, getEnv, getProfileSetting, service: (name) => normalizeValue(services?.[name]) };
 }

@@ -26,7 +26,7 @@ interface HashedFile {
 
 export class BlockDigests {
   readonly #directory: string | null;
-  readonly #recent = new BoundedCache<string, Buffer>(maxMemoryEntries);
+  readonly #memoryCache = new BoundedCache<string, Buffer>(maxMemoryEntries);
 
   /** Without a directory, digests are kept only in memory. */
   constructor(directory: string | null) {
@@ -35,14 +35,15 @@ export class BlockDigests {
 
   async get(file: HashedFile): Promise<Buffer | null> {
     const path = this.#getPath(file);
-    const digests = this.#recent.peek(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
+    const digests =
+      this.#memoryCache.peek(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
     if (digests?.length !== digestBytes * Math.ceil(file.bytes / blockBytes)) return null;
-    this.#recent.set(file.sha256, digests);
+    this.#memoryCache.set(file.sha256, digests);
     return digests;
   }
 
   async set(file: HashedFile, digests: Buffer): Promise<void> {
-    this.#recent.set(file.sha256, digests);
+    this.#memoryCache.set(file.sha256, digests);
     const path = this.#getPath(file);
     if (path === null || this.#directory === null) return;
     try {
@@ -55,7 +56,7 @@ export class BlockDigests {
   }
 
   async delete(file: HashedFile): Promise<void> {
-    this.#recent.delete(file.sha256);
+    this.#memoryCache.delete(file.sha256);
     const path = this.#getPath(file);
     if (path !== null) await rm(path, { force: true }).catch(() => undefined);
   }

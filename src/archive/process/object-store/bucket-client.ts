@@ -49,7 +49,7 @@ export class BucketClient {
 
   /** `key` is empty for the bucket itself. Throws `ObjectStoreError` for a status that is neither 2xx nor allowed. */
   async send(key: string, request: BucketRequest = {}): Promise<BucketResponse> {
-    const { allowed = [], method, signal } = request;
+    const { allowed: allowedStatuses = [], method, signal } = request;
     const backoff = new Backoff(firstBackoffMs, Infinity, 4);
     for (let attempt = 1; ; attempt += 1) {
       const delayMs = backoff.next();
@@ -60,18 +60,19 @@ export class BucketClient {
       const url = baseUrl + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
       const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });
       const canRetry = attempt < maxAttempts && signal?.aborted !== true;
-      if (canRetry && (outcome instanceof ObjectStoreError || isTransient(outcome, allowed))) {
+      if (canRetry && (outcome instanceof ObjectStoreError || isTransient(outcome, allowedStatuses))) {
         await sleep(delayMs);
         continue;
       }
       if (outcome instanceof ObjectStoreError) throw outcome;
       if (outcome.ok) return outcome;
       const body = Buffer.from(outcome.body).toString();
-      const isRejected = isCredentialRejection(body);
-      if (isRejected && attempt === 1 && this.#credentials.invalidate()) continue;
-      // Credential and bucket errors are never allowed, because the caller would mistake their status for that of the
-      // object.
-      if (allowed.includes(outcome.status) && !isRejected && !body.includes('NoSuchBucket')) return outcome;
+      const areCredentialsRejected = isCredentialRejection(body);
+      if (areCredentialsRejected && attempt === 1 && this.#credentials.invalidate()) continue;
+      // Credential and bucket errors are thrown even if their status is allowed, because the caller would mistake that
+      // status for the object's.
+      if (allowedStatuses.includes(outcome.status) && !areCredentialsRejected && !body.includes('NoSuchBucket'))
+        return outcome;
       if (method === 'HEAD') {
         // A HEAD response has no body, so fetch the reason with a GET. If the GET succeeds, it has renewed the
         // credentials.
@@ -109,12 +110,12 @@ export class BucketClient {
       region,
       service: 's3',
     });
-    const signed = await signer.sign(url, { method: method ?? 'GET', headers });
+    const signedRequest = await signer.sign(url, { method: method ?? 'GET', headers });
     let response: Response;
     try {
-      response = await fetch(signed.url, {
-        method: signed.method,
-        headers: [...signed.headers],
+      response = await fetch(signedRequest.url, {
+        method: signedRequest.method,
+        headers: [...signedRequest.headers],
         body: body ?? null,
         redirect: 'manual',
         signal,
@@ -138,5 +139,5 @@ export class BucketClient {
   }
 }
 
-const isTransient = ({ status }: BucketResponse, allowed: readonly number[]): boolean =>
-  !allowed.includes(status) && (status >= 500 || status === 429);
+const isTransient = ({ status }: BucketResponse, allowedStatuses: readonly number[]): boolean =>
+  !allowedStatuses.includes(status) && (status >= 500 || status === 429);

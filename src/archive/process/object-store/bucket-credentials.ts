@@ -22,8 +22,8 @@ export class BucketCredentials {
 
   /** Throws `ObjectStoreError`. */
   async get(context: SourceContext): Promise<Credentials> {
-    const keys = readStaticKeys(context.config);
-    if (keys !== null) return keys;
+    const staticKeys = readStaticKeys(context.config);
+    if (staticKeys !== null) return staticKeys;
     const source = findCredentialSource(context);
     const cached = this.#cached?.source === source.name ? this.#cached : null;
     if (cached !== null && Date.now() < cached.refreshAtMs) return cached.credentials;
@@ -45,7 +45,7 @@ export class BucketCredentials {
   }
 
   async #load(source: CredentialSource): Promise<Credentials> {
-    const credentials = validate(await source.load(), source.name);
+    const credentials = validateCredentials(await source.load(), source.name);
     const nowMs = Date.now();
     const expiresAtMs = credentials.expiration?.getTime() ?? Infinity;
     const refreshAtMs = Math.min(expiresAtMs, Math.max(expiresAtMs - refreshMarginMs, nowMs + refreshIntervalMs));
@@ -54,42 +54,45 @@ export class BucketCredentials {
   }
 }
 
-/** Variables take precedence over the profile, as in the AWS CLI. A key from one is never combined with a secret from the other. */
-function readStaticKeys({ variable, profile, profileName }: AwsConfig): Credentials | null {
-  const isInEnvironment = variable('AWS_ACCESS_KEY_ID') !== undefined;
-  // The keys of such a profile only serve to assume the role.
+/**
+ * Environment variables take precedence over the profile, as in the AWS CLI. A key from one is never combined with a
+ * secret from the other.
+ */
+function readStaticKeys({ getEnv, getProfileSetting, profileName }: AwsConfig): Credentials | null {
+  const isInEnvironment = getEnv('AWS_ACCESS_KEY_ID') !== undefined;
+  // If the profile assumes a role, its keys serve only to assume that role.
   if (
     !isInEnvironment &&
-    profile('role_arn') !== undefined &&
-    (profile('source_profile') ?? profile('credential_source')) !== undefined
+    getProfileSetting('role_arn') !== undefined &&
+    (getProfileSetting('source_profile') ?? getProfileSetting('credential_source')) !== undefined
   )
     return null;
   const [accessKeyId, secretAccessKey, sessionToken] = [
     'aws_access_key_id',
     'aws_secret_access_key',
     'aws_session_token',
-  ].map((name) => (isInEnvironment ? variable(name.toUpperCase()) : profile(name)));
+  ].map((name) => (isInEnvironment ? getEnv(name.toUpperCase()) : getProfileSetting(name)));
   if (accessKeyId === undefined) return null;
   const source = isInEnvironment ? 'the environment' : `the profile ${profileName}`;
   if (secretAccessKey === undefined)
     throw new ObjectStoreError(`The credentials from ${source} have AWS_ACCESS_KEY_ID, but no AWS_SECRET_ACCESS_KEY.`);
-  return validate({ accessKeyId, secretAccessKey, sessionToken }, source);
+  return validateCredentials({ accessKeyId, secretAccessKey, sessionToken }, source);
 }
 
 /**
- * `Headers` would reject these characters with an error that quotes the value. The secret key is never sent, so it may
- * contain any character but control characters.
+ * Rejects characters that `Headers` would reject with an error that quotes the value. The secret key is never sent, so
+ * it may contain any character but control characters.
  */
-function validate(credentials: Credentials, source: string): Credentials {
+function validateCredentials(credentials: Credentials, source: string): Credentials {
   const { accessKeyId, secretAccessKey, sessionToken = '' } = credentials;
-  const invalid = [
+  const invalidField = [
     /[^ -~]/.test(accessKeyId) && 'access key ID',
     /\p{Cc}/u.test(secretAccessKey) && 'secret access key',
     /[^ -~]/.test(sessionToken) && 'session token',
   ].find((name) => name !== false);
-  if (invalid !== undefined)
+  if (invalidField !== undefined)
     throw new ObjectStoreError(
-      `The ${invalid} from ${source} contains a line break or another invalid character. Store it as one line of UTF-8 text.`,
+      `The ${invalidField} from ${source} contains a line break or another invalid character. Store it as one line of UTF-8 text.`,
     );
   return credentials;
 }

@@ -16,8 +16,8 @@ interface ErrorResponse {
 const readElement = (xml: string, name: string): string | undefined =>
   new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
 
-export const maskSecrets = (text: string, secrets: readonly string[]): string =>
-  secrets.reduce((masked, secret) => (secret === '' ? masked : masked.replaceAll(secret, '***')), text);
+export const maskSecrets = (message: string, secrets: readonly string[]): string =>
+  secrets.reduce((masked, secret) => (secret === '' ? masked : masked.replaceAll(secret, '***')), message);
 
 /** Whether new temporary credentials could make the request succeed. */
 export const isCredentialRejection = (body: string): boolean =>
@@ -25,17 +25,19 @@ export const isCredentialRejection = (body: string): boolean =>
     readElement(body, 'Code') ?? '',
   );
 
-const encryptionAdvice = 'set AWS_SERVER_SIDE_ENCRYPTION or AWS_SSE_KMS_KEY_ID';
+const encryptionHint = 'set AWS_SERVER_SIDE_ENCRYPTION or AWS_SSE_KMS_KEY_ID';
 
 /** Recognizes causes that have no standard error code. */
-function adviseByMessage(text: string): string | undefined {
-  if (/x-amz-(sdk-)?checksum/i.test(text))
+function findHintByMessage(message: string): string | undefined {
+  if (/x-amz-(sdk-)?checksum/i.test(message))
     return 'the store does not support checksum headers: set AWS_REQUEST_CHECKSUM_CALCULATION=when_required';
-  if (/virtual[ -]?host|SecondLevelDomainForbidden|PathStyle/i.test(text))
+  if (/virtual[ -]?host|SecondLevelDomainForbidden|PathStyle/i.test(message))
     return 'the store requires virtual-hosted addressing: set AWS_S3_ADDRESSING_STYLE=virtual';
-  if (/\bkms\b/i.test(text))
+  if (/\bkms\b/i.test(message))
     return 'the KMS key cannot be used: check AWS_SSE_KMS_KEY_ID, and allow kms:GenerateDataKey and kms:Decrypt';
-  return /encryption/i.test(text) ? `the bucket requires other server-side encryption: ${encryptionAdvice}` : undefined;
+  return /encryption/i.test(message)
+    ? `the bucket requires other server-side encryption: ${encryptionHint}`
+    : undefined;
 }
 
 export function toBucketError({
@@ -55,12 +57,12 @@ export function toBucketError({
     );
   const correctRegion = readElement(body, 'Region') ?? readElement(body, 'BucketRegion');
   const storeMessage = maskSecrets(readElement(body, 'Message') ?? '', secrets).replace(/\.$/, '');
-  const adviceByCode = {
+  const hintFromCode = {
     InvalidAccessKeyId: 'the store does not know the key in AWS_ACCESS_KEY_ID: correct it',
     SignatureDoesNotMatch: 'AWS_SECRET_ACCESS_KEY does not belong to AWS_ACCESS_KEY_ID: correct one of them',
     ExpiredToken: 'the credentials have expired: get new ones',
     InvalidToken: 'AWS_SESSION_TOKEN is wrong: correct it, or remove it if the key is permanent',
-    AccessDenied: `access is denied: allow the credentials to list, read, write and delete in ${bucket}${isUpload ? `. If its policy requires an encryption header, ${encryptionAdvice}` : ''}`,
+    AccessDenied: `access is denied: allow the credentials to list, read, write and delete in ${bucket}${isUpload ? `. If its policy requires an encryption header, ${encryptionHint}` : ''}`,
     NoSuchBucket: `the bucket ${bucket} does not exist: create it, or correct its name`,
     RequestTimeTooSkewed:
       'the clock of this machine differs from that of the store by many minutes: set the right time',
@@ -68,12 +70,12 @@ export function toBucketError({
     AuthorizationHeaderMalformed: formatWrongRegion(region, correctRegion),
     IllegalLocationConstraintException: formatWrongRegion(region, correctRegion),
   }[code];
-  const advice = adviseByMessage(`${code} ${storeMessage}`) ?? adviceByCode;
+  const hint = findHintByMessage(`${code} ${storeMessage}`) ?? hintFromCode;
   const detail = [code, storeMessage].filter((part) => part !== '').join(': ') || 'no reason given';
   return new ObjectStoreError(
-    advice === undefined
+    hint === undefined
       ? `${location} cannot be used: the store returned ${status} (${detail}).`
-      : `${location} cannot be used: ${advice} (${status}, ${detail}).`,
+      : `${location} cannot be used: ${hint} (${status}, ${detail}).`,
   );
 }
 

@@ -27,7 +27,7 @@ export function parseObjectPage(xml: string, storeName: string): ListingPage<Sto
     key: readText(entry, 'Key'),
     bytes: Number(readText(entry, 'Size')),
   }));
-  const next = readFirstFormat(xml, { 'continuation-token': 'NextContinuationToken' }, { marker: 'NextMarker' });
+  const next = readQueryParameters(xml, { 'continuation-token': 'NextContinuationToken' }, { marker: 'NextMarker' });
   if (next === null && isTruncated(xml)) throw createMissingMarkerError(storeName);
   return { items, next: readText(xml, 'IsTruncated') === 'false' ? null : next };
 }
@@ -37,7 +37,7 @@ export function parseVersionPage(xml: string, storeName: string): ListingPage<Ob
   const readVersions = (name: string): ObjectVersion[] =>
     readElements(xml, name).map((entry) => ({
       key: readText(entry, 'Key'),
-      selector: readFirstFormat(entry, { versionId: 'VersionId' }, { generation: 'Generation' }),
+      selector: readQueryParameters(entry, { versionId: 'VersionId' }, { generation: 'Generation' }),
       isDeleteMarker: name === 'DeleteMarker',
     }));
   const contents = readVersions('Contents');
@@ -49,7 +49,7 @@ export function parseVersionPage(xml: string, storeName: string): ListingPage<Ob
   // A store without versioning ignores `?versions` and lists its current objects.
   const isPlainListing = items.length === 0 && contents.length > 0;
   if (isPlainListing || !isTruncated(xml)) return { items, next: null };
-  const next = readFirstFormat(
+  const next = readQueryParameters(
     xml,
     { 'key-marker': 'NextKeyMarker', 'version-id-marker': 'NextVersionIdMarker' },
     { marker: 'NextMarker', 'generation-marker': 'NextGenerationMarker' },
@@ -61,17 +61,17 @@ export function parseVersionPage(xml: string, storeName: string): ListingPage<Ob
 /** Follows the markers through all pages. `fetchPage` returns null to end the listing. */
 export async function* listAllPages<Item>(
   storeName: string,
-  fetchPage: (after: ListingQuery) => Promise<ListingPage<Item> | null>,
+  fetchPage: (cursor: ListingQuery) => Promise<ListingPage<Item> | null>,
 ): AsyncGenerator<Item, void, undefined> {
-  const seen = new Set<string>();
-  for (let after: ListingQuery | null = {}; after !== null;) {
-    const marker = JSON.stringify(after);
-    if (seen.has(marker))
+  const seenMarkers = new Set<string>();
+  for (let cursor: ListingQuery | null = {}; cursor !== null;) {
+    const marker = JSON.stringify(cursor);
+    if (seenMarkers.has(marker))
       throw new ObjectStoreError(`${storeName} returned the same page of a listing twice. Check that store.`);
-    seen.add(marker);
-    const page: ListingPage<Item> | null = await fetchPage(after);
+    seenMarkers.add(marker);
+    const page: ListingPage<Item> | null = await fetchPage(cursor);
     yield* page?.items ?? [];
-    after = page?.next ?? null;
+    cursor = page?.next ?? null;
   }
 }
 
@@ -90,10 +90,13 @@ const createMissingMarkerError = (storeName: string): ObjectStoreError =>
   );
 
 /**
- * Each format maps query parameters to XML elements. Returns the values of the first format whose first element is not
- * empty.
+ * Reads query parameters from XML elements. Each of the alternative `formats` maps parameter names to element names,
+ * and the first one whose first element is not empty is used. Returns null if none applies.
  */
-function readFirstFormat(xml: string, ...formats: readonly Readonly<Record<string, string>>[]): ListingQuery | null {
+function readQueryParameters(
+  xml: string,
+  ...formats: readonly Readonly<Record<string, string>>[]
+): ListingQuery | null {
   for (const format of formats) {
     const values = Object.entries(format).map(([parameter, element]) => [parameter, readText(xml, element)] as const);
     if (values[0]?.[1].trim() !== '') return Object.fromEntries(values.filter(([, value]) => value !== ''));

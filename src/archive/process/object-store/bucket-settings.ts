@@ -11,23 +11,23 @@ export interface BucketSettings {
   /** The URL to which keys are appended. It ends with a slash. */
   readonly baseUrl: string;
   /** False for stores that reject the `x-amz-checksum-*` headers. */
-  readonly sendsChecksums: boolean;
+  readonly shouldSendChecksums: boolean;
   /** The server-side encryption headers of an upload. */
-  readonly encryption: Readonly<Record<string, string>>;
+  readonly encryptionHeaders: Readonly<Record<string, string>>;
 }
 
 /** Throws `ObjectStoreError` for an invalid setting. */
 export function resolveBucketSettings(bucket: string, config: AwsConfig): BucketSettings {
-  const { variable, profile } = config;
-  const region = variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? profile('region') ?? 'us-east-1';
+  const { getEnv, getProfileSetting } = config;
+  const region = getEnv('AWS_REGION') ?? getEnv('AWS_DEFAULT_REGION') ?? getProfileSetting('region') ?? 'us-east-1';
   const checksumModes = ['request_checksum_calculation', 'response_checksum_validation'].map((name) =>
     parseChoice(`AWS_${name.toUpperCase()}`, readSetting(config, name), ['when_supported', 'when_required']),
   );
   return {
     region,
     baseUrl: resolveBaseUrl(bucket, region, config),
-    sendsChecksums: !checksumModes.includes('when_required'),
-    encryption: resolveEncryption(config),
+    shouldSendChecksums: !checksumModes.includes('when_required'),
+    encryptionHeaders: resolveEncryptionHeaders(config),
   };
 }
 
@@ -41,8 +41,8 @@ export async function readCaBundle(config: AwsConfig): Promise<string | null> {
 }
 
 /** Reads a setting that is `AWS_NAME` in the environment and `name` in a profile. */
-const readSetting = ({ variable, profile }: AwsConfig, name: string): string | undefined =>
-  variable(`AWS_${name.toUpperCase()}`) ?? profile(name);
+const readSetting = ({ getEnv, getProfileSetting }: AwsConfig, name: string): string | undefined =>
+  getEnv(`AWS_${name.toUpperCase()}`) ?? getProfileSetting(name);
 
 function parseChoice<Choice extends string>(
   name: string,
@@ -56,21 +56,23 @@ function parseChoice<Choice extends string>(
 }
 
 function resolveBaseUrl(bucket: string, region: string, config: AwsConfig): string {
-  const { variable, profile, service } = config;
-  const style = parseChoice(
+  const { getEnv, getProfileSetting, service } = config;
+  const addressingStyle = parseChoice(
     'AWS_S3_ADDRESSING_STYLE',
-    variable('AWS_S3_ADDRESSING_STYLE') ?? profile('s3.addressing_style'),
+    getEnv('AWS_S3_ADDRESSING_STYLE') ?? getProfileSetting('s3.addressing_style'),
     ['auto', 'path', 'virtual'],
   );
-  const custom =
-    variable('AWS_ENDPOINT_URL_S3') ??
-    variable('AWS_ENDPOINT_URL') ??
+  const customEndpoint =
+    getEnv('AWS_ENDPOINT_URL_S3') ??
+    getEnv('AWS_ENDPOINT_URL') ??
     service('s3.endpoint_url') ??
-    profile('endpoint_url');
-  const url = custom === undefined ? buildAwsEndpoint(region, config) : parseEndpoint(custom);
+    getProfileSetting('endpoint_url');
+  const url = customEndpoint === undefined ? buildAwsEndpoint(region, config) : parseEndpoint(customEndpoint);
   const path = url.pathname.replace(/\/+$/, '');
   // The wildcard certificate of AWS does not cover a bucket name with a dot.
-  const isVirtual = style === 'virtual' || (style !== 'path' && custom === undefined && !bucket.includes('.'));
+  const isVirtual =
+    addressingStyle === 'virtual' ||
+    (addressingStyle !== 'path' && customEndpoint === undefined && !bucket.includes('.'));
   if (!isVirtual) return `${url.origin}${path}/${bucket}/`;
   if (isIP(url.hostname) !== 0 || url.hostname.startsWith('['))
     throw new ObjectStoreError(
@@ -100,15 +102,18 @@ function parseEndpoint(endpoint: string): URL {
   return new URL(endpoint);
 }
 
-function resolveEncryption({ variable }: AwsConfig): BucketSettings['encryption'] {
-  const keyId = variable('AWS_SSE_KMS_KEY_ID');
-  const chosen = parseChoice('AWS_SERVER_SIDE_ENCRYPTION', variable('AWS_SERVER_SIDE_ENCRYPTION'), [
+function resolveEncryptionHeaders({ getEnv }: AwsConfig): BucketSettings['encryptionHeaders'] {
+  const keyId = getEnv('AWS_SSE_KMS_KEY_ID');
+  const algorithm = parseChoice('AWS_SERVER_SIDE_ENCRYPTION', getEnv('AWS_SERVER_SIDE_ENCRYPTION'), [
     'AES256',
     'aws:kms',
     'aws:kms:dsse',
   ]);
-  if (keyId === undefined) return chosen === undefined ? {} : { 'x-amz-server-side-encryption': chosen };
-  if (chosen === 'AES256')
+  if (keyId === undefined) return algorithm === undefined ? {} : { 'x-amz-server-side-encryption': algorithm };
+  if (algorithm === 'AES256')
     throw new ObjectStoreError('AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms, not AES256.');
-  return { 'x-amz-server-side-encryption': chosen ?? 'aws:kms', 'x-amz-server-side-encryption-aws-kms-key-id': keyId };
+  return {
+    'x-amz-server-side-encryption': algorithm ?? 'aws:kms',
+    'x-amz-server-side-encryption-aws-kms-key-id': keyId,
+  };
 }

@@ -97,8 +97,8 @@ export class BucketStore implements ObjectStore {
   }
 
   async *list(prefix: string): AsyncGenerator<StoredFile, void, undefined> {
-    const files = listAllPages(this.name, async (after) => {
-      const query = new URLSearchParams({ 'list-type': '2', prefix: this.#prefix + prefix, ...after });
+    const files = listAllPages(this.name, async (cursor) => {
+      const query = new URLSearchParams({ 'list-type': '2', prefix: this.#prefix + prefix, ...cursor });
       const response = await this.#send('', { query: `?${String(query)}` });
       return parseObjectPage(Buffer.from(response.body).toString(), this.name);
     });
@@ -121,35 +121,35 @@ export class BucketStore implements ObjectStore {
     return this.#removeVersions({
       prefix: key,
       matches: async (candidate) => candidate === key,
-      // The other statuses mean that the store has no versioning.
+      // 403 may hide existing versions. Any other status means that the store has no versioning.
       mayHaveVersions: async (status) => status === 403,
     });
   }
 
   async #removeVersions(search: VersionSearch): Promise<void> {
     const versions = await this.#findVersions(search);
-    const undeleted: ObjectVersion[] = [];
+    const undeletedVersions: ObjectVersion[] = [];
     let needsRecheck = false;
     for (const version of versions.filter(({ isDeleteMarker }) => !isDeleteMarker)) {
       const status = await this.#deleteVersion(version);
       if (status === 404) needsRecheck = true;
-      else if (status === null || status >= 400) undeleted.push(version);
+      else if (status === null || status >= 400) undeletedVersions.push(version);
     }
     // A store that does not support the version parameter also returns 404, so list the versions again.
-    const survivors = needsRecheck
-      ? (await this.#findVersions(search)).filter((survivor) => !survivor.isDeleteMarker)
-      : undeleted;
+    const remainingVersions = needsRecheck
+      ? (await this.#findVersions(search)).filter((version) => !version.isDeleteMarker)
+      : undeletedVersions;
     // Without its delete marker, a remaining version would become the current file again.
-    const keys = new Set(survivors.map(({ key }) => key));
+    const remainingKeys = new Set(remainingVersions.map(({ key }) => key));
     for (const version of versions)
-      if (version.isDeleteMarker && !keys.has(version.key)) await this.#deleteVersion(version);
-    if (survivors.some(({ selector }) => selector === null))
+      if (version.isDeleteMarker && !remainingKeys.has(version.key)) await this.#deleteVersion(version);
+    if (remainingVersions.some(({ selector }) => selector === null))
       throw new ObjectStoreError(
         `${this.name} lists old versions of files without a version ID, so they cannot be deleted. Delete them with the store's own tools.`,
       );
-    if (survivors.length > 0)
+    if (remainingVersions.length > 0)
       throw new ObjectStoreError(
-        `${this.name} refuses to delete ${survivors.length} old ${survivors.length === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
+        `${this.name} refuses to delete ${remainingVersions.length} old ${remainingVersions.length === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
       );
   }
 
@@ -162,23 +162,23 @@ export class BucketStore implements ObjectStore {
   }
 
   async #findVersions({ prefix, matches, mayHaveVersions }: VersionSearch): Promise<readonly ObjectVersion[]> {
-    const versions = listAllPages(this.name, async (after) => {
-      const query = `?${String(new URLSearchParams({ versions: '', prefix: this.#prefix + prefix, ...after }))}`;
+    const versions = listAllPages(this.name, async (cursor) => {
+      const query = `?${String(new URLSearchParams({ versions: '', prefix: this.#prefix + prefix, ...cursor }))}`;
       // Some stores do not support versioning, and some credentials are not allowed to list versions.
       const response = await this.#send('', { query, allowed: [400, 403, 405, 501] });
       const xml = Buffer.from(response.body).toString();
       if (response.ok) return parseVersionPage(xml, this.name);
-      if (Object.keys(after).length === 0 && !(await mayHaveVersions(response.status))) return null;
+      if (Object.keys(cursor).length === 0 && !(await mayHaveVersions(response.status))) return null;
       throw new ObjectStoreError(
         `${this.name} refuses to list old versions of files (${response.status}). Allow s3:ListBucketVersions and s3:DeleteObjectVersion.`,
       );
     });
-    const matching: ObjectVersion[] = [];
+    const matchingVersions: ObjectVersion[] = [];
     for await (const version of versions) {
       const key = version.key.slice(this.#prefix.length);
-      if (await matches(key)) matching.push({ ...version, key });
+      if (await matches(key)) matchingVersions.push({ ...version, key });
     }
-    return matching;
+    return matchingVersions;
   }
 
   async #hasVersion(key: string): Promise<boolean> {
@@ -189,24 +189,24 @@ export class BucketStore implements ObjectStore {
 
   async #upload(key: string, body: Blob, file: Omit<LocalFile, 'path'>): Promise<void> {
     const signal = AbortSignal.timeout(uploadTimeoutMs);
-    const { sendsChecksums, encryption } = await this.#client.readSettings();
+    const { shouldSendChecksums, encryptionHeaders } = await this.#client.readSettings();
     const [sha256, md5] = [file.sha256, file.md5].map((hex) => Buffer.from(hex, 'hex').toString('base64')) as [
       string,
       string,
     ];
     // A bucket with Object Lock requires one of these two headers.
-    const checksum = sendsChecksums ? { 'x-amz-checksum-sha256': sha256 } : { 'content-md5': md5 };
-    const headers = { 'x-amz-content-sha256': file.sha256, ...checksum, ...encryption };
+    const checksumHeader = shouldSendChecksums ? { 'x-amz-checksum-sha256': sha256 } : { 'content-md5': md5 };
+    const headers = { 'x-amz-content-sha256': file.sha256, ...checksumHeader, ...encryptionHeaders };
     await this.#send(key, { method: 'PUT', body, headers, signal });
-    const head = await this.#send(key, {
+    const headResponse = await this.#send(key, {
       method: 'HEAD',
-      headers: sendsChecksums ? { 'x-amz-checksum-mode': 'ENABLED' } : {},
+      headers: shouldSendChecksums ? { 'x-amz-checksum-mode': 'ENABLED' } : {},
       signal,
     });
     const isIntact =
-      Number(head.headers.get('content-length')) === file.bytes &&
-      (head.headers.get('x-amz-checksum-sha256') === sha256 ||
-        head.headers.get('etag')?.replaceAll('"', '') === file.md5 ||
+      Number(headResponse.headers.get('content-length')) === file.bytes &&
+      (headResponse.headers.get('x-amz-checksum-sha256') === sha256 ||
+        headResponse.headers.get('etag')?.replaceAll('"', '') === file.md5 ||
         (await this.#downloadAndHash(key, file.bytes)) === file.sha256);
     if (!isIntact)
       throw new ObjectStoreError(

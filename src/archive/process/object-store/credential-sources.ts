@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { toError } from '../../../common/errors.ts';
-import { type AwsConfig, cleanValue } from './aws-config.ts';
+import { type AwsConfig, normalizeValue } from './aws-config.ts';
 import { maskSecrets } from './bucket-errors.ts';
 import { UnreachableError } from './object-store.ts';
 
@@ -34,40 +34,38 @@ export interface CredentialSource {
 type Loader = (context: SourceContext, secrets: string[]) => Promise<Credentials>;
 
 const requestTimeoutMs = 10_000;
-const profileSources = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url', 'login_session'];
+const profileSourceSettings = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url', 'login_session'];
 
 /** Throws UnreachableError if no source is configured, and instance metadata is disabled. */
 export function findCredentialSource(context: SourceContext): CredentialSource {
   const { location, config } = context;
-  const { variable, profile, profileName } = config;
+  const { getEnv, getProfileSetting, profileName } = config;
   const createSource = (
     name: string,
     load: Loader,
-    failure = `The credentials for ${location} cannot be loaded from ${name}`,
+    errorPrefix = `The credentials for ${location} cannot be loaded from ${name}`,
   ): CredentialSource => ({
     name,
     async load() {
       const secrets: string[] = [];
       return load(context, secrets).catch((error: unknown) => {
-        throw new UnreachableError(`${failure}: ${maskSecrets(describeFailure(error), secrets)}.`);
+        throw new UnreachableError(`${errorPrefix}: ${maskSecrets(describeFailure(error), secrets)}.`);
       });
     },
   });
-  if (profileSources.some((name) => profile(name) !== undefined))
+  if (profileSourceSettings.some((name) => getProfileSetting(name) !== undefined))
     return createSource(`the profile ${profileName}`, loadFromProfile);
-  if (variable('AWS_WEB_IDENTITY_TOKEN_FILE') !== undefined)
+  if (getEnv('AWS_WEB_IDENTITY_TOKEN_FILE') !== undefined)
     return createSource('AWS_WEB_IDENTITY_TOKEN_FILE', loadFromWebIdentity);
-  if (
-    (variable('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? variable('AWS_CONTAINER_CREDENTIALS_FULL_URI')) !== undefined
-  )
+  if ((getEnv('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? getEnv('AWS_CONTAINER_CREDENTIALS_FULL_URI')) !== undefined)
     return createSource('the container credentials endpoint', loadFromContainer);
-  const missingMessage = `There are no credentials for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profileName} in ~/.aws, or attach an IAM role`;
-  if ((variable('AWS_EC2_METADATA_DISABLED') ?? 'false').toLowerCase() !== 'false')
-    throw new UnreachableError(`${missingMessage}.`);
+  const noCredentialsMessage = `There are no credentials for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profileName} in ~/.aws, or attach an IAM role`;
+  if ((getEnv('AWS_EC2_METADATA_DISABLED') ?? 'false').toLowerCase() !== 'false')
+    throw new UnreachableError(`${noCredentialsMessage}.`);
   return createSource(
     'the instance metadata service',
     loadFromInstance,
-    `${missingMessage}. The instance metadata service has none`,
+    `${noCredentialsMessage}. The instance metadata service has none`,
   );
 }
 
@@ -83,7 +81,7 @@ function describeFailure(error: unknown): string {
 }
 
 async function readToken(path: string, secrets: string[]): Promise<string> {
-  const token = cleanValue(await readFile(path, 'utf8'));
+  const token = normalizeValue(await readFile(path, 'utf8'));
   if (token === undefined) throw new Error(`${path} is empty`);
   secrets.push(token);
   return token;
@@ -105,29 +103,27 @@ const loadFromProfile: Loader = async (context) => {
 
 const loadFromWebIdentity: Loader = async (context, secrets) => {
   const { fromWebToken } = await import('@aws-sdk/credential-provider-web-identity');
-  const { variable } = context.config;
-  const roleArn = variable('AWS_ROLE_ARN');
+  const { getEnv } = context.config;
+  const roleArn = getEnv('AWS_ROLE_ARN');
   if (roleArn === undefined) throw new Error('AWS_ROLE_ARN is not set');
   return fromWebToken({
     roleArn,
-    roleSessionName: variable('AWS_ROLE_SESSION_NAME') ?? 'quorate',
-    webIdentityToken: await readToken(variable('AWS_WEB_IDENTITY_TOKEN_FILE') ?? '', secrets),
+    roleSessionName: getEnv('AWS_ROLE_SESSION_NAME') ?? 'quorate',
+    webIdentityToken: await readToken(getEnv('AWS_WEB_IDENTITY_TOKEN_FILE') ?? '', secrets),
     clientConfig: buildClientConfig(context),
   })();
 };
 
-const loadFromContainer: Loader = async ({ config: { variable } }, secrets) => {
+const loadFromContainer: Loader = async ({ config: { getEnv } }, secrets) => {
   const { fromHttp } = await import('@aws-sdk/credential-provider-http');
-  const tokenFile = variable('AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE');
+  const tokenFile = getEnv('AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE');
   const token =
-    tokenFile === undefined
-      ? (variable('AWS_CONTAINER_AUTHORIZATION_TOKEN') ?? '')
-      : await readToken(tokenFile, secrets);
+    tokenFile === undefined ? (getEnv('AWS_CONTAINER_AUTHORIZATION_TOKEN') ?? '') : await readToken(tokenFile, secrets);
   secrets.push(token);
   // Empty strings keep the provider from reading the raw variables itself.
   return fromHttp({
-    awsContainerCredentialsRelativeUri: variable('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? '',
-    awsContainerCredentialsFullUri: variable('AWS_CONTAINER_CREDENTIALS_FULL_URI') ?? '',
+    awsContainerCredentialsRelativeUri: getEnv('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? '',
+    awsContainerCredentialsFullUri: getEnv('AWS_CONTAINER_CREDENTIALS_FULL_URI') ?? '',
     awsContainerAuthorizationToken: token,
     awsContainerAuthorizationTokenFile: '',
     timeout: requestTimeoutMs,

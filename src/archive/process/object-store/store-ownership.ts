@@ -1,7 +1,7 @@
 /**
- * Opens an archive's object store, and enforces that only its owner changes it (rule J8). The marker,
- * `quorate-archive.json`, names the owner. A directory without a marker may be the mount point of an unmounted disk,
- * where the archive would fill the underlying file system.
+ * Opens an archive's object store, and enforces that only its owner changes it (rule J8 in docs/protocol.md). The
+ * marker, `quorate-archive.json`, names the owner. A directory without a marker may be the mount point of an unmounted
+ * disk, where the archive would fill the underlying file system.
  *
  * A take-over also leaves an object in `fences/` for each previous owner, so that a lost marker does not let any of
  * them resume writing.
@@ -24,7 +24,7 @@ const maxMarkerBytes = 65_536;
 const formatVersion = 1;
 const archiveDirectories = ['spans', 'filters', 'state', 'fences'];
 
-const fenceKey = (epoch: string): string => `fences/${epoch}.json`;
+const toFenceKey = (epoch: string): string => `fences/${epoch}.json`;
 
 /** `name` is a directory or `s3://BUCKET/PREFIX`. New files are kept in `scratchDirectory` until they are uploaded. */
 export const openObjectStore = (name: string, scratchDirectory = tmpdir()): ObjectStore =>
@@ -78,9 +78,9 @@ export async function claimStore(
   store: ObjectStore,
   claim: Marker & Pick<OwnerClaim, 'isNew'> & Partial<OwnerClaim>,
 ): Promise<void> {
-  const { cluster, writer, isNew, newest = null, epochs = [getClusterEpoch(cluster)] } = claim;
+  const { cluster, writer, isNew, newest: newestFileName = null, epochs = [getClusterEpoch(cluster)] } = claim;
   const marker = await readMarker(store);
-  if (writer === 'nodes' && (await store.read(fenceKey(getClusterEpoch(cluster)), 0, maxMarkerBytes)) !== null)
+  if (writer === 'nodes' && (await store.read(toFenceKey(getClusterEpoch(cluster)), 0, maxMarkerBytes)) !== null)
     throw new ObjectStoreError(
       `${marker === null || marker.cluster === cluster ? 'Another cluster' : `The cluster ${marker.cluster}`} has taken over the archive in ${store.name}, so this cluster no longer changes it. Stop this cluster if that one replaces it.`,
     );
@@ -97,7 +97,7 @@ export async function claimStore(
     );
   if (isNew) await assertNoOtherFiles(store, ['state']);
   const names = await listNames(store, 'spans/');
-  if (!isNew && (newest === null || !names.includes(newest)))
+  if (!isNew && (newestFileName === null || !names.includes(newestFileName)))
     throw new ObjectStoreError(
       `${store.name} has no ${markerKey}, although spans were archived there. Mount its disk, or correct the place. If a lifecycle rule deleted the files, remove the rule and run \`quorate archive take-over\`.`,
     );
@@ -111,7 +111,7 @@ export async function claimStore(
 /** Wraps the store so that it calls `claimStore` before each change. Without a claim, returns the store unchanged. */
 export function guardStore(store: ObjectStore, claim: OwnerClaim | null): ObjectStore {
   if (claim === null) return store;
-  const guarded =
+  const withOwnershipCheck =
     <Args extends unknown[], Result>(change: (...args: Args) => Promise<Result>) =>
     async (...args: Args): Promise<Result> => {
       await claimStore(store, { ...claim, writer: 'nodes' });
@@ -123,45 +123,49 @@ export function guardStore(store: ObjectStore, claim: OwnerClaim | null): Object
     read: (...args) => store.read(...args),
     list: (prefix) => store.list(prefix),
     checkAvailable: async () => store.checkAvailable?.(),
-    createTempPath: guarded(store.createTempPath.bind(store)),
-    removeStaleTempFiles: guarded(store.removeStaleTempFiles.bind(store)),
-    put: guarded(store.put.bind(store)),
-    putBytes: guarded(store.putBytes.bind(store)),
-    remove: guarded(store.remove.bind(store)),
-    ...(store.removeVersions === undefined ? {} : { removeVersions: guarded(store.removeVersions.bind(store)) }),
-    ...(store.removeVersionsOf === undefined ? {} : { removeVersionsOf: guarded(store.removeVersionsOf.bind(store)) }),
+    createTempPath: withOwnershipCheck(store.createTempPath.bind(store)),
+    removeStaleTempFiles: withOwnershipCheck(store.removeStaleTempFiles.bind(store)),
+    put: withOwnershipCheck(store.put.bind(store)),
+    putBytes: withOwnershipCheck(store.putBytes.bind(store)),
+    remove: withOwnershipCheck(store.remove.bind(store)),
+    ...(store.removeVersions === undefined
+      ? {}
+      : { removeVersions: withOwnershipCheck(store.removeVersions.bind(store)) }),
+    ...(store.removeVersionsOf === undefined
+      ? {}
+      : { removeVersionsOf: withOwnershipCheck(store.removeVersionsOf.bind(store)) }),
   };
 }
 
 /** See `LocationOperations.fence`. */
 export async function fenceStore(
   store: ObjectStore,
-  { cluster, from, epochs }: Parameters<LocationOperations['fence']>[0],
+  { cluster, from: previousOwner, epochs }: Parameters<LocationOperations['fence']>[0],
 ): Promise<void> {
   const marker = await readMarker(store);
   const owner = marker?.cluster ?? null;
-  if (owner !== from && owner !== cluster)
+  if (owner !== previousOwner && owner !== cluster)
     throw new ObjectStoreError(
       `${store.name} now belongs to ${owner === null ? 'no cluster' : `the cluster ${owner}`}, which differs from when the take-over was requested. Check --archive on all nodes, and run \`quorate archive take-over\` again.`,
     );
   if (marker === null) await assertNoOtherFiles(store, archiveDirectories);
   const ownEpoch = getClusterEpoch(cluster);
-  for (const epoch of new Set(from === null ? epochs : [getClusterEpoch(from), ...epochs]))
-    if (epoch !== ownEpoch) await putJson(store, fenceKey(epoch), { takenOverBy: cluster });
+  for (const epoch of new Set(previousOwner === null ? epochs : [getClusterEpoch(previousOwner), ...epochs]))
+    if (epoch !== ownEpoch) await putJson(store, toFenceKey(epoch), { takenOverBy: cluster });
   await writeMarker(store, { cluster, writer: 'nodes' });
-  await store.remove(fenceKey(ownEpoch));
+  await store.remove(toFenceKey(ownEpoch));
 }
 
 /**
  * Throws `ObjectStoreError` if a directory contains unrelated files. Temporary files from an interrupted first write
  * are allowed.
  */
-async function assertNoOtherFiles({ name }: ObjectStore, allowed: readonly string[]): Promise<void> {
+async function assertNoOtherFiles({ name }: ObjectStore, allowedNames: readonly string[]): Promise<void> {
   if (name.startsWith('s3://')) return;
   for (const entry of (await readdir(name).catch(ignoreNotFound)) ?? [])
     if (
       entry !== lostAndFound &&
-      !allowed.includes(entry) &&
+      !allowedNames.includes(entry) &&
       !(entry === tempDirectoryName && (await hasOnlyTempFiles(join(name, entry))))
     )
       throw new ObjectStoreError(`${name} has other files. Give an empty directory, or one that does not exist yet.`);

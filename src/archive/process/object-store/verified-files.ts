@@ -21,7 +21,7 @@ import {
   type FileFault,
   listSkippedFiles,
 } from '../../../common/archive-faults.ts';
-import { filterKey, spansKey } from '../../file-name.ts';
+import { toFilterKey, toSpansKey } from '../../file-name.ts';
 import { BlockDigests, blockBytes, digestBytes } from './block-digests.ts';
 import { type ObjectStore, ColdStorageError, UnreachableError } from './object-store.ts';
 
@@ -37,13 +37,13 @@ export interface RecordedObject extends Checksum {
 }
 
 export const toSpansObject = ({ name, bytes, sha256 }: ArchivedFile): RecordedObject => ({
-  key: spansKey(name),
+  key: toSpansKey(name),
   bytes,
   sha256,
 });
 
 export const toFilterObject = ({ name, filterBytes, filterSha256 }: ArchivedFile): RecordedObject => ({
-  key: filterKey(name),
+  key: toFilterKey(name),
   bytes: filterBytes,
   sha256: filterSha256,
 });
@@ -73,7 +73,7 @@ export class VerifiedFiles {
   readonly #digests: BlockDigests;
   readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadConcurrency }).limiter();
   /** Downloads in progress, by key. Concurrent reads share one download. */
-  readonly #hashing = new Map<string, Promise<Buffer>>();
+  readonly #pendingVerifications = new Map<string, Promise<Buffer>>();
   readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly expiresAtMs: number }>();
 
   constructor(store: ObjectStore, options: VerifiedFilesOptions = {}) {
@@ -94,28 +94,34 @@ export class VerifiedFiles {
   }
 
   /** Verifies the file unless its block digests are cached. */
-  async prepare(object: RecordedObject): Promise<void> {
+  async ensureVerified(object: RecordedObject): Promise<void> {
     await this.#getDigests(object);
   }
 
   /** Returns the bytes [start, end). */
   async read(object: RecordedObject, start: number, end: number): Promise<Uint8Array> {
-    const from = start - (start % blockBytes);
-    const to = Math.min(object.bytes, Math.ceil(end / blockBytes) * blockBytes);
-    if (start >= to) return new Uint8Array(0);
+    const alignedStart = start - (start % blockBytes);
+    const alignedEnd = Math.min(object.bytes, Math.ceil(end / blockBytes) * blockBytes);
+    if (start >= alignedEnd) return new Uint8Array(0);
     let digests = await this.#getDigests(object);
     for (let attempt = 1; ; attempt += 1) {
-      const blocks = await this.#fetch(object.key, from, to).catch((error: unknown) => this.#fail(object, error));
-      const actualDigests = blocks?.length === to - from ? computeBlockDigests(blocks) : null;
-      const digestOffset = (digestBytes * from) / blockBytes;
+      const blocks = await this.#fetch(object.key, alignedStart, alignedEnd).catch((error: unknown) =>
+        this.#reportAndThrow(object, error),
+      );
+      const actualDigests = blocks?.length === alignedEnd - alignedStart ? computeBlockDigests(blocks) : null;
+      const digestOffset = (digestBytes * alignedStart) / blockBytes;
       if (
         blocks !== null &&
         actualDigests?.equals(digests.subarray(digestOffset, digestOffset + actualDigests.length)) === true
       )
-        return blocks.subarray(start - from, end - from);
+        return blocks.subarray(start - alignedStart, end - alignedStart);
       if (attempt > 1)
-        return this.#fail(object, createFaultError(object.key, 'corrupt', 'its contents change between reads'));
-      // The file, the transfer or the cached digests are corrupt. The hash in the log decides which.
+        return this.#reportAndThrow(
+          object,
+          createFaultError(object.key, 'corrupt', 'its contents change between reads'),
+        );
+      // The file, the transfer or the cached digests are corrupt. Verifying the whole file against the hash in the log
+      // shows which.
       digests = await this.#hashBlocks(object);
     }
   }
@@ -130,11 +136,11 @@ export class VerifiedFiles {
   async copy(object: RecordedObject, consume: ChunkConsumer): Promise<void> {
     const { key } = object;
     // Request one extra byte, to detect a file that is too long.
-    const actual = await this.download(key, consume, object.bytes + 1).catch((error: unknown) =>
-      this.#fail(object, error),
+    const actualChecksum = await this.download(key, consume, object.bytes + 1).catch((error: unknown) =>
+      this.#reportAndThrow(object, error),
     );
-    const error = compareChecksums(object, actual);
-    if (error !== null) await this.#fail(object, error);
+    const error = compareChecksums(object, actualChecksum);
+    if (error !== null) await this.#reportAndThrow(object, error);
     this.#recentFaults.delete(key);
     this.#options.listener?.({ kind: 'checked', name: key, fault: null });
   }
@@ -156,22 +162,24 @@ export class VerifiedFiles {
   }
 
   async #getDigests(object: RecordedObject): Promise<Buffer> {
-    const recent = this.#recentFaults.get(object.key);
-    if (recent !== undefined && performance.now() < recent.expiresAtMs) throw recent.error;
+    const recentFault = this.#recentFaults.get(object.key);
+    if (recentFault !== undefined && performance.now() < recentFault.expiresAtMs) throw recentFault.error;
     return (await this.#digests.get(object)) ?? this.#hashBlocks(object);
   }
 
   #hashBlocks(object: RecordedObject): Promise<Buffer> {
-    const hash = async (): Promise<Buffer> => {
+    const verifyAndHash = async (): Promise<Buffer> => {
       const parts: Buffer[] = [];
       await this.copy(object, (chunk) => void parts.push(computeBlockDigests(chunk)));
       const digests = Buffer.concat(parts);
       await this.#digests.set(object, digests);
       return digests;
     };
-    const running = this.#hashing.get(object.key) ?? hash().finally(() => this.#hashing.delete(object.key));
-    this.#hashing.set(object.key, running);
-    return running;
+    const verification =
+      this.#pendingVerifications.get(object.key) ??
+      verifyAndHash().finally(() => this.#pendingVerifications.delete(object.key));
+    this.#pendingVerifications.set(object.key, verification);
+    return verification;
   }
 
   /** An error counts as a fault of this file only if the rest of the store is available. */
@@ -190,7 +198,7 @@ export class VerifiedFiles {
     return bytes;
   }
 
-  async #fail(object: RecordedObject, error: unknown): Promise<never> {
+  async #reportAndThrow(object: RecordedObject, error: unknown): Promise<never> {
     const [fault] = listSkippedFiles(error);
     if (!(error instanceof ArchiveFileError) || fault === undefined) throw error;
     // The next read verifies the whole file, and so reports when it is intact again.
@@ -211,13 +219,16 @@ function describeReadError({ message, cause }: Error): string {
   return code === undefined ? message.replace(/\.$/, '') : `the read failed with ${code}`;
 }
 
-function compareChecksums({ key, bytes, sha256 }: RecordedObject, actual: Checksum | null): ArchiveFileError | null {
-  if (actual === null) return createFaultError(key, 'missing', '');
-  if (actual.bytes < bytes)
-    return createFaultError(key, 'truncated', `it has ${actual.bytes} bytes, but the log records ${bytes}`);
-  if (actual.bytes > bytes)
+function compareChecksums(
+  { key, bytes, sha256 }: RecordedObject,
+  actualChecksum: Checksum | null,
+): ArchiveFileError | null {
+  if (actualChecksum === null) return createFaultError(key, 'missing', '');
+  if (actualChecksum.bytes < bytes)
+    return createFaultError(key, 'truncated', `it has ${actualChecksum.bytes} bytes, but the log records ${bytes}`);
+  if (actualChecksum.bytes > bytes)
     return createFaultError(key, 'corrupt', `it is longer than the ${bytes} bytes that the log records`);
-  return actual.sha256 === sha256
+  return actualChecksum.sha256 === sha256
     ? null
     : createFaultError(key, 'corrupt', 'its SHA-256 differs from the one in the log');
 }

@@ -30,12 +30,12 @@ import type { AttributeColumn, ListOffsets, ArrowStringColumn } from './string-c
 
 type Column = readonly [name: string, data: Data];
 
-const utf8 = new Utf8();
-const binary = new Binary();
-const timestamp = new TimestampMicrosecond('UTC');
+const utf8Type = new Utf8();
+const binaryType = new Binary();
+const timestampType = new TimestampMicrosecond('UTC');
 const createField = (name: string, type: DataType): Field => new Field(name, type, false);
-const keyValue = new Struct([createField('key', utf8), createField('value', utf8)]);
-const attributes = new MapType<Utf8, Utf8>(new Field('key_value', keyValue, false) as never);
+const keyValueType = new Struct([createField('key', utf8Type), createField('value', utf8Type)]);
+const attributeMapType = new MapType<Utf8, Utf8>(new Field('key_value', keyValueType, false) as never);
 
 const getStringBuffers = ({ data, offsets, length }: ArrowStringColumn) => ({
   length,
@@ -43,10 +43,10 @@ const getStringBuffers = ({ data, offsets, length }: ArrowStringColumn) => ({
   valueOffsets: offsets.subarray(0, length + 1),
   data: data.subarray(0, offsets[length]),
 });
-const toUtf8Data = (column: ArrowStringColumn): Data => makeData({ type: utf8, ...getStringBuffers(column) });
-const toBinaryData = (column: ArrowStringColumn): Data => makeData({ type: binary, ...getStringBuffers(column) });
+const toUtf8Data = (column: ArrowStringColumn): Data => makeData({ type: utf8Type, ...getStringBuffers(column) });
+const toBinaryData = (column: ArrowStringColumn): Data => makeData({ type: binaryType, ...getStringBuffers(column) });
 const toTimestampData = (data: BigInt64Array): Data =>
-  makeData({ type: timestamp, length: data.length, nullCount: 0, data });
+  makeData({ type: timestampType, length: data.length, nullCount: 0, data });
 const toInt64Data = (data: BigInt64Array): Data =>
   makeData({ type: new Int64(), length: data.length, nullCount: 0, data });
 const toInt32Data = (data: Int32Array): Data =>
@@ -55,13 +55,13 @@ const toInt32Data = (data: Int32Array): Data =>
 function toMapData({ lists, keys, values }: AttributeColumn): Data {
   const { length } = lists;
   const child = makeData({
-    type: keyValue,
+    type: keyValueType,
     length: keys.length,
     nullCount: 0,
     children: [toUtf8Data(keys), toUtf8Data(values)],
   });
   const valueOffsets = lists.offsets.subarray(0, length + 1);
-  return makeData({ type: attributes, length, nullCount: 0, valueOffsets, child } as never);
+  return makeData({ type: attributeMapType, length, nullCount: 0, valueOffsets, child } as never);
 }
 
 const createStructType = (columns: readonly Column[]): Struct =>
@@ -77,7 +77,10 @@ function toListData({ offsets, length }: ListOffsets, elementCount: number, colu
 export interface FileColumns {
   readonly spans: SpanColumns;
   readonly scopes: ScopeColumns;
-  /** See span-form.ts. Empty for rows where `exact` holds the span's bytes. */
+  /**
+   * The layout of each span's protobuf encoding (span-form.ts). Empty for rows where `exact` holds the span's raw bytes
+   * instead.
+   */
   readonly form: ArrowStringColumn;
   readonly exact: ArrowStringColumn;
 }

@@ -54,7 +54,7 @@ export async function writeParquetFile(
   spans: AsyncIterable<SpanBatch>,
   { proofs = false, ...options }: Partial<WriteOptions> = {},
 ): Promise<WrittenFile | null> {
-  const tables = new TableBuilder(proofs ? new LeafBuilder() : null);
+  const tableBuilder = new TableBuilder(proofs ? new LeafBuilder() : null);
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
   let bytes = 0;
   let file: FileHandle | null = null;
@@ -67,7 +67,7 @@ export async function writeParquetFile(
     };
     const joiner = new RowGroupJoiner();
     for await (const group of buildRowGroups(spans, { ...defaultGroupLimits, ...options }))
-      await append(joiner.add(await encodeParquet(tables.buildTables(group))));
+      await append(joiner.add(await encodeParquet(tableBuilder.buildTables(group))));
     await append(joiner.finish());
     await file.sync();
   } catch (error) {
@@ -78,20 +78,20 @@ export async function writeParquetFile(
   } finally {
     await file?.close();
   }
-  if (tables.spans === 0) {
+  if (tableBuilder.spans === 0) {
     await rm(path, { force: true });
     return null;
   }
-  const { earliestNanos, latestNanos, filter } = tables;
+  const { earliestNanos, latestNanos, filter } = tableBuilder;
   const hashes = { sha256: sha256.digest('hex'), md5: md5.digest('hex') };
   return {
-    spans: tables.spans,
+    spans: tableBuilder.spans,
     bytes,
     ...hashes,
     earliestNanos,
     latestNanos,
     filter: filter.finish(),
-    leaves: tables.leaves?.finish() ?? null,
+    leaves: tableBuilder.leaves?.finish() ?? null,
   };
 }
 
@@ -130,21 +130,24 @@ class TableBuilder {
     for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
       const { keys, values } = column;
       for (let i = 0; i < keys.length; i += 1) this.filter.addAttribute(keys.at(i), values.at(i));
-      // This must follow the filter, which needs the original keys, and precede `#addExact`, which then stores the
-      // span's raw bytes.
+      // Rename repeated keys after adding them to the filter, which needs the original keys, and before
+      // `#addFormOrRawBytes`, which then stores the span's raw bytes.
       column.makeKeysUnique();
     }
     for (const [i, row] of rows.entries()) {
       this.#scopes.add(scopes[row.scope] as ScopeValues);
-      this.#addExact(row, i, forms[i] ?? null);
+      this.#addFormOrRawBytes(row, i, forms[i] ?? null);
       this.#recordStartTime(spans.start.times[i] as bigint);
     }
     this.#scopes.resource.makeKeysUnique();
     return encodeArrowStream({ spans, scopes: this.#scopes, form: this.#form, exact: this.#exact });
   }
 
-  /** Stores the span's form if that reproduces its bytes exactly from the columns. Otherwise stores the raw bytes. */
-  #addExact({ raw, start, end }: Row, rowIndex: number, form: string | null): void {
+  /**
+   * Stores the span's form (its encoding layout) if that reproduces its bytes exactly from the columns. Otherwise
+   * stores the raw bytes.
+   */
+  #addFormOrRawBytes({ raw, start, end }: Row, rowIndex: number, form: string | null): void {
     if (form !== null && equalsRange(this.#rebuilder.rebuild(form, this.#spans, rowIndex), raw, start, end)) {
       this.#form.addString(form);
       this.#exact.addEmpty();
@@ -160,5 +163,5 @@ class TableBuilder {
   }
 }
 
-const equalsRange = (built: Buffer, raw: Uint8Array, start: number, end: number): boolean =>
-  built.length === end - start && built.compare(raw, start, end) === 0;
+const equalsRange = (rebuilt: Buffer, raw: Uint8Array, start: number, end: number): boolean =>
+  rebuilt.length === end - start && rebuilt.compare(raw, start, end) === 0;

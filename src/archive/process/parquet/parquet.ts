@@ -7,11 +7,11 @@ import { parquetWasm } from '../../../common/program-files.ts';
 
 type Library = typeof ParquetWasm;
 
-let loading: Promise<Library> | null = null;
+let libraryPromise: Promise<Library> | null = null;
 
-export const getParquetLibrary = (): Promise<Library> => (loading ??= load());
+export const getParquetLibrary = (): Promise<Library> => (libraryPromise ??= loadLibrary());
 
-async function load(): Promise<Library> {
+async function loadLibrary(): Promise<Library> {
   const library = await import('parquet-wasm/esm');
   library.initSync({ module: await readFile(parquetWasm) });
   return library;

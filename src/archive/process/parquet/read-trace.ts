@@ -68,26 +68,29 @@ export async function readTraceFromFile(
   traceId: Uint8Array,
   rowGroups: readonly number[],
 ): Promise<Uint8Array | null> {
-  const bytes = new CachedBytes(file);
-  await bytes.load(Math.max(0, file.byteLength - tailBytes), file.byteLength);
-  const metadata = disableMapDecoding(await parquetMetadataAsync(bytes));
+  const cachedFile = new CachedBytes(file);
+  await cachedFile.load(Math.max(0, file.byteLength - tailBytes), file.byteLength);
+  const metadata = disableMapDecoding(await parquetMetadataAsync(cachedFile));
   const id = Buffer.from(Buffer.from(traceId).toString('hex'));
-  const spans = new TracesDataBuilder();
+  const builder = new TracesDataBuilder();
   for (const group of rowGroups) {
-    const rowStart = metadata.row_groups.slice(0, group).reduce((sum, { num_rows: rows }) => sum + Number(rows), 0);
+    const rowStart = metadata.row_groups
+      .slice(0, group)
+      .reduce((sum, { num_rows: rowCount }) => sum + Number(rowCount), 0);
     const rowEnd = rowStart + Number(metadata.row_groups[group]?.num_rows ?? 0);
-    await bytes.load(...getRowGroupRange(metadata, group));
-    const options = { file: bytes, metadata, compressors, parsers, utf8: false, useOffsetIndex: true };
+    await cachedFile.load(...getRowGroupRange(metadata, group));
+    const options = { file: cachedFile, metadata, compressors, parsers, utf8: false, useOffsetIndex: true };
     const ids = await parquetReadObjects({ ...options, columns: ['TraceId'], rowStart, rowEnd });
     const isTraceRow = ({ TraceId: rowTraceId }: Record<string, unknown>): boolean =>
       id.equals(rowTraceId as Uint8Array);
-    const first = ids.findIndex(isTraceRow);
-    if (first < 0) continue;
-    const range = { rowStart: rowStart + first, rowEnd: rowStart + ids.findLastIndex(isTraceRow) + 1 };
+    const firstMatch = ids.findIndex(isTraceRow);
+    if (firstMatch < 0) continue;
+    const range = { rowStart: rowStart + firstMatch, rowEnd: rowStart + ids.findLastIndex(isTraceRow) + 1 };
     const columns = [...stringColumnNames, ...otherColumnNames];
-    for (const row of await parquetReadObjects({ ...options, ...range, columns })) spans.add(row as unknown as SpanRow);
+    for (const row of await parquetReadObjects({ ...options, ...range, columns }))
+      builder.add(row as unknown as SpanRow);
   }
-  return spans.finish();
+  return builder.finish();
 }
 
 /** Builds a filter that lists the traces of each row group, but no attributes. */
@@ -95,8 +98,8 @@ export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
   const metadata = await parquetMetadataAsync(file);
   const filter = new FilterBuilder();
   let rowStart = 0;
-  for (const { num_rows: rows } of metadata.row_groups) {
-    const rowEnd = rowStart + Number(rows);
+  for (const { num_rows: rowCount } of metadata.row_groups) {
+    const rowEnd = rowStart + Number(rowCount);
     const ids = await parquetReadObjects({ file, metadata, compressors, columns: ['TraceId'], rowStart, rowEnd });
     filter.endGroup(ids.map(({ TraceId: id }) => ({ raw: Buffer.from(String(id), 'hex'), traceIdOffset: 0 })));
     rowStart = rowEnd;
@@ -126,12 +129,12 @@ class TracesDataBuilder {
   #rebuild(row: SpanRow): Uint8Array {
     const columns = this.#columns;
     columns.clear();
-    const copy = (value: Uint8Array, column: ArrowStringColumn): void => column.addBytes(value, 0, value.length);
+    const appendValue = (value: Uint8Array, column: ArrowStringColumn): void => column.addBytes(value, 0, value.length);
     for (const name of stringColumnNames)
-      copy((row as unknown as Record<string, Uint8Array>)[name] as Bytes, columns[stringColumns[name]]);
+      appendValue((row as unknown as Record<string, Uint8Array>)[name] as Bytes, columns[stringColumns[name]]);
     for (const { key, value } of Object.values(row.SpanAttributes).flat()) {
-      copy(key, columns.attributes.keys);
-      copy(value, columns.attributes.values);
+      appendValue(key, columns.attributes.keys);
+      appendValue(value, columns.attributes.values);
     }
     columns.attributes.endRow();
     const startNs = BigInt.asUintN(64, row.Timestamp * nsPerUs + BigInt(row.StartNanos));
@@ -164,23 +167,23 @@ function getRowGroupRange({ row_groups: groups }: FileMetaData, groupIndex: numb
 class CachedBytes implements FileBytes {
   readonly byteLength: number;
   readonly #file: FileBytes;
-  #tail: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
-  #loaded: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
+  #tailRange: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
+  #rowGroupRange: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
 
   constructor(file: FileBytes) {
     this.#file = file;
     this.byteLength = file.byteLength;
   }
 
-  /** Preloads a range. Two are kept: the latest one that reaches the end of the file, and the latest other one. */
+  /** Preloads a range. Two ranges are cached: the file's tail, and the most recent row group. */
   async load(start: number, end: number): Promise<void> {
-    const loaded = { start, bytes: await this.slice(start, end) };
-    if (end === this.byteLength) this.#tail = loaded;
-    else this.#loaded = loaded;
+    const range = { start, bytes: await this.slice(start, end) };
+    if (end === this.byteLength) this.#tailRange = range;
+    else this.#rowGroupRange = range;
   }
 
   async slice(start: number, end = this.byteLength): Promise<ArrayBuffer> {
-    for (const range of [this.#loaded, this.#tail])
+    for (const range of [this.#rowGroupRange, this.#tailRange])
       if (range !== null && start >= range.start && end <= range.start + range.bytes.byteLength)
         return range.bytes.slice(start - range.start, end - range.start);
     return this.#file.slice(start, end);

@@ -24,79 +24,80 @@ const pageOffsetField = 1;
 const magic = Buffer.from('PAR1');
 const trailerBytes = 4 + magic.length;
 
-interface Part {
+interface InputFile {
   /** The bytes after the row group: its page indexes and the footer. */
   readonly tail: Uint8Array;
   readonly tailOffset: number;
   readonly footerOffset: number;
-  /** The amount to add to this part's offsets to get offsets in the joined file. */
+  /** The amount to add to this file's offsets to get offsets in the joined file. */
   readonly shift: number;
 }
 
 export class RowGroupJoiner {
-  readonly #parts: Part[] = [];
-  #bytes = 0;
+  readonly #inputs: InputFile[] = [];
+  #outputBytes = 0;
 
   /** Adds a file with one row group, and returns the next bytes of the joined file. */
   add(file: Buffer): Uint8Array {
     const footerOffset = file.length - trailerBytes - file.readUInt32LE(file.length - trailerBytes);
-    const indexes = getStructs(new ThriftReader(file, footerOffset).readStruct(), footerFields.rowGroups)
+    const pageIndexOffsets = getStructs(new ThriftReader(file, footerOffset).readStruct(), footerFields.rowGroups)
       .flatMap((group) => getStructs(group, groupFields.columns))
       .flatMap((column) =>
         [columnFields.offsetIndex, columnFields.columnIndex].map((field) => getNumber(column, field)),
       )
       .filter((offset) => offset > 0);
-    const tailOffset = Math.min(footerOffset, ...indexes);
-    const start = this.#parts.length === 0 ? 0 : magic.length;
-    this.#parts.push({
+    const tailOffset = Math.min(footerOffset, ...pageIndexOffsets);
+    const start = this.#inputs.length === 0 ? 0 : magic.length;
+    this.#inputs.push({
       tail: Uint8Array.from(file.subarray(tailOffset)),
       tailOffset,
       footerOffset,
-      shift: this.#bytes - start,
+      shift: this.#outputBytes - start,
     });
-    this.#bytes += tailOffset - start;
+    this.#outputBytes += tailOffset - start;
     return file.subarray(start, tailOffset);
   }
 
   /** Returns the final bytes of the joined file, or no bytes if no row group was added. */
   finish(): Uint8Array {
-    const indexes: Uint8Array[] = [];
+    const pageIndexes: Uint8Array[] = [];
     const append = (index: Uint8Array): number => {
-      indexes.push(index);
-      this.#bytes += index.length;
-      return this.#bytes - index.length;
+      pageIndexes.push(index);
+      this.#outputBytes += index.length;
+      return this.#outputBytes - index.length;
     };
-    const footers = this.#parts.map(({ tail, tailOffset, footerOffset }) =>
+    const footers = this.#inputs.map(({ tail, tailOffset, footerOffset }) =>
       new ThriftReader(tail, footerOffset - tailOffset).readStruct(),
     );
     const [footer] = footers;
     if (footer === undefined) return new Uint8Array(0);
-    const groups = footers.flatMap((partFooter) => getStructs(partFooter, footerFields.rowGroups));
+    const groups = footers.flatMap((inputFooter) => getStructs(inputFooter, footerFields.rowGroups));
     const columns = groups.flatMap((group, ordinal) => {
-      const part = this.#parts[ordinal] as Part;
-      return getStructs(group, groupFields.columns).map((column) => ({ column, part }));
+      const input = this.#inputs[ordinal] as InputFile;
+      return getStructs(group, groupFields.columns).map((column) => ({ column, part: input }));
     });
     for (const [ordinal, group] of groups.entries()) {
       setNumber(group, groupFields.ordinal, ordinal);
-      shiftOffset(group, groupFields.fileOffset, this.#parts[ordinal]?.shift ?? 0);
+      shiftOffset(group, groupFields.fileOffset, this.#inputs[ordinal]?.shift ?? 0);
     }
-    for (const { column, part } of columns) relocateColumn(column, part, append);
-    for (const { column, part } of columns) relocateOffsetIndex(column, part, append);
-    const rows = groups.reduce((sum, group) => sum + getNumber(group, groupFields.rows), 0);
-    setNumber(footer, footerFields.rows, rows);
-    const list = footer.get(footerFields.rowGroups);
-    if (list !== undefined) list.value = { ...(list.value as ThriftList), values: groups };
+    for (const { column, part: input } of columns) relocateColumn(column, input, append);
+    for (const { column, part: input } of columns) relocateOffsetIndex(column, input, append);
+    const rowCount = groups.reduce((sum, group) => sum + getNumber(group, groupFields.rows), 0);
+    setNumber(footer, footerFields.rows, rowCount);
+    const rowGroupsField = footer.get(footerFields.rowGroups);
+    if (rowGroupsField !== undefined)
+      rowGroupsField.value = { ...(rowGroupsField.value as ThriftList), values: groups };
     const bytes = encodeThrift(footer);
     const length = Buffer.alloc(4);
     length.writeUInt32LE(bytes.length);
-    return Buffer.concat([...indexes, bytes, length, magic]);
+    return Buffer.concat([...pageIndexes, bytes, length, magic]);
   }
 }
 
-type Append = (index: Uint8Array) => number;
+type AppendPageIndex = (index: Uint8Array) => number;
 
 /** Shifts the offsets of a column chunk, and appends its column index. */
-function relocateColumn(column: ThriftStruct, { tail, tailOffset, shift }: Part, append: Append): void {
+function relocateColumn(column: ThriftStruct, { tail, tailOffset, shift }: InputFile, append: AppendPageIndex): void {
   shiftOffset(column, columnFields.fileOffset, shift);
   const chunk = column.get(columnFields.chunk)?.value as ThriftStruct;
   for (const field of chunkOffsetFields) shiftOffset(chunk, field, shift);
@@ -107,7 +108,11 @@ function relocateColumn(column: ThriftStruct, { tail, tailOffset, shift }: Part,
 }
 
 /** Shifts the page offsets in a column chunk's offset index, and appends that index. */
-function relocateOffsetIndex(column: ThriftStruct, { tail, tailOffset, shift }: Part, append: Append): void {
+function relocateOffsetIndex(
+  column: ThriftStruct,
+  { tail, tailOffset, shift }: InputFile,
+  append: AppendPageIndex,
+): void {
   const start = getNumber(column, columnFields.offsetIndex) - tailOffset;
   if (start < 0) return;
   const index = new ThriftReader(tail, start).readStruct();

@@ -47,14 +47,14 @@ class RowGroupBuilder {
     return this.#rows.length;
   }
 
-  /** The total size of the spans, plus each distinct scope once. */
+  /** The total size of the spans and of their distinct scopes. */
   get bytes(): number {
     return this.#bytes;
   }
 
   internScope(scope: Scope): number {
-    const existing = this.#scopes.find(scope);
-    if (existing !== noId) return existing;
+    const existingIndex = this.#scopes.find(scope);
+    if (existingIndex !== noId) return existingIndex;
     this.#bytes += scope.resourceBytes.length + scope.scopeBytes.length;
     return this.#scopes.add(scope);
   }
@@ -64,10 +64,10 @@ class RowGroupBuilder {
     fields.read(raw, start, end);
     const key = this.#buildKey(raw);
     const previous = this.#lastRowByKey.get(key) ?? null;
-    for (let other = previous; other !== null; other = other.previous)
+    for (let candidate = previous; candidate !== null; candidate = candidate.previous)
       if (
-        other.scope === scope &&
-        Buffer.compare(other.raw.subarray(other.start, other.end), raw.subarray(start, end)) === 0
+        candidate.scope === scope &&
+        Buffer.compare(candidate.raw.subarray(candidate.start, candidate.end), raw.subarray(start, end)) === 0
       )
         return;
     const row = { raw, start, end, traceIdOffset: fields.traceIdOffset, scope, key, previous };
@@ -101,7 +101,7 @@ const maxBatchBytes = 2 * MiB;
 export function* splitIntoBatches({ rows, scopes }: RowGroup): Generator<readonly Row[], void, undefined> {
   // Each row stores its scope twice: as raw bytes, and decoded.
   const scopeBytes = scopes.map(
-    ({ resourceBytes, scopeBytes: ownScopeBytes }) => 2 * (resourceBytes.length + ownScopeBytes.length),
+    ({ resourceBytes, scopeBytes: encodedScope }) => 2 * (resourceBytes.length + encodedScope.length),
   );
   let [batchStart, bytes] = [0, 0];
   for (const [i, { start, end, scope }] of rows.entries()) {

@@ -18,8 +18,8 @@ export interface ScopeValues {
   readonly scopeBytes: Uint8Array;
 }
 
-export function toScopeValues(bytes: Scope): ScopeValues {
-  const { resource, scope } = readScope(bytes);
+export function toScopeValues(encodedScope: Scope): ScopeValues {
+  const { resource, scope } = readScope(encodedScope);
   const encodeAttributes = (pairs: typeof scope.attributes): readonly Attribute[] =>
     pairs.map(([key, value]) => [Buffer.from(key), Buffer.from(formatAttributeValue(value))]);
   return {
@@ -28,7 +28,7 @@ export function toScopeValues(bytes: Scope): ScopeValues {
     name: Buffer.from(scope.name),
     version: Buffer.from(scope.version),
     attributes: encodeAttributes(scope.attributes),
-    ...bytes,
+    ...encodedScope,
   };
 }
 

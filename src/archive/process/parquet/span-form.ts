@@ -45,24 +45,24 @@ function parseForm(form: string): readonly FormField[] {
 
 /** Encodes spans from their columns, into a buffer that is reused for each span. */
 export class SpanRebuilder {
-  #out = Buffer.allocUnsafeSlow(65_536);
-  #view = new DataView(this.#out.buffer);
+  #buffer = Buffer.allocUnsafeSlow(65_536);
+  #view = new DataView(this.#buffer.buffer);
   #offset = 0;
 
   /** Returns the encoded span in `row`. The result is valid only until the next call. */
   rebuild(form: string, columns: SpanColumns, row: number): Buffer {
     this.#reserve(columns, row);
     this.#offset = 0;
-    let attribute = columns.attributes.lists.offsets[row] as number;
+    let attributeIndex = columns.attributes.lists.offsets[row] as number;
     for (const formField of parseForm(form)) {
       if (formField.field === 9) {
         for (const letter of formField.letters) {
-          this.#writeAttribute(columns, attribute, letter);
-          attribute += 1;
+          this.#writeAttribute(columns, attributeIndex, letter);
+          attributeIndex += 1;
         }
       } else this.#writeField(formField, columns, row);
     }
-    return this.#out.subarray(0, this.#offset);
+    return this.#buffer.subarray(0, this.#offset);
   }
 
   #writeField({ field, letters: statusLetters, value }: FormField, columns: SpanColumns, row: number): void {
@@ -86,8 +86,8 @@ export class SpanRebuilder {
       case 15:
         return this.#writeStatus(statusLetters, columns, row);
       case 16:
-        this.#offset = putVarint(this.#out, this.#offset, 8 * field + 5);
-        this.#offset = this.#out.writeUInt32LE(value, this.#offset);
+        this.#offset = putVarint(this.#buffer, this.#offset, 8 * field + 5);
+        this.#offset = this.#buffer.writeUInt32LE(value, this.#offset);
         return undefined;
       default:
         return this.#writeVarint(field, value);
@@ -100,69 +100,70 @@ export class SpanRebuilder {
     for (const letter of statusLetters)
       length +=
         letter === messageLetter ? bytesFieldSize(2, getValueLength(columns.statusMessage, row)) : 1 + varintSize(code);
-    this.#offset = putFieldHeader(this.#out, this.#offset, 15, length);
+    this.#offset = putFieldHeader(this.#buffer, this.#offset, 15, length);
     for (const letter of statusLetters) {
       if (letter === messageLetter) this.#writeString(2, columns.statusMessage, row);
       else this.#writeVarint(3, code);
     }
   }
 
-  #writeAttribute({ attributes: { keys, values } }: SpanColumns, row: number, letter: number): void {
+  #writeAttribute({ attributes: { keys, values } }: SpanColumns, attributeIndex: number, letter: number): void {
     const isValueFirst = letter < typeLetters.bool;
     const type = isValueFirst ? letter - valueFirstOffset : letter;
-    const integer = type === typeLetters.integer ? parseInteger(values, row) : 0;
+    const integer = type === typeLetters.integer ? parseInteger(values, attributeIndex) : 0;
     const valueSize =
       type === typeLetters.string
-        ? bytesFieldSize(1, getValueLength(values, row))
+        ? bytesFieldSize(1, getValueLength(values, attributeIndex))
         : type === typeLetters.integer
           ? 1 + varintSize(integer)
           : type === typeLetters.bool
             ? 2
             : 9;
     this.#offset = putFieldHeader(
-      this.#out,
+      this.#buffer,
       this.#offset,
       9,
-      bytesFieldSize(1, getValueLength(keys, row)) + bytesFieldSize(2, valueSize),
+      bytesFieldSize(1, getValueLength(keys, attributeIndex)) + bytesFieldSize(2, valueSize),
     );
-    if (!isValueFirst) this.#writeString(1, keys, row);
-    this.#offset = putFieldHeader(this.#out, this.#offset, 2, valueSize);
-    if (type === typeLetters.string) this.#writeString(1, values, row);
+    if (!isValueFirst) this.#writeString(1, keys, attributeIndex);
+    this.#offset = putFieldHeader(this.#buffer, this.#offset, 2, valueSize);
+    if (type === typeLetters.string) this.#writeString(1, values, attributeIndex);
     else if (type === typeLetters.integer) this.#writeVarint(3, integer);
     else if (type === typeLetters.bool)
-      this.#writeVarint(2, values.data[values.offsets[row] as number] === 0x74 ? 1 : 0);
+      this.#writeVarint(2, values.data[values.offsets[attributeIndex] as number] === 0x74 ? 1 : 0);
     else {
-      this.#out[this.#offset] = 0x21;
-      this.#offset = this.#out.writeDoubleLE(Number(values.at(row).toString('latin1')), this.#offset + 1);
+      this.#buffer[this.#offset] = 0x21;
+      this.#offset = this.#buffer.writeDoubleLE(Number(values.at(attributeIndex).toString('latin1')), this.#offset + 1);
     }
-    if (isValueFirst) this.#writeString(1, keys, row);
+    if (isValueFirst) this.#writeString(1, keys, attributeIndex);
   }
 
   #writeString(field: number, { data, offsets }: ArrowStringColumn, row: number): void {
     const start = offsets[row] as number;
     const length = (offsets[row + 1] as number) - start;
-    const offset = putFieldHeader(this.#out, this.#offset, field, length);
-    if (length < 48) for (let n = 0; n < length; n += 1) this.#out[offset + n] = data[start + n] as number;
-    else data.copy(this.#out, offset, start, start + length);
+    const offset = putFieldHeader(this.#buffer, this.#offset, field, length);
+    if (length < 48) for (let n = 0; n < length; n += 1) this.#buffer[offset + n] = data[start + n] as number;
+    else data.copy(this.#buffer, offset, start, start + length);
     this.#offset = offset + length;
   }
 
   #writeId(field: number, { data, offsets }: ArrowStringColumn, row: number): void {
     const end = offsets[row + 1] as number;
-    let from = offsets[row] as number;
-    this.#offset = putFieldHeader(this.#out, this.#offset, field, (end - from) / 2);
-    for (; from < end; from += 2) {
-      this.#out[this.#offset] = (parseHexDigit(data[from] as number) << 4) | parseHexDigit(data[from + 1] as number);
+    let digitOffset = offsets[row] as number;
+    this.#offset = putFieldHeader(this.#buffer, this.#offset, field, (end - digitOffset) / 2);
+    for (; digitOffset < end; digitOffset += 2) {
+      this.#buffer[this.#offset] =
+        (parseHexDigit(data[digitOffset] as number) << 4) | parseHexDigit(data[digitOffset + 1] as number);
       this.#offset += 1;
     }
   }
 
   #writeVarint(field: number, value: number): void {
-    this.#offset = putVarint(this.#out, putVarint(this.#out, this.#offset, 8 * field), value);
+    this.#offset = putVarint(this.#buffer, putVarint(this.#buffer, this.#offset, 8 * field), value);
   }
 
   #writeTime(field: number, ns: bigint): void {
-    this.#out[this.#offset] = 8 * field + 1;
+    this.#buffer[this.#offset] = 8 * field + 1;
     this.#view.setBigUint64(this.#offset + 1, ns, true);
     this.#offset += 9;
   }
@@ -173,9 +174,9 @@ export class SpanRebuilder {
     let bytes = 1024 + getValueLength(traceState, row) + getValueLength(name, row) + getValueLength(statusMessage, row);
     for (const { offsets } of [attributes.keys, attributes.values])
       bytes += (offsets[end] as number) - (offsets[first] as number) + 20 * (end - first);
-    if (bytes <= this.#out.length) return;
-    this.#out = Buffer.allocUnsafeSlow(2 * bytes);
-    this.#view = new DataView(this.#out.buffer);
+    if (bytes <= this.#buffer.length) return;
+    this.#buffer = Buffer.allocUnsafeSlow(2 * bytes);
+    this.#view = new DataView(this.#buffer.buffer);
   }
 }
 

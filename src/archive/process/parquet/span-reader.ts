@@ -1,6 +1,6 @@
 /**
- * Decodes stored spans into columns, and records the form of each (span-form.ts). If a field occurs twice, the last
- * occurrence wins, as usual in protobuf.
+ * Decodes stored spans into columns, and records the form of each: a short string that describes the layout of its
+ * protobuf encoding (span-form.ts). If a field occurs twice, the last occurrence wins, as usual in protobuf.
  */
 import { readAttribute } from '../../../otlp/read-trace.ts';
 import {
@@ -33,12 +33,12 @@ import { typeLetters, valueFirstOffset } from './span-form.ts';
 import type { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 
 const flagsTag = makeTag(16, wireTypes.fixed32);
-const droppedTags = new Set([10, 12, 14].map((field) => makeTag(field, wireTypes.varint)));
+const droppedCountTags = new Set([10, 12, 14].map((field) => makeTag(field, wireTypes.varint)));
 /**
  * The tags of Span.Event's `time_unix_nano` and `name`, Span.Link's `trace_id`, `span_id` and `trace_state`, and
  * Status's `message`.
  */
-const [timeTag, eventNameTag, linkTraceTag, linkSpanTag, linkStateTag, messageTag] = [9, 18, 10, 18, 26, 18];
+const [eventTimeTag, eventNameTag, linkTraceTag, linkSpanTag, linkStateTag, statusMessageTag] = [9, 18, 10, 18, 26, 18];
 
 /** The position of a field's value. Copying it resets the range to empty. */
 class ByteRange {
@@ -74,7 +74,7 @@ export class SpanReader {
   readonly #parentSpanId = new ByteRange();
   readonly #traceState = new ByteRange();
   readonly #name = new ByteRange();
-  readonly #message = new ByteRange();
+  readonly #statusMessage = new ByteRange();
   readonly #key = new ByteRange();
   readonly #value = new ByteRange();
   readonly #form = Buffer.alloc(maxFormBytes + 64);
@@ -97,7 +97,7 @@ export class SpanReader {
     reader.end = end;
     this.#formLength = 0;
     this.#hasForm = true;
-    let [kind, code, startNs, endNs, wasAttribute] = [0, 0, 0n, 0n, false];
+    let [kind, statusCode, startNs, endNs, wasAttribute] = [0, 0, 0n, 0n, false];
     while (reader.offset < end) {
       const tag = reader.readTag();
       if (tag === attributesTag) {
@@ -116,9 +116,9 @@ export class SpanReader {
       else if (tag === kindTag) kind = reader.readUint32();
       else if (tag === startTimeTag) startNs = this.#readTime();
       else if (tag === endTimeTag) endNs = this.#readTime();
-      else if (tag === statusTag) code = this.#readStatus(code);
+      else if (tag === statusTag) statusCode = this.#readStatus(statusCode);
       else if (tag === flagsTag) this.#appendFormValue(reader.readFixed32());
-      else if (droppedTags.has(tag)) this.#appendFormValue(reader.readUint32());
+      else if (droppedCountTags.has(tag)) this.#appendFormValue(reader.readUint32());
       else {
         this.#hasForm = false;
         if (tag === eventsTag) this.#readEvent();
@@ -131,9 +131,9 @@ export class SpanReader {
     this.#parentSpanId.copyHexTo(columns.parentSpanId, bytes);
     this.#traceState.copyTo(columns.traceState, bytes);
     this.#name.copyTo(columns.name, bytes);
-    this.#message.copyTo(columns.statusMessage, bytes);
+    this.#statusMessage.copyTo(columns.statusMessage, bytes);
     columns.kind.addString(kindNames[kind] ?? 'Unspecified');
-    columns.statusCode.addString(statusNames[code] ?? 'Unset');
+    columns.statusCode.addString(statusNames[statusCode] ?? 'Unset');
     columns.addTimes(startNs, endNs);
     columns.attributes.endRow();
     columns.events.endList(columns.eventName.length);
@@ -156,34 +156,34 @@ export class SpanReader {
     reader.end = end;
   }
 
-  #readStatus(previousCode: number): number {
+  #readStatus(previousStatusCode: number): number {
     const reader = this.#reader;
-    let code = previousCode;
+    let statusCode = previousStatusCode;
     this.#readMessage((tag) => {
-      if (tag === messageTag) {
+      if (tag === statusMessageTag) {
         this.#appendFormLetter(0x6d);
-        this.#message.capture(reader);
+        this.#statusMessage.capture(reader);
       } else if (tag === statusCodeTag) {
         this.#appendFormLetter(0x63);
-        code = reader.readUint32();
+        statusCode = reader.readUint32();
       } else {
         this.#hasForm = false;
         reader.skip(tag);
       }
     });
-    return code;
+    return statusCode;
   }
 
   #readEvent(): void {
     const [reader, columns, name] = [this.#reader, this.#columns, new ByteRange()];
-    let time = 0n;
+    let timeNs = 0n;
     this.#readMessage((tag) => {
-      if (tag === timeTag) time = this.#readTime();
+      if (tag === eventTimeTag) timeNs = this.#readTime();
       else if (tag === eventNameTag) name.capture(reader);
       else if (tag === eventAttributesTag) this.#readAttribute(columns.eventAttributes);
       else reader.skip(tag);
     });
-    columns.eventTime.add(time);
+    columns.eventTime.add(timeNs);
     name.copyTo(columns.eventName, reader.bytes);
     columns.eventAttributes.endRow();
   }

@@ -18,14 +18,14 @@ const maxReadBytes = 8 * MiB;
 const magicRange: Range = [0, 4];
 
 export interface SparseCopyOptions {
-  readonly isNeeded: (column: string) => boolean;
+  readonly isColumnNeeded: (column: string) => boolean;
   readonly signal: AbortSignal;
 }
 
 export async function copySparsely(
   source: FileBytes,
   path: string,
-  { isNeeded, signal }: SparseCopyOptions,
+  { isColumnNeeded, signal }: SparseCopyOptions,
 ): Promise<void> {
   const { row_groups: groups } = await parquetMetadataAsync(source);
   const chunks = groups.flatMap(({ columns }) =>
@@ -37,18 +37,19 @@ export async function copySparsely(
     }),
   );
   const dataEnd = Math.max(...chunks.map(({ range: [, end] }) => end));
-  const needed = chunks.filter(({ column }) => isNeeded(column)).map(({ range }) => range);
+  const neededRanges = chunks.filter(({ column }) => isColumnNeeded(column)).map(({ range }) => range);
   // Only local writes are wrapped, so that read errors of the source are not reported as errors of this node's disk.
   const file = await withDiskErrors(path, () => open(path, 'wx'));
   try {
     await withDiskErrors(path, () => file.truncate(source.byteLength));
-    for (const [from, to] of coalesceRanges([magicRange, ...needed, [dataEnd, source.byteLength]]))
-      for (let offset = from; offset < to; offset += maxReadBytes) {
+    for (const [rangeStart, rangeEnd] of coalesceRanges([magicRange, ...neededRanges, [dataEnd, source.byteLength]]))
+      for (let offset = rangeStart; offset < rangeEnd; offset += maxReadBytes) {
         signal.throwIfAborted();
-        const bytes = new Uint8Array(await source.slice(offset, Math.min(to, offset + maxReadBytes)));
+        const bytes = new Uint8Array(await source.slice(offset, Math.min(rangeEnd, offset + maxReadBytes)));
         await withDiskErrors(path, async () => {
-          for (let written = 0; written < bytes.length;)
-            written += (await file.write(bytes, written, bytes.length - written, offset + written)).bytesWritten;
+          for (let writtenBytes = 0; writtenBytes < bytes.length;)
+            writtenBytes += (await file.write(bytes, writtenBytes, bytes.length - writtenBytes, offset + writtenBytes))
+              .bytesWritten;
         });
       }
   } finally {

@@ -38,17 +38,18 @@ const otherColumnNames = [
   'ScopePart',
 ];
 
-/** Yields all spans of the file, except those of the `excluded` traces. */
+/** Yields all spans of the file, except those of `excludedTraces`. */
 export async function* readStoredSpans(
   file: Blob,
-  excluded: Pick<TombstoneSet, 'has'>,
+  excludedTraces: Pick<TombstoneSet, 'has'>,
 ): AsyncGenerator<SpanBatch, void, undefined> {
   const { ParquetFile } = await getParquetLibrary();
   const parquet = await ParquetFile.fromFile(file);
   const columns = [...Object.keys(stringColumns), ...otherColumnNames];
   const batches = (await parquet.stream({ batchSize: batchRows, concurrency: 1, columns })) as unknown;
   for await (const batch of batches as AsyncIterable<ParquetWasm.RecordBatch>)
-    for (const rows of tableFromIPC(batch.intoIPCStream()).batches) yield new StoredBatch(rows).readSpans(excluded);
+    for (const rows of tableFromIPC(batch.intoIPCStream()).batches)
+      yield new StoredBatch(rows).readSpans(excludedTraces);
   parquet.free();
 }
 
@@ -89,27 +90,27 @@ class StoredBatch {
     return column;
   }
 
-  *readSpans(excluded: Pick<TombstoneSet, 'has'>): Generator<RawSpan, void, undefined> {
+  *readSpans(excludedTraces: Pick<TombstoneSet, 'has'>): Generator<RawSpan, void, undefined> {
     const columns = this.#columns;
     const [form, exact, resource, scope] = ['Form', 'Exact', 'ResourcePart', 'ScopePart'].map((name) =>
       this.#getStringColumn(name),
     ) as [ArrowStringColumn, ArrowStringColumn, ArrowStringColumn, ArrowStringColumn];
     const rebuilder = new SpanRebuilder();
-    const table = new ScopeTable();
+    const scopeTable = new ScopeTable();
     const traceId = Buffer.alloc(16);
     for (let row = 0; row < this.#rows.numRows; row += 1) {
       traceId.write(columns.traceId.at(row).toString('latin1'), 'hex');
-      if (excluded.has(traceId)) continue;
+      if (excludedTraces.has(traceId)) continue;
       const rowScope: Scope = { resourceBytes: resource.at(row), scopeBytes: scope.at(row) };
-      const existing = table.find(rowScope);
+      const existingIndex = scopeTable.find(rowScope);
       const rowForm = form.at(row).toString('latin1');
       const raw = rowForm === '' ? exact.at(row) : Buffer.from(rebuilder.rebuild(rowForm, columns, row));
       yield {
         raw,
         start: 0,
         end: raw.length,
-        scope: existing === noId ? table.add(rowScope) : existing,
-        scopes: table.scopes,
+        scope: existingIndex === noId ? scopeTable.add(rowScope) : existingIndex,
+        scopes: scopeTable.scopes,
       };
     }
   }

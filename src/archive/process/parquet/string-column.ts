@@ -167,11 +167,12 @@ export class AttributeColumn {
     const { data, offsets } = this.keys;
     const getKeyEnd = (i: number): number => offsets[i + 1] as number;
     for (let row = 0; row < this.lists.length; row += 1) {
-      const [first, limit] = [this.lists.offsets[row] as number, this.lists.offsets[row + 1] as number];
-      for (let a = first + 1; a < limit; a += 1)
+      const [first, end] = [this.lists.offsets[row] as number, this.lists.offsets[row + 1] as number];
+      for (let a = first + 1; a < end; a += 1)
         for (let b = first; b < a; b += 1) {
           const length = getKeyEnd(a) - getKeyEnd(a - 1);
-          // Keys share prefixes, so the length and the last byte rule out nearly all pairs without a call.
+          // Keys often share a prefix, so compare their lengths and last bytes first. This avoids calling `compare` for
+          // nearly all pairs.
           if (
             length !== getKeyEnd(b) - getKeyEnd(b - 1) ||
             (length > 0 && data[getKeyEnd(a) - 1] !== data[getKeyEnd(b) - 1])

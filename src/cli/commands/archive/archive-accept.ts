@@ -2,7 +2,7 @@
 import { describeFault } from '../../../common/archive-faults.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
-import { filterKey, spansKey } from '../../../archive/file-name.ts';
+import { toFilterKey, toSpansKey } from '../../../archive/file-name.ts';
 import { archiveAcceptSettings } from '../../../config/command-flags.ts';
 import { requestCluster, requestMemberStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';
@@ -25,7 +25,7 @@ export const archiveAccept = defineCommand({
       fetchJson(leaderUrl, path, { body, notFound: notFoundMessage, idleTimeoutMs });
     const inspection = (await send({ file, ticket })) as FileInspection;
     if (inspection.faults.length === 0) {
-      process.stdout.write(`${spansKey(inspection.file.name)} matches the log, so there is nothing to accept.\n`);
+      process.stdout.write(`${toSpansKey(inspection.file.name)} matches the log, so there is nothing to accept.\n`);
       return;
     }
     process.stdout.write(`${describeInspection(inspection)}\n\n`);
@@ -79,7 +79,7 @@ function requireAcceptable({ stored }: FileInspection, isLost: boolean): void {
 function describeEffect({ file, faults, stored }: FileInspection): string {
   if (stored === null)
     return `This gives up the file's ${file.spans} spans, and deletes any old versions of it from the bucket.`;
-  const mayLoseProofs = file.tree !== undefined && faults.some(({ name }) => name === filterKey(file.name));
+  const mayLoseProofs = file.tree !== undefined && faults.some(({ name }) => name === toFilterKey(file.name));
   const proofWarning = mayLoseProofs ? ' If the hash tree in the filter is damaged, they can no longer be proven.' : '';
   if (stored.sha256 === file.sha256)
     return `The spans are intact. This rewrites them with a new filter.${proofWarning}`;

@@ -1,6 +1,6 @@
 /** Expiry and deletion remove the old versions of a file from a versioned bucket, or report that they could not. */
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { filterKey, spansKey } from '../../../../src/archive/file-name.ts';
+import { toFilterKey, toSpansKey } from '../../../../src/archive/file-name.ts';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { removeFiles } from '../../../../src/archive/process/remove-files.ts';
 import { VerifiedFiles } from '../../../../src/archive/process/object-store/verified-files.ts';
@@ -15,7 +15,7 @@ async function createFilledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket
   const bucket = new MockBucket(format);
   onTestFinished(() => bucket.close());
   for (const name of ['a', 'a', 'a-c1', 'a-c1', 'b', 'b'])
-    for (const key of [spansKey(name), filterKey(name)]) bucket.put(key, Buffer.from('spans'));
+    for (const key of [toSpansKey(name), toFilterKey(name)]) bucket.put(key, Buffer.from('spans'));
   return { bucket, store: await bucket.listen(scratch) };
 }
 
@@ -27,7 +27,7 @@ const expire = (store: BucketStore, ...names: string[]): Promise<string | null> 
   );
 const listDistinctKeys = ({ versions }: MockBucket): string[] =>
   [...new Set(versions.map(({ key }) => key))].toSorted();
-const belongsToFileA = async (key: string): Promise<boolean> => key === spansKey('a') || key === filterKey('a');
+const belongsToFileA = async (key: string): Promise<boolean> => key === toSpansKey('a') || key === toFilterKey('a');
 
 test.for(['s3', 'gcs'] as const)(
   'expiry deletes all versions of its files, and none of other files (%s)',
@@ -36,7 +36,7 @@ test.for(['s3', 'gcs'] as const)(
     expect(await expire(store, 'a', 'b')).toBeNull();
     const remaining = bucket.versions.filter(({ bytes }) => bytes !== null || format === 's3');
     expect(remaining.map(({ key }) => key).toSorted()).toEqual(
-      [filterKey, filterKey, spansKey, spansKey].map((toKey) => toKey('a-c1')),
+      [toFilterKey, toFilterKey, toSpansKey, toSpansKey].map((toKey) => toKey('a-c1')),
     );
   },
 );
@@ -44,7 +44,12 @@ test.for(['s3', 'gcs'] as const)(
 test.for(['s3', 'gcs'] as const)('a sweep deletes versions from every page of the listing (%s)', async (format) => {
   const { bucket, store } = await createFilledBucket(format);
   await store.removeVersions(belongsToFileA, null);
-  expect(listDistinctKeys(bucket)).toEqual([filterKey('a-c1'), filterKey('b'), spansKey('a-c1'), spansKey('b')]);
+  expect(listDistinctKeys(bucket)).toEqual([
+    toFilterKey('a-c1'),
+    toFilterKey('b'),
+    toSpansKey('a-c1'),
+    toSpansKey('b'),
+  ]);
 });
 
 const onListing =
@@ -56,7 +61,7 @@ const onVersionDelete =
   ({ method, query }: MockRequest): MockResponse | null =>
     method === 'DELETE' && query.size > 0 ? errorResponse(status, 'Rejected') : null;
 const listing = (content: string): string => `<ListVersionsResult>${content}</ListVersionsResult>`;
-const version = (id: string): string => `<Version><Key>${spansKey('a')}</Key>${id}</Version>`;
+const version = (id: string): string => `<Version><Key>${toSpansKey('a')}</Key>${id}</Version>`;
 
 const failures: readonly (readonly [string, MockBucket['override'], string])[] = [
   ['deleting versions is denied', onVersionDelete(403), 's3:DeleteObjectVersion'],
@@ -83,7 +88,7 @@ test.for(failures)('a deletion fails, and expiry continues with a warning, if %s
   };
   await expect(store.removeVersions(belongsToFileA, null)).rejects.toThrow(message);
   expect(await expire(store, 'a', 'b')).toContain(message);
-  expect(['a', 'b'].map((name) => bucket.get(spansKey(name)))).toEqual([null, null]);
+  expect(['a', 'b'].map((name) => bucket.get(toSpansKey(name)))).toEqual([null, null]);
   expect(selectors).not.toContain('');
 });
 
@@ -100,15 +105,15 @@ test('a locked version keeps its delete marker, so the file does not reappear', 
   const locked = bucket.versions[0]?.id;
   bucket.override = ({ query }) => (query.get('versionId') === locked ? errorResponse(403, 'AccessDenied') : null);
   expect(await expire(store, 'a')).toContain('Object Lock');
-  expect(bucket.get(spansKey('a'))).toBeNull();
-  expect(listDistinctKeys(bucket)).not.toContain(filterKey('a'));
+  expect(bucket.get(toSpansKey('a'))).toBeNull();
+  expect(listDistinctKeys(bucket)).not.toContain(toFilterKey('a'));
 });
 
 test('reports a file that cannot be deleted, and still deletes the others', async () => {
   const { bucket, store } = await createFilledBucket();
-  bucket.override = ({ key }) => (key === spansKey('a') ? errorResponse(403, 'AccessDenied') : null);
-  await expect(expire(store, 'a', 'b')).rejects.toThrow(spansKey('a'));
-  expect(listDistinctKeys(bucket)).not.toContain(spansKey('b'));
+  bucket.override = ({ key }) => (key === toSpansKey('a') ? errorResponse(403, 'AccessDenied') : null);
+  await expect(expire(store, 'a', 'b')).rejects.toThrow(toSpansKey('a'));
+  expect(listDistinctKeys(bucket)).not.toContain(toSpansKey('b'));
 });
 
 test('a truncated listing of objects follows either kind of marker, and fails without one', async () => {

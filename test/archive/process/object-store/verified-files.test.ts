@@ -6,7 +6,7 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type ArchiveEvent, type FileProblem, listSkippedFiles } from '../../../../src/common/archive-faults.ts';
-import { filterKey, spansKey, parseHeldTraceId } from '../../../../src/archive/file-name.ts';
+import { toFilterKey, toSpansKey, parseHeldTraceId } from '../../../../src/archive/file-name.ts';
 import { FilterReader } from '../../../../src/archive/filter-file.ts';
 import { blockBytes } from '../../../../src/archive/process/object-store/block-digests.ts';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
@@ -117,8 +117,8 @@ const search = (files: VerifiedFiles): ReturnType<FileReader['findCandidates']> 
   });
 
 describe.each(corruptions)('a Parquet file that $name', ({ problem, apply }) => {
-  const fault = (): object => ({ name: spansKey(file.name), problem });
-  beforeEach(() => apply(spansKey(file.name)));
+  const fault = (): object => ({ name: toSpansKey(file.name), problem });
+  beforeEach(() => apply(toSpansKey(file.name)));
 
   test.for([
     ['a lookup', lookUp],
@@ -127,7 +127,7 @@ describe.each(corruptions)('a Parquet file that $name', ({ problem, apply }) => 
   ] as const)('fails %s with an error that names the file, and nothing is written', async ([, read]) => {
     const before = bucket.versions.length;
     await expect(read(open())).rejects.toMatchObject({
-      message: expect.stringContaining(spansKey(file.name)) as string,
+      message: expect.stringContaining(toSpansKey(file.name)) as string,
       details: { skippedFiles: [fault()] },
     });
     expect(listReportedFaults()).toMatchObject([fault()]);
@@ -146,7 +146,7 @@ describe.each(corruptions)('a Parquet file that $name', ({ problem, apply }) => 
 });
 
 describe.each(corruptions)('a filter that $name', ({ problem, apply }) => {
-  beforeEach(() => apply(filterKey(file.name)));
+  beforeEach(() => apply(toFilterKey(file.name)));
 
   test('hides no trace from lookups or holds, and is reported', async () => {
     const filter = new FilterReader(await createReader(open()).readFilterPrefix(file), 'the filter');
@@ -154,14 +154,14 @@ describe.each(corruptions)('a filter that $name', ({ problem, apply }) => {
       filter.findGroupsWithTrace(computeFingerprint(getTraceId(trace))),
     );
     expect(groups).toEqual([[0], [0], []]);
-    expect(listReportedFaults()).toMatchObject([{ name: filterKey(file.name), problem }]);
+    expect(listReportedFaults()).toMatchObject([{ name: toFilterKey(file.name), problem }]);
     expect(await copyHeld(open())).toMatchObject([{ spans: 2 }]);
   });
 
   test("never gives a deletion or a proof Merkle leaves that differ from the log's record", async () => {
     const leaves = await createReader(open()).readLeaves(file).catch(listSkippedFiles);
     const purged = await deleteFirst(open()).catch(listSkippedFiles);
-    const fault = [{ name: filterKey(file.name), problem }];
+    const fault = [{ name: toFilterKey(file.name), problem }];
     if (leaves instanceof Uint8Array) expect(purged).toMatchObject([{ spans: 3, tree: file.tree }]);
     else expect(leaves).toMatchObject(fault);
     // The leaves may become readable again, so the deletion waits instead of dropping them.
@@ -180,7 +180,7 @@ test('a filter that is derived from a file has the same row groups as the stored
   ];
   const original = await listFilterTraces();
   expect(original.at(-1)?.[1]).toBeGreaterThan(1);
-  bucket.put(filterKey(grouped.name), null);
+  bucket.put(toFilterKey(grouped.name), null);
   expect(await listFilterTraces()).toEqual(original);
 });
 
@@ -237,7 +237,7 @@ describe('a file of many blocks', () => {
 
   test("is not reported as faulty if the node's cached digests are corrupt", async () => {
     const digests = createTestDirectory('block-digests');
-    await open(digests).prepare(object);
+    await open(digests).ensureVerified(object);
     for (const corruptDigests of [Buffer.alloc(41 * 32), Buffer.alloc(7)]) {
       writeFileSync(join(digests, object.sha256), corruptDigests);
       expect(await isReadCorrect(open(digests), testOffset, testOffset + 9)).toBe(true);
@@ -258,21 +258,21 @@ describe('accepting a file', () => {
     });
 
   test('keeps the original Merkle tree, and is rejected if a held trace is missing', async () => {
-    bucket.put(spansKey(file.name), getStored(spansKey(otherFile.name)));
+    bucket.put(toSpansKey(file.name), getStored(toSpansKey(otherFile.name)));
     await expect(accept(file, otherFile.sha256, [second])).rejects.toThrow(`held trace ${second.traceId}`);
     expect(await accept(file, otherFile.sha256, [third])).toMatchObject([{ spans: 4, tree: file.tree }]);
   });
 
   test('as lost is rejected while it exists, or has a held trace', async () => {
     await expect(accept(file, null, [])).rejects.toThrow('has changed');
-    bucket.put(spansKey(file.name), null);
+    bucket.put(toSpansKey(file.name), null);
     await expect(accept(file, null, [first])).rejects.toThrow('held trace');
     expect(await accept(file, null, [third])).toEqual([]);
   });
 
   test('that is a held copy yields another held copy', async () => {
     const [copy] = (await copyHeld(open())) as [ArchivedFile];
-    bucket.put(filterKey(copy.name), null);
+    bucket.put(toFilterKey(copy.name), null);
     const [accepted] = (await accept(copy, copy.sha256, [first])) as [ArchivedFile];
     expect([accepted.name === copy.name, parseHeldTraceId(accepted.name)]).toEqual([false, first.traceId]);
     expect(await open().verify(accepted)).toEqual([]);
