@@ -13,20 +13,20 @@ import { WireReader } from './wire.ts';
 export function sortAttributes({ fields }: MessageSchema, bytes: Uint8Array): Uint8Array {
   const reader = new WireReader(bytes);
   const attributes: Uint8Array[] = [];
-  const others: Uint8Array[] = [];
+  const otherFields: Uint8Array[] = [];
   while (reader.offset < reader.end) {
     const start = reader.offset;
     const tag = reader.readTag();
     const message = fields.find(({ number }) => number === tag >>> 3)?.message ?? null;
     if (message === null || message === keyValue) {
       reader.skip(tag);
-      (message === null ? others : attributes).push(bytes.subarray(start, reader.offset));
+      (message === null ? otherFields : attributes).push(bytes.subarray(start, reader.offset));
     } else {
       const length = reader.readLength();
       const value = bytes.subarray(reader.offset, reader.offset + length);
-      others.push(bytes.subarray(start, reader.offset), sortAttributes(message, value));
+      otherFields.push(bytes.subarray(start, reader.offset), sortAttributes(message, value));
       reader.advance(length);
     }
   }
-  return Buffer.concat([...attributes.toSorted((a, b) => Buffer.compare(a, b)), ...others]);
+  return Buffer.concat([...attributes.toSorted((a, b) => Buffer.compare(a, b)), ...otherFields]);
 }

@@ -12,11 +12,11 @@ export function formatNoSpansMessage({ hint, ignoredKey }: Pick<DecodedExport, '
   return `the request held no spans, so nothing was stored: ${hint ?? suggestFix(ignoredKey)}`;
 }
 
-function suggestFix(ignored: string | null): string {
-  const advice = 'send spans in resourceSpans[].scopeSpans[].spans[]';
-  if (ignored === null) return advice;
-  const signal = signals.get(ignored);
+function suggestFix(ignoredKey: string | null): string {
+  const suggestion = 'send spans in resourceSpans[].scopeSpans[].spans[]';
+  if (ignoredKey === null) return suggestion;
+  const signal = signals.get(ignoredKey);
   return signal === undefined
-    ? `${JSON.stringify(ignored)} was ignored; ${advice}`
+    ? `${JSON.stringify(ignoredKey)} was ignored; ${suggestion}`
     : `it held ${signal}, and Quorate stores traces only. Send ${signal} elsewhere`;
 }

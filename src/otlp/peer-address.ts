@@ -11,16 +11,16 @@ const noBytes: Uint8Array = new Uint8Array(0);
 export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Array {
   if (!hasAddress(fields.kind)) return noBytes;
   const { length, start, end } = getSpanAttributes(bytes, fields);
-  let [best, bestRank]: [Uint8Array, number] = [noBytes, Infinity];
+  let [bestAddress, bestRank]: [Uint8Array, number] = [noBytes, Infinity];
   for (let index = 0; index < length; index += 1) {
     const offset = start[index] as number;
     if (bytes[offset] === keyTag && !isAddressKeyLength(bytes[offset + 1] as number)) continue;
     const { key, text } = readStringAttribute(bytes, offset, end[index] as number);
     const rank = rankAddress(fields.kind, toLatin1(key), toLatin1(text));
     // On a tie, the last attribute wins.
-    if (rank !== null && rank <= bestRank) [best, bestRank] = [text, rank];
+    if (rank !== null && rank <= bestRank) [bestAddress, bestRank] = [text, rank];
   }
-  return best;
+  return bestAddress;
 }
 
 /**

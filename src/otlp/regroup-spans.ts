@@ -20,25 +20,25 @@ export function* splitTraces(traces: Uint8Array, maxBytes: number): Generator<vo
   if (traces.length <= maxBytes) return [traces];
   const { spanCount, scopes, spans } = yield* walkExport(traces, noSpanLimits);
   const messages: Uint8Array[] = [];
-  let parts: Uint8Array[] = [];
+  let encodedResources: Uint8Array[] = [];
   let pendingSpans: Uint8Array[] = [];
-  let bytes = 0;
+  let messageBytes = 0;
   for (let row = 0; row < spanCount; row += 1) {
     const scope = scopes[spans.scope[row] as number] as Scope;
     const span = traces.subarray(spans.start[row], spans.end[row]);
-    if (pendingSpans.length === 0) bytes += scope.resourceBytes.length + scope.scopeBytes.length;
+    if (pendingSpans.length === 0) messageBytes += scope.resourceBytes.length + scope.scopeBytes.length;
     pendingSpans.push(span);
-    bytes += span.length;
+    messageBytes += span.length;
     const isLast = row + 1 === spanCount;
-    const isFull = bytes >= maxBytes;
+    const isFull = messageBytes >= maxBytes;
     if (isLast || isFull || spans.scope[row + 1] !== spans.scope[row]) {
-      parts.push(encodeResourceSpans(scope, pendingSpans));
+      encodedResources.push(encodeResourceSpans(scope, pendingSpans));
       pendingSpans = [];
     }
     if (isLast || isFull) {
-      messages.push(Buffer.concat(parts));
-      parts = [];
-      bytes = 0;
+      messages.push(Buffer.concat(encodedResources));
+      encodedResources = [];
+      messageBytes = 0;
       yield;
     }
   }

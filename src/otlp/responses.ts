@@ -121,16 +121,16 @@ function encodeJson(value: object): Uint8Array {
 /** Decodes a protobuf ExportTraceServiceResponse. Throws WireError if it is malformed. */
 export function readExportResponse(body: Uint8Array): { readonly rejectedSpans: number; readonly message: string } {
   const reader = new WireReader(body);
-  let partial: Uint8Array = new Uint8Array(0);
+  let partialSuccess: Uint8Array = new Uint8Array(0);
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
     if (tag === makeTag(1, wireTypes.bytes)) {
       const length = reader.readLength();
-      partial = body.subarray(reader.offset, reader.offset + length);
+      partialSuccess = body.subarray(reader.offset, reader.offset + length);
       reader.advance(length);
     } else reader.skip(tag);
   }
-  const { count, text } = readCountAndString(partial);
+  const { count, text } = readCountAndString(partialSuccess);
   return { rejectedSpans: count, message: text };
 }
 

@@ -1,2 +1,5 @@
-/** Values of the resource attribute `service.name`, with '' for spans that have none. Null means all services. */
+/**
+ * A set of service names, which are values of the resource attribute `service.name`. The name '' stands for spans
+ * without a service. Null means all services.
+ */
 export type Services = ReadonlySet<string> | null;

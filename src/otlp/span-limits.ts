@@ -1,6 +1,6 @@
 /**
- * Limits on spans, and the reasons for which one span of an export is rejected while the others are accepted (rule C3).
- * A span that exceeds a limit is rejected, never truncated.
+ * Limits on spans, and the reasons for which one span of an export is rejected while the others are accepted (rule C3
+ * in docs/protocol.md). A span that exceeds a limit is rejected, never truncated.
  */
 
 /** Limits on one span and on one request. Sizes are in bytes. */

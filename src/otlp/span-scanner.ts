@@ -83,14 +83,14 @@ export class SpanScanner {
       const valueOffset = offset + 2;
       const isShort = length < 0x80 && length <= end - valueOffset;
       if (tag === attributesTag && isShort) {
-        const next = valueOffset + length;
-        if (!isPlainKeyValue(bytes, valueOffset, next)) {
+        const valueEnd = valueOffset + length;
+        if (!isPlainKeyValue(bytes, valueOffset, valueEnd)) {
           validator.remainingFields = remainingFields;
-          validator.validate(keyValueTable, valueOffset, next);
+          validator.validate(keyValueTable, valueOffset, valueEnd);
           ({ remainingFields } = validator);
         }
         attributeCount += 1;
-        offset = next;
+        offset = valueEnd;
       } else if (tag === startTimeTag && offset + 9 <= end) {
         this.startTimeLow = view.getUint32(offset + 1, true);
         this.startTimeHigh = view.getUint32(offset + 5, true);

@@ -26,8 +26,8 @@ export interface SpanTable {
 }
 
 /** Returns the initial capacity for a request of this size: enough for typical spans, without wasting memory. */
-function estimateRows(bytes: number): number {
-  return Math.min(Math.max(bytes >>> 8, 8), 1 << 16);
+function estimateRows(requestBytes: number): number {
+  return Math.min(Math.max(requestBytes >>> 8, 8), 1 << 16);
 }
 
 /** A span table that grows as rows are added. */
@@ -44,16 +44,16 @@ export class SpanTableBuilder implements SpanTable {
   endTimeLow: Uint32Array;
 
   constructor(requestBytes: number) {
-    const rows = estimateRows(requestBytes);
-    this.scope = new Uint32Array(rows);
-    this.start = new Uint32Array(rows);
-    this.end = new Uint32Array(rows);
-    this.traceIdOffset = new Uint32Array(rows);
-    this.spanIdOffset = new Uint32Array(rows);
-    this.startTimeHigh = new Uint32Array(rows);
-    this.startTimeLow = new Uint32Array(rows);
-    this.endTimeHigh = new Uint32Array(rows);
-    this.endTimeLow = new Uint32Array(rows);
+    const capacity = estimateRows(requestBytes);
+    this.scope = new Uint32Array(capacity);
+    this.start = new Uint32Array(capacity);
+    this.end = new Uint32Array(capacity);
+    this.traceIdOffset = new Uint32Array(capacity);
+    this.spanIdOffset = new Uint32Array(capacity);
+    this.startTimeHigh = new Uint32Array(capacity);
+    this.startTimeLow = new Uint32Array(capacity);
+    this.endTimeHigh = new Uint32Array(capacity);
+    this.endTimeLow = new Uint32Array(capacity);
   }
 
   /** Appends the span that `scanner` has just scanned at request[start, end). */
@@ -87,7 +87,7 @@ export class SpanTableBuilder implements SpanTable {
 
 /** Returns a copy of the column with twice the capacity. */
 export function growColumn(column: Uint32Array): Uint32Array<ArrayBuffer> {
-  const larger = new Uint32Array(column.length * 2);
-  larger.set(column);
-  return larger;
+  const newColumn = new Uint32Array(column.length * 2);
+  newColumn.set(column);
+  return newColumn;
 }

@@ -20,26 +20,28 @@ interface LinkedSpan {
  */
 export function* walkTree<Span extends LinkedSpan>(
   spans: readonly Span[],
-  startNs: (span: Span) => bigint,
+  getStartNs: (span: Span) => bigint,
 ): Generator<SpanTreeEntry<Span>, void, void> {
-  const ordered = spans.toSorted((a, b) => (startNs(a) === startNs(b) ? 0 : startNs(a) < startNs(b) ? -1 : 1));
-  const ids = new Set(ordered.map(({ spanId }) => spanId));
-  const children = Map.groupBy(ordered, ({ parentSpanId }) => parentSpanId);
+  const sortedSpans = spans.toSorted((a, b) =>
+    getStartNs(a) === getStartNs(b) ? 0 : getStartNs(a) < getStartNs(b) ? -1 : 1,
+  );
+  const ids = new Set(sortedSpans.map(({ spanId }) => spanId));
+  const childrenByParentId = Map.groupBy(sortedSpans, ({ parentSpanId }) => parentSpanId);
   const visited = new Set<Span>();
   // If two different spans have the same ID, their children are placed under the first one.
-  const expanded = new Set<string>();
+  const expandedIds = new Set<string>();
   const isRoot = (span: Span): boolean => !ids.has(span.parentSpanId);
   // Spans that are unreachable from any root belong to cycles. The earliest such span is treated as a root.
-  for (const root of [...ordered.filter(isRoot), ...ordered]) {
+  for (const root of [...sortedSpans.filter(isRoot), ...sortedSpans]) {
     const stack = [{ span: root, isLast: true, depth: 0 }];
     for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
       const { span, isLast, depth } = next;
       if (visited.has(span)) continue;
       visited.add(span);
-      const unvisitedChildren = expanded.has(span.spanId)
+      const unvisitedChildren = expandedIds.has(span.spanId)
         ? []
-        : (children.get(span.spanId) ?? []).filter((child) => !visited.has(child));
-      expanded.add(span.spanId);
+        : (childrenByParentId.get(span.spanId) ?? []).filter((child) => !visited.has(child));
+      expandedIds.add(span.spanId);
       yield { span, depth, isLast, hasChildren: unvisitedChildren.length > 0 };
       for (const [index, child] of unvisitedChildren.toReversed().entries())
         stack.push({ span: child, isLast: index === 0, depth: depth + 1 });

@@ -123,7 +123,7 @@ export class StructureValidator {
   validate(table: TagTable, start: number, end: number): void {
     const bytes = this.#bytes;
     const { anyValueDepthMax, attributesMax, keyBytesMax, valueBytesMax } = this.#limits;
-    let current = table;
+    let currentTable = table;
     let actions = table.actions;
     let currentEnd = end;
     let offset = start;
@@ -139,11 +139,11 @@ export class StructureValidator {
           this.remainingFields = remainingFields;
           return;
         }
-        if (current.isAnyValue) anyValueDepth -= 1;
+        if (currentTable.isAnyValue) anyValueDepth -= 1;
         level -= 1;
         currentEnd = outerEnds[level] as number;
-        current = outerTables[level] as TagTable;
-        actions = current.actions;
+        currentTable = outerTables[level] as TagTable;
+        actions = currentTable.actions;
       }
       remainingFields -= 1;
       if (remainingFields < 0) {
@@ -162,10 +162,10 @@ export class StructureValidator {
         offset += 2;
         continue;
       }
-      let child: TagTable | null = null;
+      let childTable: TagTable | null = null;
       if (length < 0x80 && action === actionMessage && length <= currentEnd - offset - 2) {
         offset += 2;
-        child = current.children[tag] as TagTable;
+        childTable = currentTable.children[tag] as TagTable;
       } else {
         const reader = this.#reader;
         const fieldStart = offset;
@@ -173,39 +173,44 @@ export class StructureValidator {
         reader.end = currentEnd;
         reader.skippedGroupDepth = 0;
         reader.skippedGroupFields = 0;
-        child = readField(reader, current);
+        childTable = readField(reader, currentTable);
         offset = reader.offset;
         length = reader.end - offset;
         remainingFields -= reader.skippedGroupFields;
         if (anyValueDepth + reader.skippedGroupDepth > anyValueDepthMax) this.violation ??= 'depth';
-        if (child === null) {
-          if (current.isKeyValue && readKeyLength(reader, fieldStart) > keyBytesMax) this.violation ??= 'key-bytes';
+        if (childTable === null) {
+          if (currentTable.isKeyValue && readKeyLength(reader, fieldStart) > keyBytesMax)
+            this.violation ??= 'key-bytes';
           continue;
         }
       }
-      if (child.isKeyValue && current.hasAttributes) {
+      if (childTable.isKeyValue && currentTable.hasAttributes) {
         attributeCount += 1;
         if (attributeCount > attributesMax) this.violation ??= 'attributes';
       }
-      if (child.isKeyValue && anyValueDepth < anyValueDepthMax && isPlainKeyValue(bytes, offset, offset + length)) {
+      if (
+        childTable.isKeyValue &&
+        anyValueDepth < anyValueDepthMax &&
+        isPlainKeyValue(bytes, offset, offset + length)
+      ) {
         offset += length;
         continue;
       }
-      if (child.isAnyValue && anyValueDepth === anyValueDepthMax) {
+      if (childTable.isAnyValue && anyValueDepth === anyValueDepthMax) {
         // The span is rejected anyway, and descending further would let the client control memory use.
         this.violation ??= 'depth';
         offset += length;
         continue;
       }
-      if (child.isAnyValue) {
+      if (childTable.isAnyValue) {
         if (length > valueBytesMax) this.violation ??= 'value-bytes';
         anyValueDepth += 1;
       }
-      outerTables[level] = current;
+      outerTables[level] = currentTable;
       outerEnds[level] = currentEnd;
       level += 1;
-      current = child;
-      actions = child.actions;
+      currentTable = childTable;
+      actions = childTable.actions;
       currentEnd = offset + length;
     }
   }

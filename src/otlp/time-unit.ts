@@ -1,12 +1,14 @@
-/** Detects start times that were sent in a coarser unit than the protocol's, and so lie in January 1970. */
+/**
+ * Detects start times that were sent in a coarser unit than the protocol specifies, and therefore fall in January 1970.
+ */
 import type { WalkedExport } from './walk.ts';
 
 /** The years 2001 to 2096, in seconds. */
 const plausibleSeconds = { min: 1e9, max: 4e9 };
 const wrongUnits = [
-  { perSecond: 1e6, advice: 'look like microseconds in OTLP, or milliseconds in Zipkin' },
-  { perSecond: 1e3, advice: 'look like milliseconds in OTLP, or seconds in Zipkin' },
-  { perSecond: 1, advice: 'look like seconds' },
+  { perSecond: 1e6, description: 'look like microseconds in OTLP, or milliseconds in Zipkin' },
+  { perSecond: 1e3, description: 'look like milliseconds in OTLP, or seconds in Zipkin' },
+  { perSecond: 1, description: 'look like seconds' },
 ];
 /** The upper 32 bits of any time in a wrong unit are below this value. */
 const highWordLimit = Math.ceil((plausibleSeconds.max * 1e6) / 2 ** 32);
@@ -21,7 +23,7 @@ export function checkTimeUnit({ spanCount, spans }: WalkedExport): string | null
       ({ perSecond }) => value >= plausibleSeconds.min * perSecond && value < plausibleSeconds.max * perSecond,
     );
     if (unit !== undefined)
-      return `spans were stored with start times in 1970, which ${unit.advice}: OTLP expects nanoseconds, and Zipkin microseconds`;
+      return `spans were stored with start times in 1970, which ${unit.description}: OTLP expects nanoseconds, and Zipkin microseconds`;
   }
   return null;
 }

@@ -2,7 +2,7 @@
  * Merges the spans of one trace, from many blocks or messages, into the TracesData message that a lookup returns.
  *
  * Invariant: the result depends only on the set of spans, not on how they are ordered, duplicated or distributed over
- * blocks. Nodes with the same spans therefore return identical bytes (rule C4).
+ * blocks. Nodes with the same spans therefore return identical bytes (rule C4 in docs/protocol.md).
  *
  * - Span bytes are copied, never re-encoded.
  * - Duplicates appear once, even if their attributes are in a different order.
@@ -46,14 +46,14 @@ export function* collectSpans(
   traceId: Uint8Array,
   isVisible: (scope: Scope) => boolean,
 ): Generator<void, SpanCollection, void> {
-  const collected = new SpanCollection();
+  const collection = new SpanCollection();
   const fields = new SpanFields();
   for (const message of messages) {
     // The spans were validated on ingest, possibly under higher limits, so a read must not apply the current ones.
     const { spanCount, rejected, scopes, spans } = yield* walkExport(message, noSpanLimits);
     if (rejected.count > 0) throw bug(`A stored span cannot be read: ${rejected.firstMessage}`);
-    const slice = collected.addSlice(message);
-    const bytes = collected.slices[slice] as Buffer;
+    const slice = collection.addSlice(message);
+    const bytes = collection.slices[slice] as Buffer;
     const isScopeVisible = scopes.map((scope) => isVisible(scope));
     for (let row = 0; row < spanCount; row += 1) {
       const scope = spans.scope[row] as number;
@@ -64,12 +64,12 @@ export function* collectSpans(
       )
         continue;
       fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
-      collected.add(scopes[scope] as Scope, slice, fields);
-      if (collected.length % spansPerYield === 0) yield;
+      collection.add(scopes[scope] as Scope, slice, fields);
+      if (collection.length % spansPerYield === 0) yield;
     }
     yield;
   }
-  return collected;
+  return collection;
 }
 
 /**
@@ -145,28 +145,30 @@ function compareKeys({ timeHigh, timeLow, idHigh, idLow }: SpanCollection, a: nu
   );
 }
 
-/** Only spans with the same start time and ID are hashed, and most traces have none. */
-function* deduplicate(collected: SpanCollection, sorted: Rows): Generator<void, Rows, void> {
-  const unique = new Uint32Array(sorted.length);
+/** Removes duplicate spans. Only spans that share a start time and ID are hashed, which is rare. */
+function* deduplicate(collection: SpanCollection, sortedRows: Rows): Generator<void, Rows, void> {
+  const uniqueRows = new Uint32Array(sortedRows.length);
   const sortedScopes = new Map<number, Scope>();
   let count = 0;
-  for (let start = 0; start < sorted.length;) {
-    const first = sorted[start] as number;
+  for (let start = 0; start < sortedRows.length;) {
+    const firstRow = sortedRows[start] as number;
     let end = start + 1;
-    while (end < sorted.length && compareKeys(collected, first, sorted[end] as number) === 0) {
+    while (end < sortedRows.length && compareKeys(collection, firstRow, sortedRows[end] as number) === 0) {
       end += 1;
       if (end % spansPerYield === 0) yield;
     }
-    const distinct =
-      end === start + 1 ? [first] : yield* deduplicateByHash(collected, sorted.subarray(start, end), sortedScopes);
-    for (const row of distinct) {
-      unique[count] = row;
+    const distinctRows =
+      end === start + 1
+        ? [firstRow]
+        : yield* deduplicateByHash(collection, sortedRows.subarray(start, end), sortedScopes);
+    for (const row of distinctRows) {
+      uniqueRows[count] = row;
       count += 1;
     }
     start = end;
     if (start % spansPerYield === 0) yield;
   }
-  return unique.subarray(0, count);
+  return uniqueRows.subarray(0, count);
 }
 
 /**
@@ -174,25 +176,25 @@ function* deduplicate(collected: SpanCollection, sorted: Rows): Generator<void, 
  * hash, because a trace can consist of one span that was sent 100,000 times.
  */
 function* deduplicateByHash(
-  collected: SpanCollection,
+  collection: SpanCollection,
   rows: Rows,
   sortedScopes: Map<number, Scope>,
 ): Generator<void, number[], void> {
   const hashes: Uint8Array[] = [];
   for (const row of rows) {
-    hashes.push(computeSpanIdentity(collected.getScope(row), collected.getSpanBytes(row)));
+    hashes.push(computeSpanIdentity(collection.getScope(row), collection.getSpanBytes(row)));
     yield;
   }
   const getHash = (position: number): Uint8Array => hashes[position] as Uint8Array;
-  const distinct: number[] = [];
+  const distinctRows: number[] = [];
   const order = yield* sortRows(createRowRange(rows.length), (a, b) => Buffer.compare(getHash(a), getHash(b)));
   for (let index = 0; index < order.length; index += 1) {
     const position = order[index] as number;
     if (index === 0 || Buffer.compare(getHash(order[index - 1] as number), getHash(position)) !== 0)
-      distinct.push(rows[position] as number);
+      distinctRows.push(rows[position] as number);
     if (index % spansPerYield === 0) yield;
   }
-  return distinct.length === 1 ? distinct : yield* deduplicateReordered(collected, distinct, sortedScopes);
+  return distinctRows.length === 1 ? distinctRows : yield* deduplicateReordered(collection, distinctRows, sortedScopes);
 }
 
 /**
@@ -201,20 +203,20 @@ function* deduplicateByHash(
  * share.
  */
 function* deduplicateReordered(
-  collected: SpanCollection,
+  collection: SpanCollection,
   rows: readonly number[],
   sortedScopes: Map<number, Scope>,
 ): Generator<void, number[], void> {
   const rowsByIdentity = new Map<string, number>();
   for (const row of rows) {
-    const scopeIndex = collected.scope[row] as number;
-    const scope = sortedScopes.get(scopeIndex) ?? sortScopeAttributes(collected.getScope(row));
+    const scopeIndex = collection.scope[row] as number;
+    const scope = sortedScopes.get(scopeIndex) ?? sortScopeAttributes(collection.getScope(row));
     sortedScopes.set(scopeIndex, scope);
     const identity = Buffer.from(
-      computeSpanIdentity(scope, sortAttributes(spanSchema, collected.getSpanBytes(row))),
+      computeSpanIdentity(scope, sortAttributes(spanSchema, collection.getSpanBytes(row))),
     ).toString('latin1');
     const existing = rowsByIdentity.get(identity);
-    if (existing === undefined || compareBytes(collected, row, existing) < 0) rowsByIdentity.set(identity, row);
+    if (existing === undefined || compareBytes(collection, row, existing) < 0) rowsByIdentity.set(identity, row);
     yield;
   }
   const retainedRows = new Set(rowsByIdentity.values());
@@ -228,12 +230,12 @@ function sortScopeAttributes({ resourceBytes, scopeBytes }: Scope): Scope {
   };
 }
 
-function compareBytes(collected: SpanCollection, a: number, b: number): number {
-  const [first, second] = [collected.getScope(a), collected.getScope(b)];
+function compareBytes(collection: SpanCollection, a: number, b: number): number {
+  const [scopeA, scopeB] = [collection.getScope(a), collection.getScope(b)];
   return (
-    Buffer.compare(first.resourceBytes, second.resourceBytes) ||
-    Buffer.compare(first.scopeBytes, second.scopeBytes) ||
-    Buffer.compare(collected.getSpanBytes(a), collected.getSpanBytes(b))
+    Buffer.compare(scopeA.resourceBytes, scopeB.resourceBytes) ||
+    Buffer.compare(scopeA.scopeBytes, scopeB.scopeBytes) ||
+    Buffer.compare(collection.getSpanBytes(a), collection.getSpanBytes(b))
   );
 }
 
@@ -249,17 +251,17 @@ interface ScopeRows {
  * Groups the distinct spans by resource, then by scope. Spans are ordered by start time, and resources and scopes by
  * their first span.
  */
-export function* groupByScope(collected: SpanCollection): Generator<void, ScopeRows[][], void> {
-  const sorted = yield* sortRows(createRowRange(collected.length), (a, b) => compareKeys(collected, a, b));
-  const rows = yield* deduplicate(collected, sorted);
+export function* groupByScope(collection: SpanCollection): Generator<void, ScopeRows[][], void> {
+  const sortedRows = yield* sortRows(createRowRange(collection.length), (a, b) => compareKeys(collection, a, b));
+  const rows = yield* deduplicate(collection, sortedRows);
   const resources = new Map<Uint8Array, ScopeRows[]>();
   const groupsByScope = new Map<number, ScopeRows>();
   for (let index = 0; index < rows.length; index += 1) {
     const row = rows[index] as number;
-    const scopeIndex = collected.scope[row] as number;
+    const scopeIndex = collection.scope[row] as number;
     let group = groupsByScope.get(scopeIndex);
     if (group === undefined) {
-      const scope = collected.getScope(row);
+      const scope = collection.getScope(row);
       group = { scope, rows: [], bytes: scope.scopeBytes.length };
       groupsByScope.set(scopeIndex, group);
       const resource = resources.get(scope.resourceBytes);
@@ -267,37 +269,37 @@ export function* groupByScope(collected: SpanCollection): Generator<void, ScopeR
       else resource.push(group);
     }
     group.rows.push(row);
-    group.bytes += bytesFieldSize(2, (collected.end[row] as number) - (collected.start[row] as number));
+    group.bytes += bytesFieldSize(2, (collection.end[row] as number) - (collection.start[row] as number));
     if (index % spansPerYield === 0) yield;
   }
   return [...resources.values()];
 }
 
 /** Encodes the distinct spans as a TracesData message, which is empty if there are no spans. */
-export function* mergeSpans(collected: SpanCollection): Generator<void, Uint8Array, void> {
-  const resources = yield* groupByScope(collected);
-  const sizes: number[] = [];
-  let size = 0;
+export function* mergeSpans(collection: SpanCollection): Generator<void, Uint8Array, void> {
+  const resources = yield* groupByScope(collection);
+  const resourceSizes: number[] = [];
+  let totalSize = 0;
   for (const scopes of resources) {
     const { length } = (scopes[0] as ScopeRows).scope.resourceBytes;
-    sizes.push(scopes.reduce((sum, { bytes }) => sum + bytesFieldSize(2, bytes), length));
-    size += bytesFieldSize(1, sizes.at(-1) as number);
-    if (sizes.length % spansPerYield === 0) yield;
+    resourceSizes.push(scopes.reduce((sum, { bytes }) => sum + bytesFieldSize(2, bytes), length));
+    totalSize += bytesFieldSize(1, resourceSizes.at(-1) as number);
+    if (resourceSizes.length % spansPerYield === 0) yield;
   }
-  const traces = new Uint8Array(size);
+  const traces = new Uint8Array(totalSize);
   let offset = 0;
   let lastYieldOffset = 0;
   for (const [resourceIndex, scopes] of resources.entries()) {
-    offset = putFieldHeader(traces, offset, 1, sizes[resourceIndex] as number);
+    offset = putFieldHeader(traces, offset, 1, resourceSizes[resourceIndex] as number);
     offset = putBytes(traces, offset, (scopes[0] as ScopeRows).scope.resourceBytes);
     for (const { scope, rows, bytes } of scopes) {
       offset = putFieldHeader(traces, offset, 2, bytes);
       offset = putBytes(traces, offset, scope.scopeBytes);
       for (const row of rows) {
-        const start = collected.start[row] as number;
-        const end = collected.end[row] as number;
+        const start = collection.start[row] as number;
+        const end = collection.end[row] as number;
         offset = putFieldHeader(traces, offset, 2, end - start);
-        collected.getSlice(row).copy(traces, offset, start, end);
+        collection.getSlice(row).copy(traces, offset, start, end);
         offset += end - start;
         if (offset - lastYieldOffset < bytesPerYield) continue;
         lastYieldOffset = offset;
@@ -305,6 +307,6 @@ export function* mergeSpans(collected: SpanCollection): Generator<void, Uint8Arr
       }
     }
   }
-  if (offset !== size) throw bug(`A merged trace took ${offset} bytes instead of ${size}`);
+  if (offset !== totalSize) throw bug(`A merged trace took ${offset} bytes instead of ${totalSize}`);
   return traces;
 }

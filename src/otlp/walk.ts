@@ -8,8 +8,8 @@
  * - Every span has a 16-byte trace ID and an 8-byte span ID, and neither is all zeros.
  * - `scopes` are in request order, and each has at least one span.
  *
- * Malformed protobuf anywhere throws, so nothing of the request is stored (rule C3). An invalid span is rejected
- * individually. UTF-8 is not validated, because strings are treated as bytes.
+ * Malformed protobuf anywhere throws, so nothing of the request is stored (rule C3 in docs/protocol.md). An invalid
+ * span is rejected individually. UTF-8 is not validated, because strings are treated as bytes.
  */
 import { KiB, MiB } from '../common/units.ts';
 import { spanIdBytes, traceIdBytes } from './constants.ts';
@@ -59,9 +59,9 @@ export interface DeletedTraces {
 export function walkExportSync(
   request: Uint8Array,
   limits: SpanLimits,
-  deleted: DeletedTraces | null = null,
+  deletedTraces: DeletedTraces | null = null,
 ): WalkedExport {
-  return runToCompletion(walkExport(request, limits, deleted));
+  return runToCompletion(walkExport(request, limits, deletedTraces));
 }
 
 /** Runs a generator synchronously and returns its result. */
@@ -79,9 +79,9 @@ export function runToCompletion<Result>(job: Iterator<void, Result, void>): Resu
 export function walkExport(
   request: Uint8Array,
   limits: SpanLimits,
-  deleted: DeletedTraces | null = null,
+  deletedTraces: DeletedTraces | null = null,
 ): Generator<void, WalkedExport, void> {
-  return new ExportWalker(request, limits, deleted).walk();
+  return new ExportWalker(request, limits, deletedTraces).walk();
 }
 
 const noBytes = new Uint8Array(0);
@@ -104,7 +104,7 @@ class ExportWalker {
   readonly #validator: StructureValidator;
   readonly #scanner: SpanScanner;
   readonly #limits: SpanLimits;
-  readonly #deleted: DeletedTraces | null;
+  readonly #deletedTraces: DeletedTraces | null;
   readonly #scopes: Scope[] = [];
   readonly #columns: SpanTableBuilder;
   /** The number of spans seen so far, accepted or not. */
@@ -114,17 +114,17 @@ class ExportWalker {
   /** The total size of all scopes, each counted with its resource. */
   #sharedBytes = 0;
   #rejectedCount = 0;
-  #firstMessage: string | null = null;
+  #firstRejectionMessage: string | null = null;
   readonly #countsByReason = new Map<SpanRejectionReason, number>();
   /** The offset in the request at which to yield next. */
   #yieldOffset = yieldIntervalBytes;
 
-  constructor(request: Uint8Array, limits: SpanLimits, deleted: DeletedTraces | null) {
+  constructor(request: Uint8Array, limits: SpanLimits, deletedTraces: DeletedTraces | null) {
     this.#reader = new WireReader(request);
     this.#validator = new StructureValidator(request, limits);
     this.#scanner = new SpanScanner(request, this.#validator);
     this.#limits = limits;
-    this.#deleted = deleted;
+    this.#deletedTraces = deletedTraces;
     this.#columns = new SpanTableBuilder(request.length);
   }
 
@@ -133,9 +133,9 @@ class ExportWalker {
     while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === resourceSpansTag) {
-        const end = this.#enterMessage();
+        const outerEnd = this.#enterMessage();
         yield* this.#walkResourceSpans();
-        reader.end = end;
+        reader.end = outerEnd;
       } else if (tag >>> 3 === 1)
         throw new WireError(`field 1 has wire type ${tag & 7}, which the schema does not allow`, reader.offset);
       else reader.skip(tag);
@@ -143,7 +143,11 @@ class ExportWalker {
     }
     return {
       spanCount: this.#columns.length,
-      rejected: { count: this.#rejectedCount, firstMessage: this.#firstMessage, countsByReason: this.#countsByReason },
+      rejected: {
+        count: this.#rejectedCount,
+        firstMessage: this.#firstRejectionMessage,
+        countsByReason: this.#countsByReason,
+      },
       scopes: this.#scopes,
       spans: this.#columns,
     };
@@ -156,19 +160,19 @@ class ExportWalker {
     this.#validator.reset();
     const resourceBytes = yield* this.#readEnvelope(resourceSpansTable);
     const resourceViolation = this.#validator.violation;
-    const envelopesBefore = this.#envelopeCount;
+    const envelopeCountBefore = this.#envelopeCount;
     let scopesTag = childTag;
     reader.offset = start;
     this.#yieldNoLaterThan(start + yieldIntervalBytes);
     while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === scopesTag) {
-        const end = this.#enterMessage();
+        const outerEnd = this.#enterMessage();
         yield* this.#walkScopeSpans(resourceBytes, resourceViolation);
-        reader.end = end;
+        reader.end = outerEnd;
       } else reader.skip(tag);
       if (this.#shouldYield()) yield;
-      if (reader.offset === reader.end && this.#envelopeCount === envelopesBefore && scopesTag === childTag) {
+      if (reader.offset === reader.end && this.#envelopeCount === envelopeCountBefore && scopesTag === childTag) {
         // Fall back to the legacy field only if the resource has no scope_spans.
         scopesTag = legacyScopeSpansTag;
         reader.offset = start;
@@ -188,11 +192,11 @@ class ExportWalker {
     const scopeBytes = yield* this.#readEnvelope(scopeSpansTable);
     const sharedViolation =
       resourceViolation ?? this.#validator.violation ?? this.#checkSharedSize(resourceBytes.length + scopeBytes.length);
-    const spansBefore = this.#columns.length;
+    const spanCountBefore = this.#columns.length;
     reader.offset = start;
     this.#yieldNoLaterThan(start + yieldIntervalBytes);
     while (this.#walkSpans(sharedViolation)) yield;
-    if (this.#columns.length === spansBefore) return;
+    if (this.#columns.length === spanCountBefore) return;
     this.#scopes.push({ resourceBytes, scopeBytes });
     this.#sharedBytes += resourceBytes.length + scopeBytes.length;
   }
@@ -201,11 +205,11 @@ class ExportWalker {
    * Returns the limit that a resource and scope of this combined size would exceed, or null. A block stores both even
    * for a single span.
    */
-  #checkSharedSize(bytes: number): SpanRejectionReason | null {
+  #checkSharedSize(combinedBytes: number): SpanRejectionReason | null {
     const { spanBytesMax, sharedRatioMax } = this.#limits;
-    if (bytes > spanBytesMax) return 'shared-bytes';
+    if (combinedBytes > spanBytesMax) return 'shared-bytes';
     const maxBytes = Math.max(sharedBytesAllowance, sharedRatioMax * this.#reader.bytes.length);
-    return this.#sharedBytes + bytes > maxBytes ? 'shared-ratio' : null;
+    return this.#sharedBytes + combinedBytes > maxBytes ? 'shared-ratio' : null;
   }
 
   /**
@@ -217,9 +221,9 @@ class ExportWalker {
     while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === childTag) {
-        const end = this.#enterMessage();
+        const outerEnd = this.#enterMessage();
         this.#walkSpan(sharedViolation);
-        reader.end = end;
+        reader.end = outerEnd;
       } else reader.skip(tag);
       if (this.#shouldYield()) return true;
     }
@@ -235,7 +239,7 @@ class ExportWalker {
     const pieces: Uint8Array[] = [];
     let pieceStart = reader.offset;
     let pieceEnd = reader.offset;
-    let bytes = 0;
+    let envelopeBytes = 0;
     for (;;) {
       while (this.#skipChildren()) yield;
       if (reader.offset === reader.end) break;
@@ -244,10 +248,10 @@ class ExportWalker {
       reader.skip(tag);
       if (this.#shouldYield()) yield;
       if (tag === legacyScopeSpansTag && table === resourceSpansTable) continue;
-      bytes += reader.offset - fieldStart;
+      envelopeBytes += reader.offset - fieldStart;
       // An oversized resource or scope is rejected with all its spans, so the rest is neither validated nor kept.
-      if (bytes > this.#limits.spanBytesMax) this.#validator.violation ??= 'shared-bytes';
-      if (bytes > this.#limits.spanBytesMax || this.#validator.violation === 'fields') continue;
+      if (envelopeBytes > this.#limits.spanBytesMax) this.#validator.violation ??= 'shared-bytes';
+      if (envelopeBytes > this.#limits.spanBytesMax || this.#validator.violation === 'fields') continue;
       this.#validator.validate(table, fieldStart, reader.offset);
       if (fieldStart !== pieceEnd) {
         if (pieceEnd > pieceStart) pieces.push(reader.bytes.subarray(pieceStart, pieceEnd));
@@ -255,8 +259,8 @@ class ExportWalker {
       }
       pieceEnd = reader.offset;
     }
-    const last = pieceEnd > pieceStart ? reader.bytes.subarray(pieceStart, pieceEnd) : noBytes;
-    return pieces.length === 0 ? last : concat([...pieces, last]);
+    const lastPiece = pieceEnd > pieceStart ? reader.bytes.subarray(pieceStart, pieceEnd) : noBytes;
+    return pieces.length === 0 ? lastPiece : concat([...pieces, lastPiece]);
   }
 
   /**
@@ -287,9 +291,9 @@ class ExportWalker {
   }
 
   /** Checks the limits that do not require reading the span. Returns the rejection reason, or null. */
-  #checkBeforeScan(bytes: number): SpanRejectionReason | null {
+  #checkBeforeScan(spanBytes: number): SpanRejectionReason | null {
     if (this.#spanIndex >= this.#limits.spansPerRequestMax) return 'spans-per-request';
-    return bytes > this.#limits.spanBytesMax ? 'span-bytes' : null;
+    return spanBytes > this.#limits.spanBytesMax ? 'span-bytes' : null;
   }
 
   /** Validates the bytes of a span. Returns the rejection reason, or null. */
@@ -307,7 +311,7 @@ class ExportWalker {
     if (traceIdLength !== traceIdBytes || this.#isZero(traceIdOffset, traceIdBytes)) return 'trace-id';
     if (spanIdLength !== spanIdBytes || this.#isZero(spanIdOffset, spanIdBytes)) return 'span-id';
     // This takes precedence over the remaining violations, because fixing them would not get the span accepted.
-    if (this.#deleted?.has(this.#reader.bytes, traceIdOffset) === true) return 'deleted';
+    if (this.#deletedTraces?.has(this.#reader.bytes, traceIdOffset) === true) return 'deleted';
     if (this.#validator.violation !== null) return this.#validator.violation;
     return sharedViolation;
   }
@@ -315,7 +319,7 @@ class ExportWalker {
   #reject(reason: SpanRejectionReason, isShared: boolean): void {
     this.#rejectedCount += 1;
     this.#countsByReason.set(reason, (this.#countsByReason.get(reason) ?? 0) + 1);
-    this.#firstMessage ??= `span ${this.#spanIndex}: ${this.#formatRejection(reason, isShared)}`;
+    this.#firstRejectionMessage ??= `span ${this.#spanIndex}: ${this.#formatRejection(reason, isShared)}`;
   }
 
   #formatRejection(reason: SpanRejectionReason, isShared: boolean): string {

@@ -124,11 +124,11 @@ export class WireWriter {
   }
 
   #reserve(size: number): void {
-    const needed = this.length + size;
-    if (needed <= this.#buffer.length) return;
-    const larger = Buffer.allocUnsafe(Math.max(2 * this.#buffer.length, needed));
-    this.#buffer.copy(larger, 0, 0, this.length);
-    this.#buffer = larger;
+    const requiredBytes = this.length + size;
+    if (requiredBytes <= this.#buffer.length) return;
+    const newBuffer = Buffer.allocUnsafe(Math.max(2 * this.#buffer.length, requiredBytes));
+    this.#buffer.copy(newBuffer, 0, 0, this.length);
+    this.#buffer = newBuffer;
   }
 }
 

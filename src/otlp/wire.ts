@@ -156,8 +156,9 @@ export class WireReader {
 
   #skipGroup(tag: number): void {
     const openGroups = [tag];
-    for (let fields = 0; openGroups.length > 0; fields += 1) {
-      if (fields === maxGroupFields) throw new WireError(`a group has more than ${maxGroupFields} fields`, this.offset);
+    for (let fieldCount = 0; openGroups.length > 0; fieldCount += 1) {
+      if (fieldCount === maxGroupFields)
+        throw new WireError(`a group has more than ${maxGroupFields} fields`, this.offset);
       this.skippedGroupFields += 1;
       this.skippedGroupDepth = Math.max(this.skippedGroupDepth, openGroups.length);
       const innerTag = this.readTag();
@@ -174,15 +175,15 @@ export class WireReader {
   #readVarint32(): number {
     const { bytes, offset: start, end } = this;
     if (start + 1 < end) {
-      const first = bytes[start] as number;
-      const second = bytes[start + 1] as number;
-      if (first < 0x80) {
+      const firstByte = bytes[start] as number;
+      const secondByte = bytes[start + 1] as number;
+      if (firstByte < 0x80) {
         this.offset = start + 1;
-        return first;
+        return firstByte;
       }
-      if (second < 0x80) {
+      if (secondByte < 0x80) {
         this.offset = start + 2;
-        return (first & 0x7f) | (second << 7);
+        return (firstByte & 0x7f) | (secondByte << 7);
       }
     }
     let value = 0;

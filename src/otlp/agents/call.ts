@@ -146,14 +146,14 @@ function readTokens(readField: (name: GenAiField) => AttributeValue): BilledToke
         ? reportedInput + cacheTotal
         : reportedInput;
   // Gemini bills thinking as output, but leaves it out of the output count. Some SDKs include it only in the total.
-  const [reasoningContent, unexplainedTokens] = [
+  const [reasoningTokens, unexplainedTokens] = [
     readCount('reasoning') ?? 0,
     Math.max(0, (readCount('total') ?? 0) - inputTokens - reportedOutput),
   ];
   const isGemini = /gemini/i.test(scalarToString(readField('model')) ?? '');
   const thinkingTokens =
-    reasoningContent > reportedOutput || reasoningContent === unexplainedTokens
-      ? reasoningContent
+    reasoningTokens > reportedOutput || reasoningTokens === unexplainedTokens
+      ? reasoningTokens
       : isGemini
         ? unexplainedTokens
         : 0;

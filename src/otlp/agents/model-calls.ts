@@ -1,11 +1,11 @@
 /**
  * Counts each model call of a trace once, whichever layers report it. The trace view, the conversation view and the
- * usage report all use this computation. There are three ways in which tokens are reported again:
+ * usage report all use this computation. The same tokens can be reported twice in three ways:
  *
  * - A framework and the client library below it both have a span for the call. The two are merged.
  * - Two instrumentations report the call side by side. The spans overlap in time, and have the same response ID or
  *   token counts.
- * - An agent or a chain reports the total of the calls below it. Only the part that those calls do not explain counts.
+ * - An agent or a chain reports the total of the calls below it. Only the excess over those calls is counted.
  */
 import type { BilledTokens, CallMetadata, Tokens } from './call.ts';
 
@@ -40,7 +40,7 @@ interface Subtree<Span> {
    * report their tokens.
    */
   directTokens: BilledTokens;
-  lastDirect: MutableCall<Span> | null;
+  lastDirectCall: MutableCall<Span> | null;
   /** One call of the subtree. Null if it has none. */
   example: MutableCall<Span> | null;
   hasSeveralModels: boolean;
@@ -61,12 +61,12 @@ export const sumTokens = (calls: readonly Pick<BilledCall, 'tokens'>[]): Tokens 
 export function findModelCalls<Span extends ReportingSpan>(spans: readonly Span[]): readonly ModelCall<Span>[] {
   const calls: MutableCall<Span>[] = [];
   /** The subtrees whose parent has not been reached yet, indexed by depth. */
-  const pending: Subtree<Span>[] = [];
+  const pendingSubtrees: Subtree<Span>[] = [];
   for (const span of spans.toReversed()) {
-    const subtree = pending.splice(span.depth + 1).reduce(mergeSubtrees, createSubtree());
+    const subtree = pendingSubtrees.splice(span.depth + 1).reduce(mergeSubtrees, createSubtree());
     if (span.metadata !== null) calls.push(...accountForSpan(span, span.metadata, subtree));
-    while (pending.length <= span.depth) pending.push(createSubtree());
-    mergeSubtrees(pending[span.depth] as Subtree<Span>, subtree);
+    while (pendingSubtrees.length <= span.depth) pendingSubtrees.push(createSubtree());
+    mergeSubtrees(pendingSubtrees[span.depth] as Subtree<Span>, subtree);
   }
   return mergeDuplicates(calls.toReversed());
 }
@@ -79,13 +79,13 @@ function accountForSpan<Span extends ReportingSpan>(
 ): readonly MutableCall<Span>[] {
   const { kind, provider, serviceTier, responseId } = metadata;
   const isModel = kind === 'model';
-  const inner = isModel ? subtree.lastDirect : null;
-  const reported = subtree.example !== null && hasRunningTotal(metadata) ? noTokens : metadata.tokens;
-  let tokens = subtractTokens(reported, isModel ? subtree.directTokens : subtree.tokens);
-  const added: MutableCall<Span>[] = [];
-  if (inner !== null) mergeCalls(inner, { ...metadata, tokens, spans: [span] });
+  const innerCall = isModel ? subtree.lastDirectCall : null;
+  const reportedTokens = subtree.example !== null && hasRunningTotal(metadata) ? noTokens : metadata.tokens;
+  let tokens = subtractTokens(reportedTokens, isModel ? subtree.directTokens : subtree.tokens);
+  const newCalls: MutableCall<Span>[] = [];
+  if (innerCall !== null) mergeCalls(innerCall, { ...metadata, tokens, spans: [span] });
   else {
-    tokens = clampCache(tokens);
+    tokens = clampCachedTokens(tokens);
     const isLeaf = isModel || subtree.example === null;
     const model = metadata.model ?? (subtree.hasSeveralModels ? null : (subtree.example?.model ?? null));
     const isTotal = kind === 'agent' || (!isModel && metadata.model === null);
@@ -99,12 +99,18 @@ function accountForSpan<Span extends ReportingSpan>(
       isTotal,
       spans: [span],
     };
-    if (isModel || hasTokens(tokens)) added.push(call);
+    if (isModel || hasTokens(tokens)) newCalls.push(call);
   }
-  const [call = null] = added;
-  mergeSubtrees(subtree, { tokens, directTokens: tokens, lastDirect: call, example: call, hasSeveralModels: false });
-  if (kind === 'agent' || kind === 'tool') [subtree.directTokens, subtree.lastDirect] = [noTokens, null];
-  return added;
+  const [call = null] = newCalls;
+  mergeSubtrees(subtree, {
+    tokens,
+    directTokens: tokens,
+    lastDirectCall: call,
+    example: call,
+    hasSeveralModels: false,
+  });
+  if (kind === 'agent' || kind === 'tool') [subtree.directTokens, subtree.lastDirectCall] = [noTokens, null];
+  return newCalls;
 }
 
 /** The span of a Strands agent reports the tokens of all its invocations so far, including those in earlier traces. */
@@ -113,7 +119,7 @@ const hasRunningTotal = ({ kind, provider }: CallMetadata): boolean =>
 
 /** `other.tokens` must contain only the tokens that `call` lacks. */
 function mergeCalls<Span>(call: MutableCall<Span>, other: Omit<ModelCall<Span>, 'isTotal'>): void {
-  call.tokens = clampCache(addTokens(call.tokens, other.tokens));
+  call.tokens = clampCachedTokens(addTokens(call.tokens, other.tokens));
   call.model ??= other.model;
   call.provider ??= other.provider;
   call.serviceTier ??= other.serviceTier;
@@ -126,7 +132,7 @@ function mergeCalls<Span>(call: MutableCall<Span>, other: Omit<ModelCall<Span>, 
 function mergeDuplicates<Span extends ReportingSpan>(
   calls: readonly MutableCall<Span>[],
 ): readonly MutableCall<Span>[] {
-  const byKey = new Map<string, MutableCall<Span>[]>();
+  const callsByKey = new Map<string, MutableCall<Span>[]>();
   return calls.filter((call) => {
     if (call.isTotal) return true;
     const { responseId, tokens } = call;
@@ -134,9 +140,9 @@ function mergeDuplicates<Span extends ReportingSpan>(
       ...(responseId === null ? [] : [`id ${responseId}`]),
       ...(hasTokens(tokens) ? [`${tokens.read} ${tokens.written}`] : []),
     ];
-    const duplicate = keys.flatMap((key) => byKey.get(key) ?? []).find((other) => isSameCall(other, call));
+    const duplicate = keys.flatMap((key) => callsByKey.get(key) ?? []).find((other) => isSameCall(other, call));
     if (duplicate !== undefined) mergeCalls(duplicate, { ...call, tokens: subtractTokens(tokens, duplicate.tokens) });
-    else for (const key of keys) byKey.set(key, [call, ...(byKey.get(key) ?? []).slice(0, maxCandidates)]);
+    else for (const key of keys) callsByKey.set(key, [call, ...(callsByKey.get(key) ?? []).slice(0, maxCandidates)]);
     return duplicate === undefined;
   });
 }
@@ -165,7 +171,7 @@ function isSameCall(a: ModelCall<ReportingSpan>, b: ModelCall<ReportingSpan>): b
 const createSubtree = <Span>(): Subtree<Span> => ({
   tokens: noTokens,
   directTokens: noTokens,
-  lastDirect: null,
+  lastDirectCall: null,
   example: null,
   hasSeveralModels: false,
 });
@@ -174,14 +180,14 @@ const createSubtree = <Span>(): Subtree<Span> => ({
 function mergeSubtrees<Span>(tree: Subtree<Span>, other: Subtree<Span>): Subtree<Span> {
   tree.tokens = addTokens(tree.tokens, other.tokens);
   tree.directTokens = addTokens(tree.directTokens, other.directTokens);
-  tree.lastDirect ??= other.lastDirect;
+  tree.lastDirectCall ??= other.lastDirectCall;
   tree.example ??= other.example;
   tree.hasSeveralModels ||=
     other.hasSeveralModels || (other.example !== null && other.example.model !== tree.example?.model);
   return tree;
 }
 
-const combine =
+const createTokenOperator =
   (operation: (a: number, b: number) => number) =>
   (a: BilledTokens, b: BilledTokens): BilledTokens =>
     b === noTokens
@@ -192,11 +198,11 @@ const combine =
           cacheWritten: operation(a.cacheWritten, b.cacheWritten),
           written: operation(a.written, b.written),
         };
-const addTokens = combine((a, b) => a + b);
-const subtractTokens = combine((a, b) => Math.max(0, a - b));
+const addTokens = createTokenOperator((a, b) => a + b);
+const subtractTokens = createTokenOperator((a, b) => Math.max(0, a - b));
 
 /** Cached tokens are a subset of the input tokens. */
-function clampCache(tokens: BilledTokens): BilledTokens {
+function clampCachedTokens(tokens: BilledTokens): BilledTokens {
   const cached = Math.min(tokens.cached, tokens.read);
   return { ...tokens, cached, cacheWritten: Math.min(tokens.cacheWritten, tokens.read - cached) };
 }

@@ -49,14 +49,18 @@ export type TurnSpan = TracedSpan & { readonly resource: Pick<DecodedSpan['resou
 
 /** `spans` are the spans from which `steps` were read. Converts lazily, because each step can be large. */
 export function* toTurnSteps(spans: readonly TurnSpan[], steps: readonly Step[]): Generator<TurnStep, void, void> {
-  const byId = new Map(spans.map((span) => [span.spanId, span]));
+  const spansById = new Map(spans.map((span) => [span.spanId, span]));
   for (const step of steps) {
-    const span = byId.get(step.spanId);
-    if (span !== undefined) yield toTurnStep(step, span, byId.get(step.failedBelow ?? ''));
+    const span = spansById.get(step.spanId);
+    if (span !== undefined) yield toTurnStep(step, span, spansById.get(step.failedBelow ?? ''));
   }
 }
 
-function toTurnStep({ said: messages, tool, ...step }: Step, span: TurnSpan, failed: TurnSpan | undefined): TurnStep {
+function toTurnStep(
+  { said: messages, tool, ...step }: Step,
+  span: TurnSpan,
+  failedSpan: TurnSpan | undefined,
+): TurnStep {
   return {
     ...step,
     startNs: String(span.startTimeUnixNano),
@@ -64,7 +68,7 @@ function toTurnStep({ said: messages, tool, ...step }: Step, span: TurnSpan, fai
     error: hasFailed(span) ? describeFailure(span) : null,
     said: serializeMessages(messages),
     tool: tool && { ...tool, args: serializeValue(tool.args), result: serializeValue(tool.result) },
-    failedBelow: failed === undefined ? null : toFailedCall(failed),
+    failedBelow: failedSpan === undefined ? null : toFailedCall(failedSpan),
   };
 }
 

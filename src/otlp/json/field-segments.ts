@@ -8,7 +8,7 @@ import type { WireWriter } from '../wire-writer.ts';
 
 export class FieldSegments {
   readonly #writer: WireWriter;
-  readonly #numbers: number[] = [];
+  readonly #fieldNumbers: number[] = [];
   readonly #starts: number[] = [];
   /** The number of segments of all open messages. A message records this value as its `mark` when it is opened. */
   count = 0;
@@ -19,7 +19,7 @@ export class FieldSegments {
 
   /** Starts a segment at the current end of the output. */
   start(fieldNumber: number): void {
-    this.#numbers[this.count] = fieldNumber;
+    this.#fieldNumbers[this.count] = fieldNumber;
     this.#starts[this.count] = this.#writer.length;
     this.count += 1;
   }
@@ -31,11 +31,11 @@ export class FieldSegments {
    */
   remove(mark: number, fieldNumber: number): void {
     let index = mark;
-    while (this.#numbers[index] !== fieldNumber) index += 1;
+    while (this.#fieldNumbers[index] !== fieldNumber) index += 1;
     const start = this.#getStart(index);
     const size = this.#getStart(index + 1) - start;
     for (; index + 1 < this.count; index += 1) {
-      this.#numbers[index] = this.#numbers[index + 1] as number;
+      this.#fieldNumbers[index] = this.#fieldNumbers[index + 1] as number;
       this.#starts[index] = this.#getStart(index + 1) - size;
     }
     this.count -= 1;
@@ -45,11 +45,11 @@ export class FieldSegments {
   /** Sorts the segments at and above `mark` by field number. */
   sort(mark: number): void {
     const order = Array.from({ length: this.count - mark }, (_, index) => mark + index);
-    order.sort((a, b) => (this.#numbers[a] as number) - (this.#numbers[b] as number));
+    order.sort((a, b) => (this.#fieldNumbers[a] as number) - (this.#fieldNumbers[b] as number));
     const firstMoved = order.findIndex((segment, index) => segment !== mark + index);
     if (firstMoved < 0) return;
-    const pieces = order.slice(firstMoved).flatMap((segment) => [this.#getStart(segment), this.#getStart(segment + 1)]);
-    this.#writer.rearrange(this.#getStart(mark + firstMoved), pieces);
+    const ranges = order.slice(firstMoved).flatMap((segment) => [this.#getStart(segment), this.#getStart(segment + 1)]);
+    this.#writer.rearrange(this.#getStart(mark + firstMoved), ranges);
   }
 
   #getStart(index: number): number {

@@ -1,10 +1,11 @@
 /**
- * Transcodes OTLP JSON to protobuf, so that the rest of the node handles only protobuf (rule C4: the identity of a span
- * is a hash of canonical bytes). The mapping is proto3 JSON with OTLP's deviations: hex IDs, integer enums, and unknown
- * fields ignored. Protobuf field names such as trace_id are also accepted. The decoder writes as it reads, in a single
- * pass, so it needs no more memory than its output.
+ * Transcodes OTLP JSON to protobuf, so that the rest of the node handles only protobuf, and the identity of a span is a
+ * hash of canonical bytes (rule C4 in docs/protocol.md). The mapping is proto3 JSON with OTLP's deviations: hex IDs,
+ * integer enums, and unknown fields ignored. Protobuf field names such as trace_id are also accepted. The decoder
+ * writes as it reads, in a single pass, so it needs no more memory than its output.
  *
  * Invariants:
+ *
  * - A document produces the same bytes regardless of the order of its keys. Fields are written in ascending order.
  * - Defaults are omitted, except inside an AnyValue, where the field identifies the type of the value.
  * - If a key occurs twice, the last occurrence wins, and the bytes and errors of the others are discarded.
@@ -87,8 +88,8 @@ const doubleTag = makeTag(4, wireTypes.fixed64);
 /** An unknown key is truncated to this size in the message to the client. */
 const maxIgnoredKeyBytes = 40;
 
-const twoTo31 = 2 ** 31;
-const twoTo32 = 2 ** 32;
+const twoPow31 = 2 ** 31;
+const twoPow32 = 2 ** 32;
 
 class JsonExportDecoder {
   readonly #reader: JsonReader;
@@ -127,14 +128,14 @@ class JsonExportDecoder {
     const mark = segments.count;
     let presentFields = 0;
     let isOrdered = true;
-    let lastNumber = 0;
-    let previous: JsonField | null = null;
+    let lastFieldNumber = 0;
+    let previousField: JsonField | null = null;
     let ignoredKey: string | null = null;
     let hasNullDouble = false;
     /** Keyed by field number. */
     let diagnostics: Map<number, Diagnostic> | null = null;
     for (let hasMore = reader.open(ascii.closeBrace); hasMore; hasMore = reader.next(ascii.closeBrace)) {
-      const field = this.#readKey(message, previous);
+      const field = this.#readKey(message, previousField);
       if (field === null) {
         if (envelopeSchemas.has(message.schema)) ignoredKey ??= this.#formatIgnoredKey();
         reader.expectColon();
@@ -142,7 +143,7 @@ class JsonExportDecoder {
         continue;
       }
       reader.expectColon();
-      previous = field;
+      previousField = field;
       if ((presentFields & field.bit) !== 0) {
         segments.remove(mark, field.number);
         presentFields &= ~field.bit;
@@ -153,8 +154,8 @@ class JsonExportDecoder {
         continue;
       }
       presentFields |= field.bit;
-      isOrdered &&= field.number > lastNumber;
-      lastNumber = field.number;
+      isOrdered &&= field.number > lastFieldNumber;
+      lastFieldNumber = field.number;
       segments.start(field.number);
       if (field.schema.repeated) this.#decodeList(field, depth);
       else if (field.message) this.#decodeNested(field.tag, field.message, depth);
@@ -177,16 +178,16 @@ class JsonExportDecoder {
   /**
    * Reads a key and returns its field. Returns null for an unknown key, which is then available as the reader's `text`.
    */
-  #readKey(message: JsonMessage, previous: JsonField | null): JsonField | null {
+  #readKey(message: JsonMessage, previousField: JsonField | null): JsonField | null {
     const reader = this.#reader;
-    const guess = previous === null ? message.predictedFirst : previous.predictedNext;
+    const predictedField = previousField === null ? message.predictedFirst : previousField.predictedNext;
     reader.peek();
-    if (guess !== null && reader.consume(guess.quotedName)) return guess;
+    if (predictedField !== null && reader.consume(predictedField.quotedName)) return predictedField;
     reader.readKey(maxFieldNameBytes);
     const field = findJsonField(message, reader.text, reader.textStart, reader.textEnd);
     if (field === null) return null;
-    if (previous === null) message.predictedFirst = field;
-    else previous.predictedNext = field;
+    if (previousField === null) message.predictedFirst = field;
+    else previousField.predictedNext = field;
     return field;
   }
 
@@ -223,12 +224,12 @@ class JsonExportDecoder {
   #decodeNested(tag: number, message: JsonMessage, depth: number): void {
     const contentStart = this.#writer.open(tag);
     this.#decodeMessage(message, message.schema === anyValue ? depth + 1 : depth);
-    const outcome = this.#diagnostic?.isError && recoverableSchemas.get(message.schema);
-    if (this.#diagnostic && outcome) {
+    const consequence = this.#diagnostic?.isError && recoverableSchemas.get(message.schema);
+    if (this.#diagnostic && consequence) {
       this.#diagnostic = {
         ...this.#diagnostic,
         isError: false,
-        description: `${this.#diagnostic.description}, so ${outcome}`,
+        description: `${this.#diagnostic.description}, so ${consequence}`,
       };
       this.#writer.length = contentStart;
     }
@@ -344,7 +345,7 @@ class JsonExportDecoder {
 
   #decodeFixed64({ tag }: JsonField): void {
     const integer = this.#integer;
-    const isInRange = this.#readInteger() && integer.high < twoTo32 && !(integer.isNegative && !integer.isZero);
+    const isInRange = this.#readInteger() && integer.high < twoPow32 && !(integer.isNegative && !integer.isZero);
     if (!isInRange)
       return this.#reportError('must be an integer from 0 to 18446744073709551615, as a string or a number');
     if (!integer.isZero) this.#writer.putFixed64(tag, integer.high, integer.low);
@@ -373,7 +374,7 @@ class JsonExportDecoder {
         integer.low = value;
         return true;
       }
-    } else if (this.#readInteger() && integer.high === 0 && integer.low < twoTo31 + (integer.isNegative ? 1 : 0)) {
+    } else if (this.#readInteger() && integer.high === 0 && integer.low < twoPow31 + (integer.isNegative ? 1 : 0)) {
       integer.toTwosComplement();
       return true;
     }
@@ -390,7 +391,7 @@ class JsonExportDecoder {
     const integer = this.#integer;
     if (this.#readInteger()) {
       const { isNegative, high, low } = integer;
-      if (high < twoTo31 || (isNegative && high === twoTo31 && low === 0)) {
+      if (high < twoPow31 || (isNegative && high === twoPow31 && low === 0)) {
         integer.toTwosComplement();
         if (high !== 0 || low !== 0 || keepDefault) this.#writer.putVarint64(tag, integer.high, integer.low);
         return;

@@ -34,12 +34,12 @@ export class TracesJsonEncoder {
 
   *encode(traces: Uint8Array): Generator<string, void, void> {
     const builder = this.#builder;
-    for (const resource of iterateNestedMessages(new WireReader(traces), resourceSpansTag)) {
-      builder.open(readObject(resourceSpans, cloneReader(resource), childTag), 'scopeSpans');
-      for (const scope of iterateNestedMessages(resource, childTag)) {
-        builder.open(readObject(scopeSpans, cloneReader(scope), childTag), 'spans');
-        for (const range of iterateNestedMessages(scope, childTag)) {
-          builder.addItem(readObject(span, range));
+    for (const resourceReader of iterateNestedMessages(new WireReader(traces), resourceSpansTag)) {
+      builder.open(readObject(resourceSpans, cloneReader(resourceReader), childTag), 'scopeSpans');
+      for (const scopeReader of iterateNestedMessages(resourceReader, childTag)) {
+        builder.open(readObject(scopeSpans, cloneReader(scopeReader), childTag), 'spans');
+        for (const spanReader of iterateNestedMessages(scopeReader, childTag)) {
+          builder.addItem(readObject(span, spanReader));
           yield builder.flush();
         }
         builder.close();

@@ -73,10 +73,10 @@ export function findJsonField({ fields }: JsonMessage, text: Buffer, start: numb
   return null;
 }
 
-function matchesName(quoted: Buffer, text: Buffer, start: number, end: number): boolean {
-  if (quoted.length - 2 !== end - start) return false;
+function matchesName(quotedName: Buffer, text: Buffer, start: number, end: number): boolean {
+  if (quotedName.length - 2 !== end - start) return false;
   // Compare backward: names of the same length differ at the end as often as at the start.
-  for (let index = quoted.length - 2; index > 0; index -= 1)
-    if (quoted[index] !== text[start + index - 1]) return false;
+  for (let index = quotedName.length - 2; index > 0; index -= 1)
+    if (quotedName[index] !== text[start + index - 1]) return false;
   return true;
 }

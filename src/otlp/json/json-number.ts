@@ -11,7 +11,7 @@ const lowerE = 0x65;
 /** Setting this bit converts an ASCII letter to lowercase. */
 const lowerCaseBit = 0x20;
 
-const twoTo32 = 2 ** 32;
+const twoPow32 = 2 ** 32;
 /** Maximum number of digits in an integer, including leading zeros. The largest 64-bit integers have 20. */
 const maxIntegerDigits = 20;
 /** Integers with at most this many digits are exact as a Number. */
@@ -59,12 +59,12 @@ function skipDigits(bytes: Uint8Array, start: number, end: number): number {
 /** Parses bytes[start, end), which must be a JSON number. Returns an infinity on overflow. */
 export function parseDouble(bytes: Buffer, start: number, end: number): number {
   const isNegative = bytes[start] === minus;
-  const first = isNegative ? start + 1 : start;
+  const firstDigit = isNegative ? start + 1 : start;
   // Clinger's fast path: the digits and the power of ten are both exact, so a single division rounds correctly.
-  if (end - first <= maxExactDigits) {
+  if (end - firstDigit <= maxExactDigits) {
     let value = 0;
     let fractionStart = end;
-    let offset = first;
+    let offset = firstDigit;
     for (; offset < end; offset += 1) {
       const byte = bytes[offset] as number;
       if (byte === dot) fractionStart = offset + 1;
@@ -91,29 +91,29 @@ export class DecimalInteger {
   /** Parses an optional minus sign and 1 to 20 digits. Returns false if bytes[start, end) has any other form. */
   readDigits(bytes: Uint8Array, start: number, end: number): boolean {
     const isNegative = start < end && bytes[start] === minus;
-    const first = isNegative ? start + 1 : start;
-    const count = end - first;
-    if (count < 1 || count > maxIntegerDigits) return false;
+    const firstDigit = isNegative ? start + 1 : start;
+    const digitCount = end - firstDigit;
+    if (digitCount < 1 || digitCount > maxIntegerDigits) return false;
     let value = 0;
-    const split = count > maxExactDigits ? end - lowDigits : end;
-    for (let offset = first; offset < split; offset += 1) {
+    const splitOffset = digitCount > maxExactDigits ? end - lowDigits : end;
+    for (let offset = firstDigit; offset < splitOffset; offset += 1) {
       const byte = bytes[offset];
       if (!isDigit(byte)) return false;
       value = value * 10 + ((byte as number) - zero);
     }
     this.isNegative = isNegative;
-    if (split === end) {
-      this.high = Math.floor(value / twoTo32);
+    if (splitOffset === end) {
+      this.high = Math.floor(value / twoPow32);
       this.low = value >>> 0;
       return true;
     }
-    let trailing = 0;
-    for (let offset = split; offset < end; offset += 1) {
+    let trailingValue = 0;
+    for (let offset = splitOffset; offset < end; offset += 1) {
       const byte = bytes[offset];
       if (!isDigit(byte)) return false;
-      trailing = trailing * 10 + ((byte as number) - zero);
+      trailingValue = trailingValue * 10 + ((byte as number) - zero);
     }
-    this.#setMagnitude(value, trailing);
+    this.#setMagnitude(value, trailingValue);
     return true;
   }
 
@@ -124,23 +124,25 @@ export class DecimalInteger {
     if (this.readDigits(bytes, start, end)) return true;
     let mantissaEnd = start;
     while (mantissaEnd < end && ((bytes[mantissaEnd] as number) | lowerCaseBit) !== lowerE) mantissaEnd += 1;
-    let point = start;
-    while (point < mantissaEnd && bytes[point] !== dot) point += 1;
-    // The significant digits are bytes[first, last], which may include the decimal point.
-    let first = start;
-    while (first < mantissaEnd && !isSignificant(bytes[first])) first += 1;
-    let last = mantissaEnd - 1;
-    while (last > first && !isSignificant(bytes[last])) last -= 1;
+    let pointOffset = start;
+    while (pointOffset < mantissaEnd && bytes[pointOffset] !== dot) pointOffset += 1;
+    // The significant digits are bytes[firstDigit, lastDigit], which may include the decimal point.
+    let firstDigit = start;
+    while (firstDigit < mantissaEnd && !isSignificant(bytes[firstDigit])) firstDigit += 1;
+    let lastDigit = mantissaEnd - 1;
+    while (lastDigit > firstDigit && !isSignificant(bytes[lastDigit])) lastDigit -= 1;
     this.isNegative = bytes[start] === minus;
     this.high = 0;
     this.low = 0;
-    if (first === mantissaEnd) return true;
-    const digits = last - first + (first < point && point < last ? 0 : 1);
-    const zeros = (last < point ? point - 1 - last : point - last) + parseExponent(bytes, mantissaEnd + 1, end);
-    if (zeros < 0 || digits + zeros > maxIntegerDigits) return false;
-    for (let offset = first; offset <= last; offset += 1)
-      if (offset !== point) this.#appendDigit((bytes[offset] as number) - zero);
-    for (let remaining = zeros; remaining > 0; remaining -= 1) this.#appendDigit(0);
+    if (firstDigit === mantissaEnd) return true;
+    const digitCount = lastDigit - firstDigit + (firstDigit < pointOffset && pointOffset < lastDigit ? 0 : 1);
+    const trailingZeroCount =
+      (lastDigit < pointOffset ? pointOffset - 1 - lastDigit : pointOffset - lastDigit) +
+      parseExponent(bytes, mantissaEnd + 1, end);
+    if (trailingZeroCount < 0 || digitCount + trailingZeroCount > maxIntegerDigits) return false;
+    for (let offset = firstDigit; offset <= lastDigit; offset += 1)
+      if (offset !== pointOffset) this.#appendDigit((bytes[offset] as number) - zero);
+    for (let remaining = trailingZeroCount; remaining > 0; remaining -= 1) this.#appendDigit(0);
     return true;
   }
 
@@ -156,19 +158,19 @@ export class DecimalInteger {
   }
 
   /** Sets the magnitude from up to 11 leading digits and the nine digits after them. Every product stays below 2^53. */
-  #setMagnitude(leading: number, trailing: number): void {
-    const leadingHigh = Math.floor(leading / 2 ** 18);
+  #setMagnitude(leadingValue: number, trailingValue: number): void {
+    const leadingHigh = Math.floor(leadingValue / 2 ** 18);
     const upper = leadingHigh * lowFactor;
-    const lower = (leading - leadingHigh * 2 ** 18) * lowFactor + trailing;
+    const lower = (leadingValue - leadingHigh * 2 ** 18) * lowFactor + trailingValue;
     const upperHigh = Math.floor(upper / 2 ** 14);
     const low = (upper - upperHigh * 2 ** 14) * 2 ** 18 + lower;
-    this.high = upperHigh + Math.floor(low / twoTo32);
+    this.high = upperHigh + Math.floor(low / twoPow32);
     this.low = low >>> 0;
   }
 
   #appendDigit(digit: number): void {
     const low = this.low * 10 + digit;
-    this.high = this.high * 10 + Math.floor(low / twoTo32);
+    this.high = this.high * 10 + Math.floor(low / twoPow32);
     this.low = low >>> 0;
   }
 }

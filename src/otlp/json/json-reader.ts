@@ -102,18 +102,19 @@ export class JsonReader {
     return 0;
   }
 
-  /** Enters the object or array at the cursor, whose closing byte is `close`. Returns false if it is empty. */
-  open(close: number): boolean {
+  /** Enters the object or array at the cursor, which ends with `closeByte`. Returns false if it is empty. */
+  open(closeByte: number): boolean {
     this.#offset += 1;
-    if (this.peek() !== close) return true;
+    if (this.peek() !== closeByte) return true;
     this.#offset += 1;
     return false;
   }
 
   /** Consumes the comma or the closing byte after a member or element. Returns whether another one follows. */
-  next(close: number): boolean {
+  next(closeByte: number): boolean {
     const byte = this.peek();
-    if (byte !== ascii.comma && byte !== close) throw this.#createSyntaxError(`"," or "${String.fromCharCode(close)}"`);
+    if (byte !== ascii.comma && byte !== closeByte)
+      throw this.#createSyntaxError(`"," or "${String.fromCharCode(closeByte)}"`);
     this.#offset += 1;
     return byte === ascii.comma;
   }
@@ -168,25 +169,25 @@ export class JsonReader {
   /** Skips a value of any type, validating its syntax. */
   skipValue(): void {
     let depth = 0;
-    let close: number = ascii.closeBracket;
+    let closeByte: number = ascii.closeBracket;
     for (;;) {
       const byte = this.peek();
       if (byte === ascii.openBrace || byte === ascii.openBracket) {
-        this.#pushLevel(depth, close === ascii.closeBrace);
+        this.#pushLevel(depth, closeByte === ascii.closeBrace);
         depth += 1;
-        close = byte === ascii.openBrace ? ascii.closeBrace : ascii.closeBracket;
+        closeByte = byte === ascii.openBrace ? ascii.closeBrace : ascii.closeBracket;
         this.#offset += 1;
-        if (this.peek() !== close) {
-          if (close === ascii.closeBrace) this.#skipKey();
+        if (this.peek() !== closeByte) {
+          if (closeByte === ascii.closeBrace) this.#skipKey();
           continue;
         }
       } else this.#skipScalar(byte);
-      while (depth > 0 && !this.next(close)) {
+      while (depth > 0 && !this.next(closeByte)) {
         depth -= 1;
-        close = this.#isObjectAt(depth) ? ascii.closeBrace : ascii.closeBracket;
+        closeByte = this.#isObjectAt(depth) ? ascii.closeBrace : ascii.closeBracket;
       }
       if (depth === 0) return;
-      if (close === ascii.closeBrace) this.#skipKey();
+      if (closeByte === ascii.closeBrace) this.#skipKey();
     }
   }
 
@@ -198,9 +199,9 @@ export class JsonReader {
   #pushLevel(depth: number, isObject: boolean): void {
     const index = depth >>> 3;
     if (index === this.#outerIsObject.length) {
-      const larger = new Uint8Array(this.#outerIsObject.length * 2);
-      larger.set(this.#outerIsObject);
-      this.#outerIsObject = larger;
+      const newStack = new Uint8Array(this.#outerIsObject.length * 2);
+      newStack.set(this.#outerIsObject);
+      this.#outerIsObject = newStack;
     }
     const bit = 1 << (depth & 7);
     const otherBits = (this.#outerIsObject[index] as number) & ~bit;
@@ -285,9 +286,10 @@ export class JsonReader {
     const letter = bytes[offset + 1] ?? 0;
     if (shortEscapes[letter] !== 0) return shortEscapeBytes;
     if (letter === ascii.u) {
-      let digits = 0;
-      while (digits < 4 && hexValues[bytes[offset + shortEscapeBytes + digits] ?? 0] !== invalidDigit) digits += 1;
-      if (digits === 4) return longEscapeBytes;
+      let digitCount = 0;
+      while (digitCount < 4 && hexValues[bytes[offset + shortEscapeBytes + digitCount] ?? 0] !== invalidDigit)
+        digitCount += 1;
+      if (digitCount === 4) return longEscapeBytes;
     }
     this.#offset = offset;
     throw this.#createSyntaxError('an escape that JSON has');
@@ -370,13 +372,13 @@ function isLowSurrogate(codeUnit: number): boolean {
 
 /** Writes a code point as UTF-8 and returns the offset after it. A surrogate cannot be encoded and becomes U+FFFD. */
 function putUtf8(target: Uint8Array, offset: number, codePoint: number): number {
-  const point = isHighSurrogate(codePoint) || isLowSurrogate(codePoint) ? 0xfffd : codePoint;
-  if (point < 0x80) {
-    target[offset] = point;
+  const scalarValue = isHighSurrogate(codePoint) || isLowSurrogate(codePoint) ? 0xfffd : codePoint;
+  if (scalarValue < 0x80) {
+    target[offset] = scalarValue;
     return offset + 1;
   }
-  const size = point < 0x800 ? 2 : point < 0x1_0000 ? 3 : 4;
-  let remaining = point;
+  const size = scalarValue < 0x800 ? 2 : scalarValue < 0x1_0000 ? 3 : 4;
+  let remaining = scalarValue;
   for (let index = offset + size - 1; index > offset; index -= 1) {
     target[index] = 0x80 | (remaining & 0x3f);
     remaining >>>= 6;

@@ -27,12 +27,12 @@ const isSeparator = (byte: number | undefined): boolean => byte === 0x20 || byte
 export function mayContainCardNumber(bytes: Uint8Array, start: number, end: number): boolean {
   for (let offset = start + minDigits - 2; offset < end; offset += minDigits - 1) {
     if (!isDigit(bytes[offset]) && !isDigit(bytes[offset - 1])) continue;
-    let digits = 0;
-    let first = offset;
-    while (first > start && isInDigitRun(bytes, first - 1)) first -= 1;
-    for (offset = first; offset < end && isInDigitRun(bytes, offset); offset += 1)
-      if (isDigit(bytes[offset])) digits += 1;
-    if (digits >= minDigits) return true;
+    let digitCount = 0;
+    let runStart = offset;
+    while (runStart > start && isInDigitRun(bytes, runStart - 1)) runStart -= 1;
+    for (offset = runStart; offset < end && isInDigitRun(bytes, offset); offset += 1)
+      if (isDigit(bytes[offset])) digitCount += 1;
+    if (digitCount >= minDigits) return true;
   }
   return false;
 }
@@ -50,56 +50,57 @@ const digitGroupsPattern = /(?<!\d)\d{3,}(?:[ -]\d{3,})*(?!\d)/g;
 export function maskCardNumbers(text: Uint8Array): { readonly text: Uint8Array; readonly cards: number } | null {
   // In Latin-1, string indexes equal byte offsets.
   const latin1 = Buffer.from(text.buffer, text.byteOffset, text.length).toString('latin1');
-  let masked: Uint8Array | null = null;
-  let cards = 0;
+  let maskedText: Uint8Array | null = null;
+  let cardCount = 0;
   for (const { 0: run, index } of latin1.matchAll(digitGroupsPattern)) {
     const runEnd = index + run.length;
     // Other digit groups, such as the expiry date, may precede or follow a card number.
-    for (let from = index; from < runEnd; from += 1) {
-      const to = findCardEnd(text, from, runEnd);
-      if (to !== null && !isInsideHexId(text, from, to)) {
-        masked ??= Uint8Array.from(text);
-        cards += 1;
-        for (let offset = from; offset < to; offset += 1) if (isDigit(masked[offset])) masked[offset] = 0x2a;
+    for (let cardStart = index; cardStart < runEnd; cardStart += 1) {
+      const cardEnd = findCardEnd(text, cardStart, runEnd);
+      if (cardEnd !== null && !isInsideHexId(text, cardStart, cardEnd)) {
+        maskedText ??= Uint8Array.from(text);
+        cardCount += 1;
+        for (let offset = cardStart; offset < cardEnd; offset += 1)
+          if (isDigit(maskedText[offset])) maskedText[offset] = 0x2a;
       }
       // Skip to the next group.
-      from = to ?? from;
-      while (from < runEnd && isDigit(text[from])) from += 1;
+      cardStart = cardEnd ?? cardStart;
+      while (cardStart < runEnd && isDigit(text[cardStart])) cardStart += 1;
     }
   }
-  return masked && { text: masked, cards };
+  return maskedText && { text: maskedText, cards: cardCount };
 }
 
-/** Returns the end offset of the card number that starts at `from`, or null if none does. */
-function findCardEnd(text: Uint8Array, from: number, runEnd: number): number | null {
-  if ((text[from] as number) < two) return null;
-  let digits = 0;
+/** Returns the end offset of the card number that starts at `cardStart`, or null if none does. */
+function findCardEnd(text: Uint8Array, cardStart: number, runEnd: number): number | null {
+  if ((text[cardStart] as number) < two) return null;
+  let digitCount = 0;
   // The Luhn check doubles every second digit from the right. The end is not known yet, so track the sums for both
   // parities.
   let sum = 0;
-  let otherSum = 0;
-  for (let offset = from; offset < runEnd; offset += 1) {
+  let otherParitySum = 0;
+  for (let offset = cardStart; offset < runEnd; offset += 1) {
     const digit = (text[offset] as number) - zero;
     if (digit >= 0) {
-      if (digits === maxDigits) return null;
-      const withDoubled = sum + (digit > 4 ? 2 * digit - 9 : 2 * digit);
-      sum = otherSum + digit;
-      otherSum = withDoubled;
-      digits += 1;
-    } else if (digits >= minDigits && sum % 10 === 0) return offset;
+      if (digitCount === maxDigits) return null;
+      const sumWithDoubledDigit = sum + (digit > 4 ? 2 * digit - 9 : 2 * digit);
+      sum = otherParitySum + digit;
+      otherParitySum = sumWithDoubledDigit;
+      digitCount += 1;
+    } else if (digitCount >= minDigits && sum % 10 === 0) return offset;
   }
-  return digits >= minDigits && sum % 10 === 0 ? runEnd : null;
+  return digitCount >= minDigits && sum % 10 === 0 ? runEnd : null;
 }
 
 /** Whether the digits are part of a hex ID of at least 128 bits, such as a trace ID. */
-function isInsideHexId(text: Uint8Array, from: number, to: number): boolean {
-  let first = from;
-  let end = to;
-  while (from - first < traceIdDigits && isAlphanumeric(text[first - 1])) first -= 1;
-  while (end - to < traceIdDigits && isAlphanumeric(text[end])) end += 1;
-  if (end - first < traceIdDigits) return false;
-  for (let offset = first; offset < end; offset += 1)
-    if ((offset < from || offset >= to) && !isAlphanumeric(text[offset], letterF)) return false;
+function isInsideHexId(text: Uint8Array, cardStart: number, cardEnd: number): boolean {
+  let idStart = cardStart;
+  let idEnd = cardEnd;
+  while (cardStart - idStart < traceIdDigits && isAlphanumeric(text[idStart - 1])) idStart -= 1;
+  while (idEnd - cardEnd < traceIdDigits && isAlphanumeric(text[idEnd])) idEnd += 1;
+  if (idEnd - idStart < traceIdDigits) return false;
+  for (let offset = idStart; offset < idEnd; offset += 1)
+    if ((offset < cardStart || offset >= cardEnd) && !isAlphanumeric(text[offset], letterF)) return false;
   return true;
 }
 

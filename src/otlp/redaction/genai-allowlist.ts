@@ -17,7 +17,10 @@ import {
 import { arrayTag, boolTag, doubleTag, elementTag, integerTag, keyTag, textTag, valueTag } from '../span-tags.ts';
 import { WireReader } from '../wire.ts';
 
-/** The kind of string that an attribute may keep. See the lists of the same names in genai-names.ts. */
+/**
+ * The kind of string that an attribute may keep: see `labelNames`, `identifierNames` and `numericNames` in
+ * genai-names.ts. `counts` is a dictionary of token counts.
+ */
 export type AllowedStringKind = 'label' | 'identifier' | 'numeric' | 'counts';
 
 /** LangChain's token details as a dictionary: `{'cache_read': 99000, 'audio': 0}`. */
@@ -34,24 +37,24 @@ const maxNonAsciiSpanNameBytes = 24;
 const maxArrayElements = 16;
 const [space, del] = [0x20, 0x7f];
 
-const labels = new AttributeNames(labelNames);
-const identifiers = new AttributeNames(identifierNames);
-const numerics = new AttributeNames(numericNames);
-const counts = new AttributeNames(genAiKeys.inputDetails);
-const content = new AttributeNames(contentNames);
-const evaluations = new AttributeNames(['evaluations.*']);
+const labelKeys = new AttributeNames(labelNames);
+const identifierKeys = new AttributeNames(identifierNames);
+const numericKeys = new AttributeNames(numericNames);
+const tokenCountKeys = new AttributeNames(genAiKeys.inputDetails);
+const contentKeys = new AttributeNames(contentNames);
+const evaluationKeys = new AttributeNames(['evaluations.*']);
 /** The conventions name these spans after the agent, whose name is kept anyway. */
 const agentOperations = new AttributeNames(['invoke_agent *', 'create_agent *']);
 const allowedEvents = new AttributeNames(allowedEventNames);
 
 /** Returns null if the attribute named by bytes[offset, offset + length) may not keep any string. */
 export function getAllowedStringKind(bytes: Uint8Array, offset = 0, length = bytes.length): AllowedStringKind | null {
-  if (labels.has(bytes, offset, length)) return 'label';
-  if (identifiers.has(bytes, offset, length)) return 'identifier';
-  if (counts.has(bytes, offset, length)) return 'counts';
-  if (numerics.has(bytes, offset, length)) return isPlainName(bytes, offset, offset + length) ? 'numeric' : null;
+  if (labelKeys.has(bytes, offset, length)) return 'label';
+  if (identifierKeys.has(bytes, offset, length)) return 'identifier';
+  if (tokenCountKeys.has(bytes, offset, length)) return 'counts';
+  if (numericKeys.has(bytes, offset, length)) return isPlainName(bytes, offset, offset + length) ? 'numeric' : null;
   const isEvaluation =
-    evaluations.has(bytes, offset, length) &&
+    evaluationKeys.has(bytes, offset, length) &&
     evaluationLabelPattern.test(decodeLatin1(bytes.subarray(offset, offset + length)));
   return isEvaluation ? 'label' : null;
 }
@@ -61,8 +64,8 @@ export function isAllowedString(kind: AllowedStringKind, bytes: Uint8Array, star
   if (kind === 'counts') return countsPattern.test(decodeLatin1(bytes.subarray(start, end)));
   if (kind === 'numeric')
     return /^-?\d{1,20}(?:\.\d{1,20})?(?:e[-+]?\d{1,3})?$/i.test(decodeLatin1(bytes.subarray(start, end)));
-  const lowest = kind === 'label' ? space : space + 1;
-  for (let offset = start; offset < end; offset += 1) if ((bytes[offset] as number) < lowest) return false;
+  const minByte = kind === 'label' ? space : space + 1;
+  for (let offset = start; offset < end; offset += 1) if ((bytes[offset] as number) < minByte) return false;
   return true;
 }
 
@@ -70,7 +73,12 @@ export function isAllowedString(kind: AllowedStringKind, bytes: Uint8Array, star
  * Whether the KeyValue in bytes[start, end) is kept. It must consist of exactly one key and one value: a repeated or
  * unknown field is invisible to readers, but would still be stored.
  */
-export function isAllowedAttribute(bytes: Uint8Array, start: number, end: number, exempt: AttributeNames): boolean {
+export function isAllowedAttribute(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  exemptNames: AttributeNames,
+): boolean {
   const reader = new WireReader(bytes, start, end);
   let [keyOffset, keyLength, valueOffset, valueLength] = [-1, 0, -1, 0];
   while (reader.offset < end) {
@@ -86,7 +94,7 @@ export function isAllowedAttribute(bytes: Uint8Array, start: number, end: number
     } else return false;
   }
   if (keyOffset < 0 || valueLength === 0) return false;
-  if (exempt.has(bytes, keyOffset, keyLength)) return true;
+  if (exemptNames.has(bytes, keyOffset, keyLength)) return true;
 
   reader.offset = valueOffset;
   reader.end = valueOffset + valueLength;
@@ -97,7 +105,7 @@ export function isAllowedAttribute(bytes: Uint8Array, start: number, end: number
     return (
       reader.offset === reader.end &&
       isPlainName(bytes, keyOffset, keyOffset + keyLength) &&
-      !content.has(bytes, keyOffset, keyLength)
+      !contentKeys.has(bytes, keyOffset, keyLength)
     );
   }
   if ((tag !== textTag && tag !== arrayTag) || reader.readLength() !== reader.end - reader.offset) return false;
@@ -133,13 +141,13 @@ export const isAllowedEventName = (name: Uint8Array): boolean =>
 export function isAllowedSpanName(name: Uint8Array): boolean {
   if (name.length > maxNameBytes) return false;
   if (agentOperations.has(name)) return isAllowedString('label', name);
-  let words = 1;
+  let wordCount = 1;
   for (const byte of name) {
     if (byte < space || (byte > del && name.length > maxNonAsciiSpanNameBytes)) return false;
-    if (byte === space) words += 1;
+    if (byte === space) wordCount += 1;
   }
   // OpenLLMetry names a CrewAI task by its description, followed by `.task`.
-  return words === 1 || (words <= maxSpanNameWords && !decodeLatin1(name).endsWith('.task'));
+  return wordCount === 1 || (wordCount <= maxSpanNameWords && !decodeLatin1(name).endsWith('.task'));
 }
 
 /** Whether bytes[start, end) are a short name in printable ASCII, without spaces. */

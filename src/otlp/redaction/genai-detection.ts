@@ -42,15 +42,15 @@ const valueTests: ReadonlyMap<string, (value: string) => boolean> = new Map([
   ['otel.library.name', isGenAiScopeName],
 ]);
 
-const genAi = new AttributeNames(genAiNames);
-const notGenAi = new AttributeNames(notGenAiNames);
-const ambiguous = new AttributeNames(ambiguousContentNames);
-const relevant = new AttributeNames([...genAiNames, ...ambiguousContentNames, ...valueTests.keys()]);
+const genAiNameSet = new AttributeNames(genAiNames);
+const notGenAiNameSet = new AttributeNames(notGenAiNames);
+const ambiguousNameSet = new AttributeNames(ambiguousContentNames);
+const relevantNameSet = new AttributeNames([...genAiNames, ...ambiguousContentNames, ...valueTests.keys()]);
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
 
 export const isGenAiName = (bytes: Uint8Array, offset = 0, length = bytes.length): boolean =>
-  genAi.has(bytes, offset, length) && !notGenAi.has(bytes, offset, length);
+  genAiNameSet.has(bytes, offset, length) && !notGenAiNameSet.has(bytes, offset, length);
 
 /** `scopeBytes` holds the fields of a ScopeSpans message. */
 export function isGenAiScope(scopeBytes: Uint8Array): boolean {
@@ -80,15 +80,15 @@ function classifyMessage(reader: WireReader, messageNameTag: number | null, mess
     }
     const length = reader.readLength();
     const { offset } = reader;
-    if (tag === messageAttributesTag) verdict = max(verdict, classifyAttribute(bytes, offset, offset + length));
+    if (tag === messageAttributesTag) verdict = maxVerdict(verdict, classifyAttribute(bytes, offset, offset + length));
     else if (tag === messageNameTag && hasGenAiName(bytes, offset, offset + length)) verdict = verdicts.genAi;
     else if (isSpan && (tag === eventsTag || tag === linksTag)) {
       reader.end = offset + length;
-      const inner =
+      const childVerdict =
         tag === eventsTag
           ? classifyMessage(reader, eventNameTag, eventAttributesTag)
           : classifyMessage(reader, null, linkAttributesTag);
-      verdict = max(verdict, inner);
+      verdict = maxVerdict(verdict, childVerdict);
       reader.end = end;
     }
     reader.offset = offset + length;
@@ -109,7 +109,7 @@ function hasGenAiName(bytes: Uint8Array, start: number, end: number): boolean {
 /** Classifies the KeyValue in bytes[start, end), including the entries of maps in its value. */
 export function classifyAttribute(bytes: Uint8Array, start: number, end: number): Verdict {
   if (isPlainKeyValue(bytes, start, end)) {
-    if (!relevant.has(bytes, start + 2, bytes[start + 1])) return verdicts.ordinary;
+    if (!relevantNameSet.has(bytes, start + 2, bytes[start + 1])) return verdicts.ordinary;
     if (isGenAiName(bytes, start + 2, bytes[start + 1])) return verdicts.genAi;
   } else if (isIrrelevantScalar(new WireReader(bytes, start, end))) return verdicts.ordinary;
   return classifyEntry(bytes.subarray(start, end), noBytes);
@@ -119,7 +119,7 @@ export function classifyAttribute(bytes: Uint8Array, start: number, end: number)
 function isIrrelevantScalar(reader: WireReader): boolean {
   if (reader.offset === reader.end || reader.readTag() !== keyTag) return false;
   const keyLength = reader.readLength();
-  if (relevant.has(reader.bytes, reader.offset, keyLength)) return false;
+  if (relevantNameSet.has(reader.bytes, reader.offset, keyLength)) return false;
   reader.advance(keyLength);
   if (reader.offset === reader.end || reader.readTag() !== valueTag) return false;
   if (reader.readLength() !== reader.end - reader.offset || reader.offset === reader.end) return false;
@@ -138,15 +138,15 @@ function classifyEntry(entry: Uint8Array, path: Uint8Array): Verdict {
   for (const key of readValues(entry, keyTag)) {
     const fullName = path.length === 0 ? key : Buffer.concat([path, dot, key]);
     if (isGenAiName(key) || isGenAiName(fullName)) return verdicts.genAi;
-    if (ambiguous.has(key)) verdict = verdicts.hasAmbiguousContent;
-    const test = relevant.has(key) ? valueTests.get(decodeLatin1(key)) : undefined;
+    if (ambiguousNameSet.has(key)) verdict = verdicts.hasAmbiguousContent;
+    const test = relevantNameSet.has(key) ? valueTests.get(decodeLatin1(key)) : undefined;
     if (test !== undefined) tests.add(test);
     // Truncated, because every entry of a map copies the path.
-    innerPath = fullName.subarray(0, relevant.maxNameBytes + 1);
+    innerPath = fullName.subarray(0, relevantNameSet.maxNameBytes + 1);
   }
   for (const test of tests)
     if (values.some((value) => readValues(value, textTag).map(decodeLatin1).some(test))) return verdicts.genAi;
-  for (const value of values) verdict = max(verdict, classifyValue(value, innerPath));
+  for (const value of values) verdict = maxVerdict(verdict, classifyValue(value, innerPath));
   return verdict;
 }
 
@@ -155,9 +155,9 @@ function classifyValue(anyValue: Uint8Array, path: Uint8Array): Verdict {
   for (const { tag, value } of readFields(anyValue)) {
     if (tag !== arrayTag && tag !== mapTag) continue;
     for (const element of readValues(value, elementTag))
-      verdict = max(verdict, tag === mapTag ? classifyEntry(element, path) : classifyValue(element, path));
+      verdict = maxVerdict(verdict, tag === mapTag ? classifyEntry(element, path) : classifyValue(element, path));
   }
   return verdict;
 }
 
-const max = (a: Verdict, b: Verdict): Verdict => (a > b ? a : b);
+const maxVerdict = (a: Verdict, b: Verdict): Verdict => (a > b ? a : b);

@@ -47,12 +47,12 @@ const scopeRules = compileRules(scopeSpans);
 const resourceRules = compileRules(resourceSpans);
 
 export class GenAiFilter {
-  readonly #exempt: AttributeNames;
+  readonly #exemptNames: AttributeNames;
   readonly #counts: { removed: number };
 
   /** Adds the number of removed attributes to `counts`. */
   constructor(rules: RedactionRules, counts: { removed: number }) {
-    this.#exempt = getExemptNames(rules);
+    this.#exemptNames = getExemptNames(rules);
     this.#counts = counts;
   }
 
@@ -60,23 +60,23 @@ export class GenAiFilter {
   filterSpan(bytes: Uint8Array, start: number, end: number, hasGenAiScope: boolean): Uint8Array | null {
     const verdict = hasGenAiScope ? verdicts.genAi : classifySpan(bytes, start, end);
     if (verdict === verdicts.ordinary) return null;
-    return this.#filter(spanRules, bytes.subarray(start, end), verdict === verdicts.genAi);
+    return this.#filterMessage(spanRules, bytes.subarray(start, end), verdict === verdicts.genAi);
   }
 
   filterScope(scopeBytes: Uint8Array, isGenAi: boolean): Uint8Array | null {
-    return this.#filter(scopeRules, scopeBytes, isGenAi);
+    return this.#filterMessage(scopeRules, scopeBytes, isGenAi);
   }
 
   /**
    * A resource describes the process and is shared with its other spans, so the allowlist does not apply to all of it.
    */
   filterResource(resourceBytes: Uint8Array): Uint8Array | null {
-    return this.#filter(resourceRules, resourceBytes, false);
+    return this.#filterMessage(resourceRules, resourceBytes, false);
   }
 
-  #filter(rules: FieldRules, message: Uint8Array, isGenAi: boolean): Uint8Array | null {
+  #filterMessage(rules: FieldRules, message: Uint8Array, isGenAi: boolean): Uint8Array | null {
     const reader = new WireReader(message);
-    const pieces: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     let copyStart = 0;
     while (reader.offset < message.length) {
       const fieldOffset = reader.offset;
@@ -89,25 +89,25 @@ export class GenAiFilter {
       } else {
         const length = reader.readLength();
         reader.advance(length);
-        replacement = this.#replace(rule, message, reader.offset - length, reader.offset, isGenAi);
+        replacement = this.#filterField(rule, message, reader.offset - length, reader.offset, isGenAi);
       }
       if (replacement === undefined) continue;
-      if (fieldOffset > copyStart) pieces.push(message.subarray(copyStart, fieldOffset));
-      if (replacement !== null) pieces.push(encodeBytesField(tag >>> 3, replacement));
+      if (fieldOffset > copyStart) chunks.push(message.subarray(copyStart, fieldOffset));
+      if (replacement !== null) chunks.push(encodeBytesField(tag >>> 3, replacement));
       copyStart = reader.offset;
     }
-    return copyStart === 0 ? null : Buffer.concat([...pieces, message.subarray(copyStart)]);
+    return copyStart === 0 ? null : Buffer.concat([...chunks, message.subarray(copyStart)]);
   }
 
-  #replace(rule: FieldRule, message: Uint8Array, start: number, end: number, isGenAi: boolean): Replacement {
+  #filterField(rule: FieldRule, message: Uint8Array, start: number, end: number, isGenAi: boolean): Replacement {
     switch (rule.kind) {
       case 'attribute':
         if (!isGenAi && classifyAttribute(message, start, end) === verdicts.ordinary) return undefined;
-        if (isAllowedAttribute(message, start, end, this.#exempt)) return undefined;
+        if (isAllowedAttribute(message, start, end, this.#exemptNames)) return undefined;
         this.#counts.removed += 1;
         return null;
       case 'message':
-        return this.#filter(rule.fields, message.subarray(start, end), isGenAi) ?? undefined;
+        return this.#filterMessage(rule.fields, message.subarray(start, end), isGenAi) ?? undefined;
       case 'text':
         return isGenAi ? rule.replace(message.subarray(start, end)) : undefined;
       case 'id':

@@ -1,7 +1,7 @@
 /**
- * The names behind `--redact-prompts`: those that identify a GenAI span, and those that survive on it. Text is removed
- * unless its name is listed here, so a new content attribute of an SDK needs no change. A trailing `*` matches any
- * suffix.
+ * The name lists for `--redact-prompts`: names that identify a GenAI span, and names of the attributes that such a span
+ * keeps. Text is removed unless its name is listed here, so a new content attribute of an SDK needs no change. A
+ * trailing `*` matches any suffix.
  *
  * docs/agents.md describes these lists to operators.
  */
@@ -135,7 +135,7 @@ export const identifierNames: readonly string[] = [
   ...['error.type', 'exception.type'],
   ...['http.request.method', 'http.method', 'http.route', 'rpc.system', 'rpc.method'],
   ...['db.system', 'db.system.name', 'messaging.system'],
-  // Zipkin has no fields for these.
+  // Zipkin has no fields for the scope and status, so it sends them as tags.
   ...['otel.scope.name', 'otel.scope.version', 'otel.library.name', 'otel.library.version', 'otel.status_code'],
 ];
 

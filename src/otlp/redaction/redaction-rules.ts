@@ -1,6 +1,7 @@
 /**
- * The redaction flags of a node, and what they may have removed from stored spans. A search or deletion cannot find a
- * trace by something that was removed, so an empty result is conclusive only if these predicates return false.
+ * The redaction flags of a node, and predicates for what the flags may have removed from stored spans. A search or
+ * deletion cannot find a trace by data that was removed, so an empty result is conclusive only if these predicates
+ * return false.
  */
 import { hmacSha256 } from '../../platform/digest.ts';
 import { AttributeNames } from '../attribute-names.ts';

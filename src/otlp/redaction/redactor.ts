@@ -60,12 +60,12 @@ const valueFields = { text: 1, bool: 2, integer: 3, double: 4, array: 5, bytes: 
 export class Redactor {
   /** Totals since startup. An attribute of a resource or scope counts once per export. */
   readonly counts = { removed: 0, hashed: 0, cards: 0 };
-  readonly #remove: AttributeNames;
-  readonly #hash: AttributeNames;
+  readonly #namesToRemove: AttributeNames;
+  readonly #namesToHash: AttributeNames;
   readonly #hashKey: Uint8Array;
-  readonly #masksCards: boolean;
+  readonly #shouldMaskCards: boolean;
   /** Null without `--redact-prompts`. This filter runs first, and the other rules apply to its output. */
-  readonly #genAi: GenAiFilter | null;
+  readonly #genAiFilter: GenAiFilter | null;
   /** Attribute paths can be truncated to this size, because no rule matches on later bytes. */
   readonly #maxPathBytes: number;
   readonly #hashCache = new Map<string, Uint8Array>();
@@ -74,12 +74,12 @@ export class Redactor {
 
   constructor(rules: RedactionRules) {
     const { remove, hash, hashKey, cards, prompts } = rules;
-    this.#remove = new AttributeNames(remove);
-    this.#hash = new AttributeNames(hash);
+    this.#namesToRemove = new AttributeNames(remove);
+    this.#namesToHash = new AttributeNames(hash);
     this.#hashKey = hashKey;
-    this.#masksCards = cards;
-    this.#genAi = prompts ? new GenAiFilter(rules, this.counts) : null;
-    this.#maxPathBytes = 1 + Math.max(this.#remove.maxNameBytes, this.#hash.maxNameBytes);
+    this.#shouldMaskCards = cards;
+    this.#genAiFilter = prompts ? new GenAiFilter(rules, this.counts) : null;
+    this.#maxPathBytes = 1 + Math.max(this.#namesToRemove.maxNameBytes, this.#namesToHash.maxNameBytes);
   }
 
   /** Yields periodically. */
@@ -87,26 +87,26 @@ export class Redactor {
     const { spanCount, spans } = walked;
     const resources = new Map<Uint8Array, Uint8Array>();
     const scopes: Scope[] = [];
-    const genAi = this.#genAi;
-    const genAiScopes: boolean[] = [];
+    const genAiFilter = this.#genAiFilter;
+    const isGenAiByScope: boolean[] = [];
     let bytesSinceYield = 0;
     for (const { resourceBytes, scopeBytes } of walked.scopes) {
       // All scopes of a resource share the same bytes object, so each resource is redacted once.
       const resource =
         resources.get(resourceBytes) ??
-        this.#redactWhole(resourceSpans, genAi?.filterResource(resourceBytes) ?? resourceBytes);
+        this.#redactWhole(resourceSpans, genAiFilter?.filterResource(resourceBytes) ?? resourceBytes);
       resources.set(resourceBytes, resource);
-      const isGenAi = genAi !== null && isGenAiScope(scopeBytes);
-      genAiScopes.push(isGenAi);
-      const scope = this.#redactWhole(scopeSpans, genAi?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
+      const isGenAi = genAiFilter !== null && isGenAiScope(scopeBytes);
+      isGenAiByScope.push(isGenAi);
+      const scope = this.#redactWhole(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
       scopes.push({ resourceBytes: resource, scopeBytes: scope });
       bytesSinceYield += resourceBytes.length + scopeBytes.length;
       if (bytesSinceYield < yieldIntervalBytes) continue;
       bytesSinceYield = 0;
       yield;
     }
-    const changed = new Map<number, Uint8Array>();
-    let bytes = 0;
+    const changedSpans = new Map<number, Uint8Array>();
+    let totalBytes = 0;
     for (let row = 0; row < spanCount; row += 1) {
       const [start, end] = [spans.start[row] as number, spans.end[row] as number];
       bytesSinceYield += end - start;
@@ -114,28 +114,32 @@ export class Redactor {
         bytesSinceYield = 0;
         yield;
       }
-      const filtered = genAi?.filterSpan(request, start, end, genAiScopes[spans.scope[row] as number] === true) ?? null;
-      const redacted =
-        filtered === null
+      const filteredSpan =
+        genAiFilter?.filterSpan(request, start, end, isGenAiByScope[spans.scope[row] as number] === true) ?? null;
+      const redactedSpan =
+        filteredSpan === null
           ? this.#redactMessage(spanSchema, request, { start, end, path: noBytes })
-          : this.#redactWhole(spanSchema, filtered);
-      if (redacted !== null) changed.set(row, redacted);
-      bytes += redacted?.length ?? end - start;
+          : this.#redactWhole(spanSchema, filteredSpan);
+      if (redactedSpan !== null) changedSpans.set(row, redactedSpan);
+      totalBytes += redactedSpan?.length ?? end - start;
     }
-    if (changed.size === 0) return { request, walked: { ...walked, scopes } };
-    return this.#repack(request, { ...walked, scopes }, { changed, bytes });
+    if (changedSpans.size === 0) return { request, walked: { ...walked, scopes } };
+    return this.#repack(request, { ...walked, scopes }, { changed: changedSpans, bytes: totalBytes });
   }
 
   /** Copies all spans, changed or not, into a new buffer and updates their offsets. */
   #repack(
     request: Uint8Array,
     walked: WalkedExport,
-    { changed, bytes }: { readonly changed: ReadonlyMap<number, Uint8Array>; readonly bytes: number },
+    {
+      changed: changedSpans,
+      bytes: totalBytes,
+    }: { readonly changed: ReadonlyMap<number, Uint8Array>; readonly bytes: number },
   ): ExportWithSpans {
     const { spanCount, spans } = walked;
-    const packed = new Uint8Array(bytes);
+    const packed = new Uint8Array(totalBytes);
     const createColumn = (): Uint32Array => new Uint32Array(spanCount);
-    const relocated: SpanTable = {
+    const relocatedSpans: SpanTable = {
       ...spans,
       start: createColumn(),
       end: createColumn(),
@@ -145,21 +149,21 @@ export class Redactor {
     let offset = 0;
     for (let row = 0; row < spanCount; row += 1) {
       const start = spans.start[row] as number;
-      const redacted = changed.get(row);
-      const end = putBytes(packed, offset, redacted ?? request.subarray(start, spans.end[row]));
-      relocated.start[row] = offset;
-      relocated.end[row] = end;
-      if (redacted === undefined) {
-        relocated.traceIdOffset[row] = (spans.traceIdOffset[row] as number) - start + offset;
-        relocated.spanIdOffset[row] = (spans.spanIdOffset[row] as number) - start + offset;
+      const redactedSpan = changedSpans.get(row);
+      const end = putBytes(packed, offset, redactedSpan ?? request.subarray(start, spans.end[row]));
+      relocatedSpans.start[row] = offset;
+      relocatedSpans.end[row] = end;
+      if (redactedSpan === undefined) {
+        relocatedSpans.traceIdOffset[row] = (spans.traceIdOffset[row] as number) - start + offset;
+        relocatedSpans.spanIdOffset[row] = (spans.spanIdOffset[row] as number) - start + offset;
       } else {
         this.#fields.read(packed, offset, end);
-        relocated.traceIdOffset[row] = this.#fields.traceIdOffset;
-        relocated.spanIdOffset[row] = this.#fields.spanIdOffset;
+        relocatedSpans.traceIdOffset[row] = this.#fields.traceIdOffset;
+        relocatedSpans.spanIdOffset[row] = this.#fields.spanIdOffset;
       }
       offset = end;
     }
-    return { request: packed, walked: { ...walked, spans: relocated } };
+    return { request: packed, walked: { ...walked, spans: relocatedSpans } };
   }
 
   #redactWhole(schema: MessageSchema, bytes: Uint8Array): Uint8Array {
@@ -168,11 +172,11 @@ export class Redactor {
 
   /** Returns the redacted message, or null if nothing changes. */
   #redactMessage(schema: MessageSchema, bytes: Uint8Array, { start, end, path }: Range): Uint8Array | null {
-    const hasCards = this.#masksCards && mayContainCardNumber(bytes, start, end);
-    if (!hasCards && this.#remove.isEmpty && this.#hash.isEmpty) return null;
+    const mayHaveCards = this.#shouldMaskCards && mayContainCardNumber(bytes, start, end);
+    if (!mayHaveCards && this.#namesToRemove.isEmpty && this.#namesToHash.isEmpty) return null;
     const fieldTable = this.#getFieldTable(schema);
     const reader = new WireReader(bytes, start, end);
-    const pieces: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     let copyStart = start;
     while (reader.offset < end) {
       const fieldOffset = reader.offset;
@@ -182,21 +186,21 @@ export class Redactor {
       if (field === undefined) {
         // The structure of an unknown field is opaque, so drop it if it may contain a card number.
         reader.skip(tag);
-        if (hasCards && mayContainCardNumber(bytes, fieldOffset, reader.offset)) replacement = null;
+        if (mayHaveCards && mayContainCardNumber(bytes, fieldOffset, reader.offset)) replacement = null;
       } else if ((tag & 7) === wireTypes.bytes) {
         const length = reader.readLength();
         const range = { start: reader.offset, end: reader.offset + length, path };
         reader.advance(length);
-        if (field.message === keyValue) replacement = this.#redactAttribute(bytes, range, hasCards);
+        if (field.message === keyValue) replacement = this.#redactAttribute(bytes, range, mayHaveCards);
         else if (field.message !== null) replacement = this.#redactMessage(field.message, bytes, range) ?? undefined;
-        else if (field.isText && hasCards) replacement = this.#maskCards(bytes.subarray(range.start, range.end));
+        else if (field.isText && mayHaveCards) replacement = this.#maskCards(bytes.subarray(range.start, range.end));
       } else reader.skip(tag);
       if (replacement === undefined) continue;
-      pieces.push(bytes.subarray(copyStart, fieldOffset));
-      if (replacement !== null) pieces.push(encodeBytesField(tag >>> 3, replacement));
+      chunks.push(bytes.subarray(copyStart, fieldOffset));
+      if (replacement !== null) chunks.push(encodeBytesField(tag >>> 3, replacement));
       copyStart = reader.offset;
     }
-    return copyStart === start ? null : Buffer.concat([...pieces, bytes.subarray(copyStart, end)]);
+    return copyStart === start ? null : Buffer.concat([...chunks, bytes.subarray(copyStart, end)]);
   }
 
   #maskCards(text: Uint8Array): Uint8Array | undefined {
@@ -206,33 +210,38 @@ export class Redactor {
   }
 
   /** `path` names the enclosing attribute, if this is an entry of a map value. */
-  #redactAttribute(bytes: Uint8Array, { start, end, path }: Range, hasCards: boolean): Replacement {
+  #redactAttribute(bytes: Uint8Array, { start, end, path }: Range, mayHaveCards: boolean): Replacement {
     const isPlain = isPlainKeyValue(bytes, start, end);
     // Fast path: most attributes match no rule.
-    if (isPlain && !hasCards && path.length === 0 && !this.#matchesRule(bytes, start + 2, bytes[start + 1] as number))
+    if (
+      isPlain &&
+      !mayHaveCards &&
+      path.length === 0 &&
+      !this.#matchesRule(bytes, start + 2, bytes[start + 1] as number)
+    )
       return undefined;
     const key = findLastValue(bytes.subarray(start, end), keyField);
     const names = path.length === 0 ? [key] : [key, Buffer.concat([path, dot, key])];
-    if (names.some((name) => this.#remove.has(name, 0, name.length))) {
+    if (names.some((name) => this.#namesToRemove.has(name, 0, name.length))) {
       this.counts.removed += 1;
       return null;
     }
-    if (names.some((name) => this.#hash.has(name, 0, name.length))) {
+    if (names.some((name) => this.#namesToHash.has(name, 0, name.length))) {
       this.counts.hashed += 1;
-      const hashed = this.#hashAnyValue(findLastValue(bytes.subarray(start, end), valueField));
+      const hashedValue = this.#hashAnyValue(findLastValue(bytes.subarray(start, end), valueField));
       return Buffer.concat([
-        encodeBytesField(keyField, (hasCards ? this.#maskCards(key) : undefined) ?? key),
-        encodeBytesField(valueField, hashed),
+        encodeBytesField(keyField, (mayHaveCards ? this.#maskCards(key) : undefined) ?? key),
+        encodeBytesField(valueField, hashedValue),
       ]);
     }
-    if (isPlain && !hasCards) return undefined;
+    if (isPlain && !mayHaveCards) return undefined;
     // Truncate the path: a map with a 30 KB name can have 100,000 entries, and each of them copies that name.
     const innerPath = (names.at(-1) ?? key).subarray(0, this.#maxPathBytes);
     return this.#redactMessage(keyValue, bytes, { start, end, path: innerPath }) ?? undefined;
   }
 
   #matchesRule(bytes: Uint8Array, offset: number, length: number): boolean {
-    return this.#remove.has(bytes, offset, length) || this.#hash.has(bytes, offset, length);
+    return this.#namesToRemove.has(bytes, offset, length) || this.#namesToHash.has(bytes, offset, length);
   }
 
   /**
@@ -240,20 +249,20 @@ export class Redactor {
    * whole.
    */
   #hashAnyValue(value: Uint8Array): Uint8Array {
-    let hashed: Uint8Array = noBytes;
+    let hashedValue: Uint8Array = noBytes;
     // If there are several values, the last one wins.
     for (const { tag, value: bytes } of readFields(value)) {
       const field = tag >>> 3;
       if (field === valueFields.array) {
         const elements = readValues(bytes, makeTag(elementField, wireTypes.bytes));
-        hashed = encodeBytesField(
+        hashedValue = encodeBytesField(
           field,
           Buffer.concat(elements.map((element) => encodeBytesField(elementField, this.#hashAnyValue(element)))),
         );
       } else if (field <= valueFields.bytes)
-        hashed = encodeBytesField(valueFields.text, this.#getHash(toHashInput(field, bytes)));
+        hashedValue = encodeBytesField(valueFields.text, this.#getHash(toHashInput(field, bytes)));
     }
-    return hashed;
+    return hashedValue;
   }
 
   #getHash(text: Uint8Array): Uint8Array {

@@ -17,7 +17,7 @@ export interface ListedExport {
   /** A hash of the span count and the IDs of the first and last span. A resent export has the same fingerprint. */
   readonly fingerprint: Fingerprint;
   /** The number of the export's spans in this block. */
-  readonly spans: number;
+  readonly spanCount: number;
   /** Whether the export started in the previous block. */
   readonly isContinuation: boolean;
   /** Whether a gateway first sent the export to another cell, which may also have stored it. */
@@ -63,11 +63,11 @@ export function* listExports(
   for (let exportStart = 0; exportStart < to;) {
     const end = isFromGateway ? findResourceEnd(walked, exportStart) : walked.spanCount;
     const start = Math.max(exportStart, from);
-    const spans = Math.min(end, to) - start;
-    if (spans > 0)
+    const spanCount = Math.min(end, to) - start;
+    if (spanCount > 0)
       yield {
         fingerprint: fingerprintExport(request, walked, exportStart, end),
-        spans,
+        spanCount,
         isContinuation: start > exportStart,
         isSecondTry,
       };
@@ -102,11 +102,11 @@ export function encodeExports(exports: readonly ListedExport[]): Uint8Array {
   const items = exports.flatMap((listed) => [...splitExport(listed)]);
   const list = new Uint8Array(items.length * listedExportBytes);
   const view = toDataView(list);
-  for (const [i, { fingerprint, spans, isContinuation, isSecondTry }] of items.entries()) {
+  for (const [i, { fingerprint, spanCount, isContinuation, isSecondTry }] of items.entries()) {
     view.setUint32(i * listedExportBytes, Math.floor(fingerprint / fingerprintLowRange));
     const low =
       (fingerprint % fingerprintLowRange) * spansAndFlagsRange +
-      spans +
+      spanCount +
       (isContinuation ? continuationBit : 0) +
       (isSecondTry ? secondTryBit : 0);
     view.setUint32(i * listedExportBytes + 4, low);
@@ -115,10 +115,10 @@ export function encodeExports(exports: readonly ListedExport[]): Uint8Array {
 }
 
 function* splitExport(listed: ListedExport): Generator<ListedExport, void, void> {
-  for (let from = 0; from < listed.spans; from += maxSpansPerItem)
+  for (let from = 0; from < listed.spanCount; from += maxSpansPerItem)
     yield {
       ...listed,
-      spans: Math.min(maxSpansPerItem, listed.spans - from),
+      spanCount: Math.min(maxSpansPerItem, listed.spanCount - from),
       isContinuation: listed.isContinuation || from > 0,
     };
 }

@@ -60,7 +60,7 @@ export class RecentExports {
   /** Records the exports of the next block, and returns those of its spans that were resent. */
   add(block: LogIndex, timeMs: number, exportList: Uint8Array): ResentSpans[] {
     const resentSpans: ResentSpans[] = [];
-    for (const { fingerprint, spans, isContinuation, isSecondTry } of decodeExports(exportList)) {
+    for (const { fingerprint, spanCount, isContinuation, isSecondTry } of decodeExports(exportList)) {
       if (
         this.#current.fingerprints.size >= limits.recentExportsMax ||
         timeMs - this.#current.firstMs > limits.repeatedExportMs
@@ -71,12 +71,12 @@ export class RecentExports {
       const match = this.#find(fingerprint, timeMs);
       const original = match === null ? 0 : isContinuation ? match.original : match.block;
       if (original > 0 || isSecondTry)
-        resentSpans.push({ block, original: original > 0 ? asIndex(original) : block, spans });
+        resentSpans.push({ block, original: original > 0 ? asIndex(original) : block, spans: spanCount });
       this.#record(fingerprint, {
         block,
         original,
         timeMs,
-        spans: isContinuation ? (match?.spans ?? 0) + spans : spans,
+        spans: isContinuation ? (match?.spans ?? 0) + spanCount : spanCount,
       });
     }
     return resentSpans;

@@ -94,22 +94,26 @@ test('detects a resent export that a gateway batched with different exports', ()
 describe('export list', () => {
   const listed = {
     fingerprint: (2 ** 45 - 1) as Fingerprint,
-    spans: 131_071,
+    spanCount: 131_071,
     isContinuation: false,
     isSecondTry: true,
   };
 
   test('round-trips fingerprints, span counts and flags', () => {
-    const exports = [listed, { fingerprint: 1 as Fingerprint, spans: 1, isContinuation: true, isSecondTry: false }];
+    const exports = [listed, { fingerprint: 1 as Fingerprint, spanCount: 1, isContinuation: true, isSecondTry: false }];
     expect(decodeExports(encodeExports(exports))).toEqual(exports);
     expect(encodeExports(exports)).toHaveLength(16);
   });
 
   test('splits an export whose span count does not fit in one item', () => {
-    const pieces = decodeExports(encodeExports([{ ...listed, spans: 300_000 }]));
-    expect(pieces.reduce((sum, { spans }) => sum + spans, 0)).toBe(300_000);
+    const pieces = decodeExports(encodeExports([{ ...listed, spanCount: 300_000 }]));
+    expect(pieces.reduce((sum, { spanCount }) => sum + spanCount, 0)).toBe(300_000);
     expect(
-      new RecentExports().add(asIndex(1), nowMs, encodeExports([{ ...listed, isSecondTry: false, spans: 300_000 }])),
+      new RecentExports().add(
+        asIndex(1),
+        nowMs,
+        encodeExports([{ ...listed, isSecondTry: false, spanCount: 300_000 }]),
+      ),
     ).toEqual([]);
   });
 
@@ -124,7 +128,7 @@ describe('export list', () => {
 test('an export is new again after ten minutes, but one that a gateway sent to two cells always counts as resent', () => {
   const recent = new RecentExports();
   const encodeList = (isSecondTry = false): Uint8Array =>
-    encodeExports([{ fingerprint: 7 as Fingerprint, spans: 5, isContinuation: false, isSecondTry }]);
+    encodeExports([{ fingerprint: 7 as Fingerprint, spanCount: 5, isContinuation: false, isSecondTry }]);
   expect(recent.add(asIndex(1), nowMs, encodeList())).toEqual([]);
   expect(recent.add(asIndex(2), nowMs + 600_000, encodeList())).toEqual([{ block: 2, original: 1, spans: 5 }]);
   expect(recent.add(asIndex(3), nowMs + 1_200_001, encodeList())).toEqual([]);

@@ -6,11 +6,11 @@
 /** The address after the most recently read varint. */
 export let cursor: usize = 0;
 
-/** Reads the varint at `from` and sets `cursor`. */
+/** Reads the varint at `address` and sets `cursor`. */
 @inline
-export function readVarint(from: usize): u64 {
-  let byte = <u64>load<u8>(from);
-  cursor = from + 1;
+export function readVarint(address: usize): u64 {
+  let byte = <u64>load<u8>(address);
+  cursor = address + 1;
   if (byte < 0x80) return byte;
   let value = byte & 0x7f;
   for (let shift: u64 = 7; byte >= 0x80 && shift < 70; shift += 7) {

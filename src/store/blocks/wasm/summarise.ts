@@ -2,9 +2,10 @@
  * The per-span and per-attribute work of `Summarizer`, written in AssemblyScript and compiled to WebAssembly by
  * `make install`. The same work takes twice as much CPU time in JavaScript.
  *
- * For each block, the host calls `begin`, `addScope` for each scope, `addFrame` for each frame, `countFew` and
- * `fillFilter`, in that order. Addresses are offsets into linear memory. The name tables have fixed addresses, and
- * `roomFor` returns the buffer for input bytes. The host refers to all exports by name (see wasm-summarizer.ts).
+ * For each block, the host calls `begin`, `addScope` for each scope, `addFrame` for each frame, `countFew` (which
+ * counts the low-cardinality attribute values) and `fillFilter`, in that order. Addresses are offsets into linear
+ * memory. The name tables have fixed addresses, and `roomFor` returns the buffer for input bytes. The host refers to
+ * all exports by name (see wasm-summarizer.ts).
  */
 
 import {
