@@ -20,22 +20,22 @@ const createTurnTrace = (traceId: string, overrides: Partial<TurnOverview> = {})
   ...{ traceId, startNs: '1797908928407550000', turn: { ...turn, ...overrides } },
 });
 const createUsageRow = (value: string, read: number, cost: number | null): UsageRow => ({
-  ...{ value, calls: 3, errors: 0, tookNs: 1, read, cached: 0, written: 0, cost, unpriced: 0, overTime: null },
+  ...{ value, calls: 3, errors: 0, tookNs: 1, read, cached: 0, written: 0, cost, unpricedCalls: 0, overTime: null },
 });
 
 test('merges the traces of a conversation into one row, with its first message and last failure', () => {
-  const failed = { name: 'pay_credit', error: 'card declined' };
+  const failure = { name: 'pay_credit', error: 'card declined' };
   const rows = groupConversations(
     [
       createTurnTrace('d'),
       { traceId: 'c', startNs: '1' },
-      createTurnTrace('b', { failed }),
+      createTurnTrace('b', { failed: failure }),
       createTurnTrace('a', { first: 'Hello' }),
     ],
     [],
   );
   expect(rows).toMatchObject([
-    { firstMessage: 'Hello', failed, turns: 3, tokens: 300, cost: 1.5, isCostPartial: false },
+    { firstMessage: 'Hello', failure, turnCount: 3, tokens: 300, cost: 1.5, isCostPartial: false },
   ]);
   expect(rows[0]?.href).toBe('/ui/story?q=conversation:c-17');
 });
@@ -47,16 +47,16 @@ test('treats a trace without a conversation ID as its own conversation', () => {
     [createUsageRow('c-17', 900, 1)],
   );
   expect(rows.map(({ href }) => href)).toEqual(['b', 'a'].map((id) => `/ui/trace/${id}?view=conversation`));
-  expect(rows[0]).toMatchObject({ turns: 1, tokens: 100, cost: null });
+  expect(rows[0]).toMatchObject({ turnCount: 1, tokens: 100, cost: null });
 });
 
 test('includes the usage of turns that are not in the list', () => {
   expect(groupConversations([createTurnTrace('a')], [createUsageRow('c-17', 900, 4)])).toMatchObject([
-    { turns: null, tokens: 900, cost: 4 },
+    { turnCount: null, tokens: 900, cost: 4 },
   ]);
   // The list may be newer than the totals.
   expect(groupConversations([createTurnTrace('a')], [createUsageRow('c-17', 50, 4)])).toMatchObject([
-    { turns: 1, tokens: 100, cost: 0.5 },
+    { turnCount: 1, tokens: 100, cost: 0.5 },
   ]);
 });
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import {
   getChartPeriod,
-  countsTraces,
+  isRootOnlyQuery,
   parseLastCondition,
   getListPeriod,
   setLastCondition,
@@ -41,7 +41,7 @@ test.each([
   ['error or root', false],
   ['{service:cart} {root}', false],
 ])('determines whether %j counts traces: %s', (query, expected) => {
-  expect(countsTraces(query)).toBe(expected);
+  expect(isRootOnlyQuery(query)).toBe(expected);
 });
 
 test('starts the chart and the list at the same whole minute', () => {

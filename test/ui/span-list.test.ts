@@ -22,7 +22,7 @@ const createRankedTrace = (
 });
 const baseQuery: SearchCriteria = {
   ...{ q: '', from: null, to: null, over: null, upTo: null, order: 'longest', columns: 'user.id' },
-  isSpans: true,
+  isSpanList: true,
 };
 const getSpanIds = (traces: readonly RankedTrace[], order: TraceOrder, hasMore = false): string[] =>
   rankSpans(traces, order, hasMore).map(({ span }) => span.spanId);
@@ -77,7 +77,7 @@ test('counts the traces that have more matching spans than are listed', () => {
 
 test('lists all spans, not only roots, for an empty query', () => {
   expect(buildSearchParameters(baseQuery)).toMatchObject({ q: '', matching: 100, columns: 'user.id' });
-  expect(buildSearchParameters({ ...baseQuery, isSpans: false })).toMatchObject({ q: 'root', matching: null });
+  expect(buildSearchParameters({ ...baseQuery, isSpanList: false })).toMatchObject({ q: 'root', matching: null });
 });
 
 test('exports the selected columns of each span as CSV', () => {

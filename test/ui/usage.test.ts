@@ -30,8 +30,8 @@ const unpricedCall: ModelUsage = {
 test("merges an agent's usage across models into one row", () => {
   const [support, other] = buildUsageRows([call, { ...call, value: null }, unpricedCall]);
   expect(support?.overTime?.tokens).toEqual([0, 1_900]);
-  expect(support).toMatchObject({ value: 'support', calls: 4, errors: 1, read: 1_800, cost: 0.25, unpriced: 2 });
-  expect(other).toMatchObject({ value: null, calls: 2, unpriced: 0 });
+  expect(support).toMatchObject({ value: 'support', calls: 4, errors: 1, read: 1_800, cost: 0.25, unpricedCalls: 2 });
+  expect(other).toMatchObject({ value: null, calls: 2, unpricedCalls: 0 });
   expect(sumUsage([call, unpricedCall, unpricedCall])).toMatchObject({ calls: 6, written: 150, cost: 0.25 });
 });
 

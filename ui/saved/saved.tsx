@@ -20,7 +20,7 @@ import { findSpans } from '../trace/find-spans.ts';
 import { buildLoadedTrace } from '../trace/loaded-trace.ts';
 import { SpanColumns } from '../trace/span-columns.ts';
 import { TraceState } from '../trace/trace-state.ts';
-import { findMainRoot, getSpanName, none } from '../trace/trace.ts';
+import { findMainRoot, getSpanName, noIndex } from '../trace/trace.ts';
 import { TracePage } from '../trace/trace-page.tsx';
 import type { SavedTrace } from './saved-trace.ts';
 
@@ -126,7 +126,7 @@ async function start(): Promise<void> {
   });
   state.setTrace(loaded);
   const root = findMainRoot(trace);
-  document.title = `${root === none ? saved.id : getSpanName(trace, root)} · Quorate`;
+  document.title = `${root === noIndex ? saved.id : getSpanName(trace, root)} · Quorate`;
   render(<SavedTracePage saved={saved} state={state} />, document.body);
 }
 

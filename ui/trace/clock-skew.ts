@@ -4,14 +4,14 @@
  * it.
  */
 import { isClient, isConsumer } from './span-columns.ts';
-import { shiftSpans, none, type Trace } from './trace.ts';
+import { shiftSpans, noIndex, type Trace } from './trace.ts';
 
 export function adjustClockSkew(trace: Trace): Trace {
   const { order, parent, service, kind, startNs, durationNs } = trace;
   const shiftNs = new Float64Array(trace.count);
   for (const span of order) {
     const parentSpan = parent[span] as number;
-    if (parentSpan === none) continue;
+    if (parentSpan === noIndex) continue;
     const inheritedNs = shiftNs[parentSpan] as number;
     /** The span fits inside its parent if its start offset is between 0 and the slack. */
     const startOffsetNs = (startNs[span] as number) - (startNs[parentSpan] as number);

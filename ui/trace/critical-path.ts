@@ -6,7 +6,7 @@
  * Invariant: the self times of all spans on the path add up to the duration of the root.
  */
 import { isConsumer } from './span-columns.ts';
-import { iterateChildren, getEndNs, findMainRoot, none, type Trace } from './trace.ts';
+import { iterateChildren, getEndNs, findMainRoot, noIndex, type Trace } from './trace.ts';
 
 export interface CriticalPath {
   readonly root: number;
@@ -26,7 +26,7 @@ export function computeCriticalPath(trace: Trace): CriticalPath {
   const untilNs = new Float64Array(count);
   const root = findMainRoot(trace);
   /** Spans to visit, as flattened (span, start, end) triples. */
-  const stack: number[] = root === none ? [] : [root, startNs[root] as number, getEndNs(trace, root)];
+  const stack: number[] = root === noIndex ? [] : [root, startNs[root] as number, getEndNs(trace, root)];
   while (stack.length > 0) {
     const [span, pathStartNs, pathEndNs] = stack.splice(-3) as [number, number, number];
     fromNs[span] = pathStartNs;
@@ -54,7 +54,7 @@ export function computeCriticalPath(trace: Trace): CriticalPath {
   for (let position = count - 1; position >= 0; position -= 1) {
     const span = order[position] as number;
     const parentSpan = parent[span] as number;
-    if (parentSpan !== none) subtreeNs[parentSpan] = (subtreeNs[parentSpan] as number) + (subtreeNs[span] as number);
+    if (parentSpan !== noIndex) subtreeNs[parentSpan] = (subtreeNs[parentSpan] as number) + (subtreeNs[span] as number);
   }
   return { root, selfNs, subtreeNs, fromNs, untilNs };
 }

@@ -12,7 +12,15 @@ import type { LiveFeatures } from './live-features.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
 import { spanKindNames } from './span-columns.ts';
 import type { TraceState } from './trace-state.ts';
-import { formatCall, getSpanName, none, getReportedStartNs, getServiceName, getSpanId, type Trace } from './trace.ts';
+import {
+  formatCall,
+  getSpanName,
+  noIndex,
+  getReportedStartNs,
+  getServiceName,
+  getSpanId,
+  type Trace,
+} from './trace.ts';
 import { Attributes } from './values/attributes.tsx';
 import { compileFilter } from './values/filter.ts';
 import { TextValue } from './values/text-value.tsx';
@@ -30,7 +38,7 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
   const span = state.selectedSpan.value;
   const row = state.cursor.value;
   const rows = state.rows.value;
-  if (span === none || rows === null) return null;
+  if (span === noIndex || rows === null) return null;
   const size = rows.size[row] ?? 1;
   const firstMember = rows.firstMember[row] ?? 0;
   const { trace } = loaded;
@@ -58,7 +66,7 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
               <bdi title={formatCall(trace, span)}>{formatCall(trace, span)}</bdi>
             </h2>
           </div>
-          <button aria-label="Close" onClick={() => state.select(none)}>
+          <button aria-label="Close" onClick={() => state.select(noIndex)}>
             ×
           </button>
         </header>
@@ -86,7 +94,7 @@ function GroupDetails({
     trace.durationNs[byDuration[Math.floor(quantile * (members.length - 1))] ?? 0] ?? 0;
   const sumNs = members.reduce((sum, span) => sum + (trace.durationNs[span] ?? 0), 0);
   const failedSpans = members.filter((span) => trace.isError[span] === 1);
-  const [slowest = none, firstFailed = none] = [byDuration.at(-1), failedSpans[0]];
+  const [slowest = noIndex, firstFailed = noIndex] = [byDuration.at(-1), failedSpans[0]];
   return (
     <>
       <p>
@@ -129,7 +137,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
   const { zone, logs: template } = settings.value;
   const startNs = trace.startNs[span] ?? 0;
   const durationNs = trace.durationNs[span] ?? 0;
-  const parent = trace.parent[span] ?? none;
+  const parent = trace.parent[span] ?? noIndex;
   const criticalNs = path.selfNs[span] ?? 0;
   const reportedStartNs = getReportedStartNs(trace, span);
   const startMs = Number(reportedStartNs / nsPerMs);
@@ -141,7 +149,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
       startMs,
       endMs: startMs + Math.ceil(durationNs / 1e6),
     }) ?? null;
-  const startsBeforeParent = parent !== none && startNs < (trace.startNs[parent] ?? 0);
+  const startsBeforeParent = parent !== noIndex && startNs < (trace.startNs[parent] ?? 0);
   const identity = {
     service: getServiceName(trace, span),
     operation: getSpanName(trace, span),

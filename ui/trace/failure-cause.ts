@@ -2,7 +2,7 @@
 import { truncateMiddle } from '../format.ts';
 import { decodeSpanDetails, type SpanDetails } from './span-details.ts';
 import type { SpanColumns } from './span-columns.ts';
-import { iterateChildren, getEndNs, findMainRoot, none, formatSpanLabel, type Trace } from './trace.ts';
+import { iterateChildren, getEndNs, findMainRoot, noIndex, formatSpanLabel, type Trace } from './trace.ts';
 
 export interface FailureCause {
   readonly span: number;
@@ -15,9 +15,9 @@ export interface FailureCause {
 /** Returns null if no span failed. */
 export function findFailureCause(trace: Trace, columns: SpanColumns): FailureCause | null {
   const root = findMainRoot(trace);
-  const isRootFailure = root !== none && trace.isError[root] === 1;
-  const span = findDeepestFailure(trace, isRootFailure ? root : none);
-  return span === none ? null : { span, reason: getFailureReason(decodeSpanDetails(columns, span)), isRootFailure };
+  const isRootFailure = root !== noIndex && trace.isError[root] === 1;
+  const span = findDeepestFailure(trace, isRootFailure ? root : noIndex);
+  return span === noIndex ? null : { span, reason: getFailureReason(decodeSpanDetails(columns, span)), isRootFailure };
 }
 
 /**
@@ -29,16 +29,16 @@ function findDeepestFailure(trace: Trace, startSpan: number): number {
   const rank = (span: number): number => (isError[span] === 1 ? 2 : (descendantErrors[span] as number) > 0 ? 1 : 0);
   let deepest = startSpan;
   for (let current = startSpan; ;) {
-    let next = none;
+    let next = noIndex;
     for (const child of iterateChildren(trace, current)) {
-      const rankDifference = rank(child) - (next === none ? 0 : rank(next));
+      const rankDifference = rank(child) - (next === noIndex ? 0 : rank(next));
       if (
         rankDifference > 0 ||
-        (rankDifference === 0 && next !== none && getEndNs(trace, child) > getEndNs(trace, next))
+        (rankDifference === 0 && next !== noIndex && getEndNs(trace, child) > getEndNs(trace, next))
       )
         next = child;
     }
-    if (next === none) return deepest;
+    if (next === noIndex) return deepest;
     if (isError[next] === 1) deepest = next;
     current = next;
   }

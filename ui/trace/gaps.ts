@@ -2,7 +2,7 @@
  * Finds untraced gaps: long intervals on the critical path during which a span had no running child. A gap is reported
  * only if some span of the same operation has children, which suggests missing instrumentation or a lost span.
  */
-import { iterateChildren, getEndNs, none, type Trace } from './trace.ts';
+import { iterateChildren, getEndNs, noIndex, type Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 
 export interface Gap {
@@ -16,11 +16,12 @@ export interface Gap {
 const minGapFraction = 0.1;
 
 export function findGaps(trace: Trace, { root, selfNs, fromNs, untilNs }: CriticalPath): Gap[] {
-  const minGapNs = root === none ? 0 : (trace.durationNs[root] as number) * minGapFraction;
+  const minGapNs = root === noIndex ? 0 : (trace.durationNs[root] as number) * minGapFraction;
   if (minGapNs === 0) return [];
   const { count, parent, operation } = trace;
   const operationHasChildren = new Uint8Array(trace.operationCount);
-  for (const parentSpan of parent) if (parentSpan !== none) operationHasChildren[operation[parentSpan] as number] = 1;
+  for (const parentSpan of parent)
+    if (parentSpan !== noIndex) operationHasChildren[operation[parentSpan] as number] = 1;
   const gaps: Gap[] = [];
   for (let span = 0; span < count; span += 1) {
     if ((selfNs[span] as number) < minGapNs || operationHasChildren[operation[span] as number] === 0) continue;

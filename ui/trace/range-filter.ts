@@ -3,7 +3,7 @@
  */
 import type { Range } from '../charts/range.ts';
 import { type Rows, pickRows } from './rows.ts';
-import { getEndNs, none, type Trace } from './trace.ts';
+import { getEndNs, noIndex, type Trace } from './trace.ts';
 
 /** The earliest start and latest end in each span's subtree, including collapsed descendants. */
 export interface SubtreeExtents {
@@ -18,7 +18,7 @@ export function computeSubtreeExtents(trace: Trace): SubtreeExtents {
   for (let index = count - 1; index >= 0; index -= 1) {
     const span = order[index] as number;
     const parentSpan = parent[span] as number;
-    if (parentSpan === none) continue;
+    if (parentSpan === noIndex) continue;
     fromNs[parentSpan] = Math.min(fromNs[parentSpan] as number, fromNs[span] as number);
     untilNs[parentSpan] = Math.max(untilNs[parentSpan] as number, untilNs[span] as number);
   }

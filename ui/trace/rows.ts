@@ -3,7 +3,7 @@
  * that shares one row, because a thousand identical rows would hide everything else.
  */
 import type { Gap } from './gaps.ts';
-import { iterateChildren, none, type Trace } from './trace.ts';
+import { iterateChildren, noIndex, type Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 
 const minGroupSize = 3;
@@ -62,10 +62,10 @@ class SiblingGrouper {
     this.#trace = trace;
     this.#expansion = expansion;
     this.#countByOperation = new Uint32Array(trace.operationCount);
-    this.#nextSlotByOperation = new Int32Array(trace.operationCount).fill(none);
+    this.#nextSlotByOperation = new Int32Array(trace.operationCount).fill(noIndex);
   }
 
-  /** Returns the entries for the children of a span, or for the roots if `span` is `none`, in start order. */
+  /** Returns the entries for the children of a span, or for the roots if `span` is `noIndex`, in start order. */
   groupChildren(span: number): RowEntry[] {
     const { isGrouped, visible } = this.#expansion;
     const { operation } = this.#trace;
@@ -89,7 +89,7 @@ class SiblingGrouper {
         entries.push({ firstMember: members.push(call) - 1, size: 1 });
         continue;
       }
-      if (nextSlotByOperation[operationId] === none) {
+      if (nextSlotByOperation[operationId] === noIndex) {
         entries.push({ firstMember: members.length, size });
         nextSlotByOperation[operationId] = members.length;
         members.length += size;
@@ -101,7 +101,7 @@ class SiblingGrouper {
     for (const call of calls) {
       const operationId = operation[call] as number;
       countByOperation[operationId] = 0;
-      nextSlotByOperation[operationId] = none;
+      nextSlotByOperation[operationId] = noIndex;
     }
     return entries;
   }
@@ -139,7 +139,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
       (a, b) => getStartNs(a) - getStartNs(b),
     );
   };
-  push(getChildEntries(none), 0, none);
+  push(getChildEntries(noIndex), 0, noIndex);
   for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     const { entry } = next;
     const firstSpan = (entry.gap?.span ?? members[entry.firstMember]) as number;
@@ -189,18 +189,18 @@ export function computeInitialExpansion(
     rowCount += entries.length;
     for (const { firstMember, size } of entries) {
       const span = grouper.members[firstMember] as number;
-      if (size > 1 || firstChild[span] === none) continue;
+      if (size > 1 || firstChild[span] === noIndex) continue;
       // A span's self time is visible without expanding it.
       const descendantNs = (subtreeNs[span] as number) - (selfNs[span] as number);
       candidates.push({ span, weight: descendantNs + ((descendantErrors[span] as number) > 0 ? lengthNs / 20 : 0) });
     }
   };
-  addCandidates(grouper.groupChildren(none));
+  addCandidates(grouper.groupChildren(noIndex));
   while (candidates.length > 0 && rowCount < initialRowBudget) {
     let bestIndex = 0;
     for (let index = 1; index < candidates.length; index += 1)
       if ((candidates[index]?.weight ?? 0) > (candidates[bestIndex]?.weight ?? 0)) bestIndex = index;
-    const [{ span } = { span: none }] = candidates.splice(bestIndex, 1);
+    const [{ span } = { span: noIndex }] = candidates.splice(bestIndex, 1);
     const children = grouper.groupChildren(span);
     // The root is always expanded.
     if (rowCount + children.length > initialRowBudget && rowCount > 1) continue;
@@ -224,7 +224,7 @@ export function pickRows(rows: Rows, selectedRows: readonly number[]): Rows {
       size: pick(rows.size),
       isOpen: pick(rows.isOpen),
     },
-    parent: pick(rows.parent).map((row) => newRowByOld.get(row) ?? none),
+    parent: pick(rows.parent).map((row) => newRowByOld.get(row) ?? noIndex),
     gaps: new Map(
       [...rows.gaps].flatMap(([row, gap]) => {
         const newRow = newRowByOld.get(row);
@@ -241,7 +241,7 @@ export function withAncestors(trace: Trace, predicate: (span: number) => boolean
     if (predicate(span))
       for (
         let ancestor = span;
-        ancestor !== none && visible[ancestor] === 0;
+        ancestor !== noIndex && visible[ancestor] === 0;
         ancestor = trace.parent[ancestor] as number
       )
         visible[ancestor] = 1;
@@ -253,9 +253,9 @@ export function expandToSpan(trace: Trace, expansion: ExpansionState, span: numb
   const open = expansion.open.slice();
   const openGroups = new Set(expansion.openGroups);
   const grouper = new SiblingGrouper(trace, expansion);
-  for (let ancestor = span; ancestor !== none; ancestor = trace.parent[ancestor] as number) {
+  for (let ancestor = span; ancestor !== noIndex; ancestor = trace.parent[ancestor] as number) {
     const parentSpan = trace.parent[ancestor] as number;
-    if (parentSpan !== none) open[parentSpan] = 1;
+    if (parentSpan !== noIndex) open[parentSpan] = 1;
     const entry = grouper
       .groupChildren(parentSpan)
       .find(({ firstMember, size }) => sliceIncludes(grouper.members, firstMember, size, ancestor));

@@ -7,7 +7,7 @@ import { embedTrace, type SavedTrace } from '../saved/saved-trace.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
 import type { TraceReader } from './trace-reader.ts';
 import { initialRunBytes } from './trace-state.ts';
-import { findMainRoot, getSpanName, none } from './trace.ts';
+import { findMainRoot, getSpanName, noIndex } from './trace.ts';
 
 export async function saveTrace(id: string, { trace, source }: LoadedTrace, reader: TraceReader): Promise<void> {
   const [bytes, run] = await Promise.all([reader.getBytes(), reader.getAgentRun(initialRunBytes)]);
@@ -22,7 +22,7 @@ export async function saveTrace(id: string, { trace, source }: LoadedTrace, read
     spans: await encodeBase64(await new Response(compressed).blob()),
   };
   const root = findMainRoot(trace);
-  const name = root === none ? '' : getSpanName(trace, root);
+  const name = root === noIndex ? '' : getSpanName(trace, root);
   saveFile(`${name} ${id.slice(0, 8)}.html`, 'text/html', embedTrace(page, saved));
 }
 

@@ -6,7 +6,7 @@ import { showToast } from '../shell/clipboard.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
 import type { TraceReader } from './trace-reader.ts';
 import { getRootOperation, findNextTrace, findPreviousTrace } from './same-operation.ts';
-import { findMainRoot, none } from './trace.ts';
+import { findMainRoot, noIndex } from './trace.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
 interface TraceActionsProps {
@@ -21,7 +21,7 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   const { trace } = loaded;
   const root = findMainRoot(trace);
   const openRelated = async (relation: 'before' | 'after' | 'typical'): Promise<void> => {
-    if (root === none || trace.isOrphan[root] === 1)
+    if (root === noIndex || trace.isOrphan[root] === 1)
       return showToast('The root span is missing, so no trace is like this one.');
     const rootOperation = getRootOperation(trace, root);
     if (relation === 'typical') {

@@ -13,7 +13,7 @@ import type { LoadedTrace } from './worker-protocol.ts';
 import { usePrintLayout } from './print.tsx';
 import { type VisualizationProps, WaterfallView } from './waterfall-view.tsx';
 import type { SpanFilter } from './trace-state.ts';
-import { findMainRoot, getSpanName, none } from './trace.ts';
+import { findMainRoot, getSpanName, noIndex } from './trace.ts';
 import { summarizeFailure } from './failure-cause.ts';
 import { formatTraceDurations, summarizeBottleneck, summarizeCompleteness } from './trace-summary.ts';
 import { nsPerMs } from '../../src/common/units.ts';
@@ -97,7 +97,7 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
     <header class="trace-head">
       <div class="facts">
         <h1>
-          <bdi>{root === none ? 'Empty trace' : getSpanName(trace, root)}</bdi>
+          <bdi>{root === noIndex ? 'Empty trace' : getSpanName(trace, root)}</bdi>
         </h1>
         {formatTraceDurations(trace).map((text) => (
           <span key={text}>{text}</span>
@@ -131,7 +131,7 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
       )}
       <p class="sentence">
         {isComplete ? bottleneck.text : 'Reading the rest of the trace'}{' '}
-        {bottleneck.span === none || !isComplete ? null : (
+        {bottleneck.span === noIndex || !isComplete ? null : (
           <button class="bare" onClick={() => state.select(bottleneck.span)}>
             Show {bottleneck.callCount > 1 ? 'the first' : 'it'}
           </button>

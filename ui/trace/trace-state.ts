@@ -22,7 +22,7 @@ import {
   withAncestors,
 } from './rows.ts';
 import { type SubtreeExtents, computeSubtreeExtents, overlapsRange, filterRowsByRange } from './range-filter.ts';
-import { getEndNs, none, getSpanId, findSpanById, type Trace } from './trace.ts';
+import { getEndNs, noIndex, getSpanId, findSpanById, type Trace } from './trace.ts';
 import { computeCriticalPath } from './critical-path.ts';
 
 /**
@@ -111,20 +111,20 @@ export class TraceState {
     return rows === null || extents === null ? null : filterRowsByRange(rows, extents, this.#urlRange.value);
   });
 
-  /** The selected span, or `none`. */
+  /** The selected span, or `noIndex`. */
   readonly selectedSpan = computed(() => {
     const trace = this.loaded.value?.trace;
-    return trace === undefined ? none : findSpanById(trace, getParameter('group') || getParameter('span'));
+    return trace === undefined ? noIndex : findSpanById(trace, getParameter('group') || getParameter('span'));
   });
 
   /** The selected row. A group is identified by its first span. */
   readonly cursor = computed(() => {
     const rows = this.rows.value;
     const span = this.selectedSpan.value;
-    if (rows === null || span === none) return none;
+    if (rows === null || span === noIndex) return noIndex;
     if (getParameter('group') === '') return findRowForSpan(rows, span);
     const groupRow = rows.span.findIndex((rowSpan, row) => rowSpan === span && (rows.size[row] ?? 1) > 1);
-    return groupRow === none ? findRowForSpan(rows, span) : groupRow;
+    return groupRow === noIndex ? findRowForSpan(rows, span) : groupRow;
   });
 
   constructor(traceId: string, reader: SpanDataSource) {
@@ -160,9 +160,9 @@ export class TraceState {
   select(span: number, { isGroup = false } = {}): void {
     const trace = this.loaded.peek()?.trace;
     if (trace === undefined) return;
-    const id = span === none ? null : getSpanId(trace, span);
+    const id = span === noIndex ? null : getSpanId(trace, span);
     replaceParameters({ span: isGroup ? null : id, group: isGroup ? id : null });
-    if (isGroup || span === none) return;
+    if (isGroup || span === noIndex) return;
     // Clear any filter or zoom that would hide the selected span.
     if (this.#expansion.peek()?.visible?.[span] === 0) replaceParameters({ show: null });
     const extents = this.#extents.peek();
@@ -177,12 +177,12 @@ export class TraceState {
     let target = Math.min(Math.max(row, 0), rows.count - 1);
     while (step !== 0 && rows.size[target] === 0) target += step;
     if (target === rows.count) for (target -= 1; rows.size[target] === 0;) target -= 1;
-    this.select(rows.span[target] ?? none, { isGroup: (rows.size[target] ?? 1) > 1 });
+    this.select(rows.span[target] ?? noIndex, { isGroup: (rows.size[target] ?? 1) > 1 });
   }
 
   moveCursor(delta: number): void {
     const cursor = this.cursor.peek();
-    this.selectRow(cursor === none ? 0 : cursor + delta, delta > 0 ? 1 : -1);
+    this.selectRow(cursor === noIndex ? 0 : cursor + delta, delta > 0 ? 1 : -1);
   }
 
   /** Expands or collapses a row. */
@@ -210,9 +210,9 @@ export class TraceState {
   collapse(): void {
     const cursor = this.cursor.peek();
     const rows = this.rows.peek();
-    if (rows === null || cursor === none) return;
+    if (rows === null || cursor === noIndex) return;
     if (rows.isOpen[cursor] === true) this.toggleRow(cursor, false);
-    else if ((rows.parent[cursor] ?? none) !== none) this.selectRow(rows.parent[cursor] as number);
+    else if ((rows.parent[cursor] ?? noIndex) !== noIndex) this.selectRow(rows.parent[cursor] as number);
   }
 
   /** Selects the next matching span, or the previous one if `step` is -1, wrapping around at either end. */
@@ -221,7 +221,7 @@ export class TraceState {
     if (trace === undefined) return;
     const { count, order, position } = trace;
     const selected = this.selectedSpan.peek();
-    const start = selected === none ? (step === 1 ? -1 : 0) : (position[selected] as number);
+    const start = selected === noIndex ? (step === 1 ? -1 : 0) : (position[selected] as number);
     for (let distance = 1; distance <= count; distance += 1) {
       const span = order[(((start + step * distance) % count) + count) % count] as number;
       if (!predicate(span)) continue;
@@ -261,10 +261,10 @@ export class TraceState {
   toggleGroups(): void {
     replaceParameters({ groups: this.isGrouped.peek() ? 'off' : null });
     const rows = this.rows.peek();
-    let groupRow = none;
-    for (let row = this.cursor.peek(); rows !== null && row !== none; row = rows.parent[row] ?? none)
+    let groupRow = noIndex;
+    for (let row = this.cursor.peek(); rows !== null && row !== noIndex; row = rows.parent[row] ?? noIndex)
       if ((rows.size[row] ?? 1) > 1) groupRow = row;
-    if (groupRow === none) return;
+    if (groupRow === noIndex) return;
     this.selectRow(groupRow);
     this.toggleRow(groupRow, false);
   }
@@ -314,7 +314,7 @@ export class TraceState {
     const rows = this.rows.peek();
     const cursor = this.cursor.peek();
     if (trace === undefined || rows === null) return;
-    if (cursor === none) {
+    if (cursor === noIndex) {
       showToast('Select a span first.');
       return;
     }
@@ -372,13 +372,13 @@ export class TraceState {
     if (
       trace === undefined ||
       expansion === null ||
-      selected === none ||
+      selected === noIndex ||
       currentLocation.peek().parameters['group'] !== undefined
     )
       return;
     if (expansion.visible?.[selected] === 0) return;
     const rows = this.#allRows.peek();
-    const row = rows === null ? none : findRowForSpan(rows, selected);
-    if (row === none || (rows?.size[row] ?? 1) > 1) this.#expansion.value = expandToSpan(trace, expansion, selected);
+    const row = rows === null ? noIndex : findRowForSpan(rows, selected);
+    if (row === noIndex || (rows?.size[row] ?? 1) > 1) this.#expansion.value = expandToSpan(trace, expansion, selected);
   }
 }

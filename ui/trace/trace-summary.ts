@@ -2,12 +2,12 @@
 import { pluralize, formatDuration, formatTime, type TimeZone } from '../format.ts';
 import type { Gap } from './gaps.ts';
 import type { TraceSource } from './worker-protocol.ts';
-import { findMainRoot, none, formatSpanLabel, type Trace } from './trace.ts';
+import { findMainRoot, noIndex, formatSpanLabel, type Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 
 export interface BottleneckSummary {
   readonly text: string;
-  /** The operation's first span on the critical path, or `none`. */
+  /** The operation's first span on the critical path, or `noIndex`. */
   readonly span: number;
   /** Number of the operation's spans on the critical path. */
   readonly callCount: number;
@@ -15,18 +15,18 @@ export interface BottleneckSummary {
 
 /** Describes the operation with the most self time on the critical path. */
 export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath): BottleneckSummary {
-  const totalNs = root === none ? 0 : (trace.durationNs[root] as number);
-  if (totalNs === 0) return { text: 'This trace took no time that could be measured.', span: none, callCount: 0 };
+  const totalNs = root === noIndex ? 0 : (trace.durationNs[root] as number);
+  if (totalNs === 0) return { text: 'This trace took no time that could be measured.', span: noIndex, callCount: 0 };
   const selfNsByOperation = new Float64Array(trace.operationCount);
   const counts = new Uint32Array(trace.operationCount);
-  const firstSpans = new Int32Array(trace.operationCount).fill(none);
+  const firstSpans = new Int32Array(trace.operationCount).fill(noIndex);
   for (const span of trace.order) {
     const ns = selfNs[span] as number;
     if (ns === 0) continue;
     const operationId = trace.operation[span] as number;
     selfNsByOperation[operationId] = (selfNsByOperation[operationId] as number) + ns;
     counts[operationId] = (counts[operationId] as number) + 1;
-    if (firstSpans[operationId] === none) firstSpans[operationId] = span;
+    if (firstSpans[operationId] === noIndex) firstSpans[operationId] = span;
   }
   const topOperation = selfNsByOperation.indexOf(Math.max(...selfNsByOperation));
   const [ns, callCount, span] = [
@@ -40,7 +40,7 @@ export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath
   const text =
     callCount > 1
       ? `${percentText} went into ${pluralize(callCount, 'call')} of ${spanLabel}, ${formatDuration(ns / callCount)} each.`
-      : trace.firstChild[span] === none
+      : trace.firstChild[span] === noIndex
         ? `${percentText} went into ${spanLabel}: ${formatDuration(ns)}.`
         : `${percentText} was spent in ${spanLabel} itself, outside the calls that it made: ${formatDuration(ns)}.`;
   return { text, span, callCount };
@@ -52,7 +52,7 @@ const minOverhangFraction = 1 / 20;
 /** Without the root span, the duration of the request is unknown. */
 export function isRootMissing(trace: Trace): boolean {
   const root = findMainRoot(trace);
-  return root === none || trace.isOrphan[root] === 1;
+  return root === noIndex || trace.isOrphan[root] === 1;
 }
 
 /** Returns the duration shown in lists: that of the root span, or the extent of all spans if the root is missing. */

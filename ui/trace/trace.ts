@@ -9,8 +9,8 @@ import { truncateMiddle } from '../format.ts';
 import { isConsumer, type SpanColumns } from './span-columns.ts';
 import { statusCode } from '../../src/otlp/constants.ts';
 
-/** The index that stands for a missing span or row. */
-export const none = -1;
+/** Sentinel for a missing span or row index. */
+export const noIndex = -1;
 
 export interface Trace {
   readonly count: number;
@@ -72,7 +72,7 @@ export function buildTrace(columns: SpanColumns): Trace {
   for (let index = count - 1; index >= 0; index -= 1) {
     const span = order[index] as number;
     const parentSpan = parent[span] as number;
-    if (parentSpan !== none)
+    if (parentSpan !== noIndex)
       descendantErrors[parentSpan] =
         (descendantErrors[parentSpan] as number) + (descendantErrors[span] as number) + (isError[span] as number);
   }
@@ -133,27 +133,27 @@ type TreeLinks = Pick<Trace, 'firstChild' | 'nextSibling' | 'firstRoot' | 'order
 /** `spans` must be in start order. */
 function buildTreeLinks(parent: Int32Array, spans: Uint32Array): TreeLinks {
   const count = parent.length;
-  const firstChild = new Int32Array(count).fill(none);
-  const nextSibling = new Int32Array(count).fill(none);
-  let firstRoot = none;
+  const firstChild = new Int32Array(count).fill(noIndex);
+  const nextSibling = new Int32Array(count).fill(noIndex);
+  let firstRoot = noIndex;
   for (let index = count - 1; index >= 0; index -= 1) {
     const span = spans[index] as number;
     const parentSpan = parent[span] as number;
-    nextSibling[span] = parentSpan === none ? firstRoot : (firstChild[parentSpan] as number);
-    if (parentSpan === none) firstRoot = span;
+    nextSibling[span] = parentSpan === noIndex ? firstRoot : (firstChild[parentSpan] as number);
+    if (parentSpan === noIndex) firstRoot = span;
     else firstChild[parentSpan] = span;
   }
 
   const order = new Uint32Array(count);
   const position = new Uint32Array(count);
   const depth = new Uint32Array(count);
-  for (let span = firstRoot, index = 0; span !== none; index += 1) {
+  for (let span = firstRoot, index = 0; span !== noIndex; index += 1) {
     order[index] = span;
     position[span] = index;
     const parentSpan = parent[span] as number;
-    depth[span] = parentSpan === none ? 0 : (depth[parentSpan] as number) + 1;
+    depth[span] = parentSpan === noIndex ? 0 : (depth[parentSpan] as number) + 1;
     let next = firstChild[span] as number;
-    for (let ancestor = span; next === none && ancestor !== none; ancestor = parent[ancestor] as number)
+    for (let ancestor = span; next === noIndex && ancestor !== noIndex; ancestor = parent[ancestor] as number)
       next = nextSibling[ancestor] as number;
     span = next;
   }
@@ -195,7 +195,7 @@ function computeTimes(columns: SpanColumns): TraceTimes {
 function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'missingParentCount'> {
   const { count } = columns;
   const { parentHigh, parentLow } = columns.arrays;
-  const parent = new Int32Array(count).fill(none);
+  const parent = new Int32Array(count).fill(noIndex);
   const isOrphan = new Uint8Array(count);
   const missingParentIds = new Set<string>();
   for (let span = 0; span < count; span += 1) {
@@ -203,7 +203,7 @@ function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan'
     const low = parentLow[span] as number;
     if (high === 0 && low === 0) continue;
     const parentSpan = columns.find(high, low);
-    if (parentSpan !== none) parent[span] = parentSpan;
+    if (parentSpan !== noIndex) parent[span] = parentSpan;
     else {
       isOrphan[span] = 1;
       missingParentIds.add(`${high} ${low}`);
@@ -219,12 +219,12 @@ function breakCycles(parent: Int32Array, spans: Uint32Array): void {
   let walkId = 0;
   for (const start of spans) {
     walkId += 1;
-    for (let span = start; span !== none && visited[span] === 0;) {
+    for (let span = start; span !== noIndex && visited[span] === 0;) {
       visited[span] = walkId;
       const parentSpan = parent[span] as number;
-      if (parentSpan !== none && visited[parentSpan] === walkId) {
+      if (parentSpan !== noIndex && visited[parentSpan] === walkId) {
         // If the walk began on the cycle, its starting span becomes the root.
-        parent[parentSpan === start ? start : span] = none;
+        parent[parentSpan === start ? start : span] = noIndex;
         break;
       }
       span = parentSpan;
@@ -280,18 +280,18 @@ const toHex = (half: number): string => half.toString(16).padStart(8, '0');
 export const getSpanId = ({ idHigh, idLow }: Trace, span: number): string =>
   toHex(idHigh[span] as number) + toHex(idLow[span] as number);
 
-/** Returns the span with this ID, or `none`. */
+/** Returns the span with this ID, or `noIndex`. */
 export function findSpanById({ idHigh, idLow }: Trace, id: string): number {
-  if (!/^[0-9a-f]{16}$/.test(id)) return none;
+  if (!/^[0-9a-f]{16}$/.test(id)) return noIndex;
   const [high, low] = [Number.parseInt(id.slice(0, 8), 16), Number.parseInt(id.slice(8), 16)];
-  for (let span = idHigh.indexOf(high); span !== none; span = idHigh.indexOf(high, span + 1))
+  for (let span = idHigh.indexOf(high); span !== noIndex; span = idHigh.indexOf(high, span + 1))
     if (idLow[span] === low) return span;
-  return none;
+  return noIndex;
 }
 
-/** Yields the children of a span, or the roots if `span` is `none`, in start order. */
+/** Yields the children of a span, or the roots if `span` is `noIndex`, in start order. */
 export function* iterateChildren({ firstChild, nextSibling, firstRoot }: Trace, span: number): Generator<number, void> {
-  for (let child = span === none ? firstRoot : (firstChild[span] as number); child !== none;) {
+  for (let child = span === noIndex ? firstRoot : (firstChild[span] as number); child !== noIndex;) {
     yield child;
     child = nextSibling[child] as number;
   }
@@ -300,7 +300,7 @@ export function* iterateChildren({ firstChild, nextSibling, firstRoot }: Trace, 
 /** Returns the span that represents the trace, as in lists: the first true root, or else the longest orphan. */
 export function findMainRoot(trace: Trace): number {
   let longest = trace.firstRoot;
-  for (const root of iterateChildren(trace, none)) {
+  for (const root of iterateChildren(trace, noIndex)) {
     if (trace.isOrphan[root] === 0) return root;
     if ((trace.durationNs[root] as number) > (trace.durationNs[longest] as number)) longest = root;
   }

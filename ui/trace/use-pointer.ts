@@ -2,7 +2,7 @@
 import type { RefObject } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { TraceState } from './trace-state.ts';
-import { none } from './trace.ts';
+import { noIndex } from './trace.ts';
 
 interface Surfaces {
   readonly scroller: RefObject<HTMLElement | null>;
@@ -30,7 +30,7 @@ export function usePointer(surfaces: Surfaces, state: TraceState, findRow: (poin
       (event) => {
         const { target } = event;
         const row = findRow(event);
-        if (row === none || (getSelection()?.toString() ?? '') !== '') return;
+        if (row === noIndex || (getSelection()?.toString() ?? '') !== '') return;
         if (target instanceof Element && target.classList.contains('twist')) state.toggleRow(row);
         else state.selectRow(row);
       },
@@ -81,7 +81,7 @@ export function usePointer(surfaces: Surfaces, state: TraceState, findRow: (poin
             if (upEvent.type === 'pointercancel') return;
             const toNs = toTimeNs(canvas, upEvent.clientX);
             if (isDrag) state.showRange({ from: Math.min(fromNs, toNs), to: Math.max(fromNs, toNs) });
-            else if (canvas === bars.current && findRow(upEvent) !== none) state.selectRow(findRow(upEvent));
+            else if (canvas === bars.current && findRow(upEvent) !== noIndex) state.selectRow(findRow(upEvent));
           };
           canvas.addEventListener('pointermove', handleMove);
           canvas.addEventListener('pointerup', handleEnd);

@@ -2,7 +2,7 @@
 import { replaceParameters } from '../router.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import type { TraceState } from './trace-state.ts';
-import { none } from './trace.ts';
+import { noIndex } from './trace.ts';
 
 interface ShortcutOptions {
   readonly getRowsPerPage: () => number;
@@ -37,7 +37,7 @@ export function useTraceShortcuts(state: TraceState, { getRowsPerPage, onLeave }
     panLeft: () => state.pan(-0.25),
     panRight: () => state.pan(0.25),
     back: () => {
-      if (state.selectedSpan.peek() !== none) state.select(none);
+      if (state.selectedSpan.peek() !== noIndex) state.select(noIndex);
       else if (state.filter.peek() !== null) replaceParameters({ show: null });
       else if (state.isZoomed.peek()) state.showRange(state.fullRange);
       else onLeave();

@@ -5,7 +5,7 @@ import { usePointer } from './use-pointer.ts';
 import { getRowElementId } from './row-elements.ts';
 import type { TraceState } from './trace-state.ts';
 import { TimelineHeader } from './timeline-header.tsx';
-import { none } from './trace.ts';
+import { noIndex } from './trace.ts';
 import { useTraceShortcuts } from './use-trace-shortcuts.ts';
 import { useScene } from './use-scene.ts';
 import { type WaterfallElements, Waterfall } from './waterfall.ts';
@@ -38,18 +38,18 @@ export function WaterfallView({ state, onLeave }: VisualizationProps) {
   }, []);
 
   const scene = useScene(state);
-  const { rows = null, cursor = none } = scene ?? {};
+  const { rows = null, cursor = noIndex } = scene ?? {};
   useEffect(() => {
     if (scene !== null) waterfall.current?.show(scene);
   });
   useEffect(() => {
-    if (cursor !== none) waterfall.current?.reveal(cursor);
+    if (cursor !== noIndex) waterfall.current?.reveal(cursor);
   }, [cursor, rows]);
 
   usePointer(
     { scroller, names, bars, ruler, minimap },
     state,
-    ({ clientY }) => waterfall.current?.findRow(clientY) ?? none,
+    ({ clientY }) => waterfall.current?.findRow(clientY) ?? noIndex,
   );
   useTraceShortcuts(state, { onLeave, getRowsPerPage: () => waterfall.current?.rowsPerPage ?? 1 });
   return (
@@ -70,7 +70,7 @@ export function WaterfallView({ state, onLeave }: VisualizationProps) {
         role="tree"
         aria-label="Spans"
         tabIndex={0}
-        {...(cursor === none ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
+        {...(cursor === noIndex ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
       >
         <div ref={spacer} class="tall">
           <div class="screen">

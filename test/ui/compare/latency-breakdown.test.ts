@@ -1,7 +1,7 @@
 /** Tests the latency breakdown, which attributes the difference between two traces to individual calls. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { none, type Trace } from '../../../ui/trace/trace.ts';
+import { noIndex, type Trace } from '../../../ui/trace/trace.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import {
   computeBreakdown,
@@ -94,8 +94,8 @@ test('sums to the total difference for arbitrary traces', () => {
           [b, line.b],
         ] as const) {
           const { rows, cursor } = buildCallContext(side, part);
-          expect(rows.parent[0]).toBe(none);
-          expect(cursor === none).toBe(part.callCount === 0);
+          expect(rows.parent[0]).toBe(noIndex);
+          expect(cursor === noIndex).toBe(part.callCount === 0);
         }
     }),
   );
@@ -117,7 +117,7 @@ test('aligns the context of a call in both traces, and shows the caller where th
   // The cursor is on the longer of the two calls.
   expect([slowContext.cursor, slowContext.lengthNs]).toEqual([2, 100e6]);
   const missing = buildCallContext(fast, mail.b);
-  expect([missing.rows.span, missing.cursor]).toEqual([[0, 1], none]);
+  expect([missing.rows.span, missing.cursor]).toEqual([[0, 1], noIndex]);
   // The context of a deeply nested call starts at its caller.
   const deep = createSide(
     { ...root, to: 90 },
@@ -128,7 +128,7 @@ test('aligns the context of a call in both traces, and shows the caller where th
   expect([rows.span, rows.depth, rows.parent]).toEqual([
     [1, 2],
     [0, 1],
-    [none, 0],
+    [noIndex, 0],
   ]);
   expect(rows.span.map((span) => trace.startNs[span])).toEqual([0, 10e6]);
 });
@@ -143,12 +143,12 @@ test('fits the time scale to the call, even if one trace lacks it', () => {
   expect(
     computeCommonLengthNs([
       { cursor: 1, lengthNs: 50 },
-      { cursor: none, lengthNs: 200 },
+      { cursor: noIndex, lengthNs: 200 },
     ]),
   ).toBe(200);
   expect(
     computeCommonLengthNs([
-      { cursor: none, lengthNs: 9_000 },
+      { cursor: noIndex, lengthNs: 9_000 },
       { cursor: 1, lengthNs: 50 },
     ]),
   ).toBe(500);

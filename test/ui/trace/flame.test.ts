@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { hitTest, getConnector } from '../../../ui/trace/flame/draw-flame.ts';
 import { boxHeight, computeFlameLayout } from '../../../ui/trace/flame/flame-layout.ts';
 import { type ExpansionState, buildRows } from '../../../ui/trace/rows.ts';
-import { getEndNs, getSpanName, none, type Trace } from '../../../ui/trace/trace.ts';
+import { getEndNs, getSpanName, noIndex, type Trace } from '../../../ui/trace/trace.ts';
 import { createTrace } from './fixtures.ts';
 
 const expandAll = (trace: Trace, openGroups: readonly number[] = []): ExpansionState => ({
@@ -44,7 +44,7 @@ test('draws grouped calls at one height, and replaces the group with its members
   const call = (id: number) => ({ id, parent: 1, from: 10 * id, to: 10 * id + 5, name: 'read' });
   const trace = createTrace({ id: 1, from: 0, to: 100, name: 'order' }, call(2), call(3), call(4));
   expect([...computeFlameLayout(trace, buildRows(trace, expandAll(trace))).top]).toEqual([0, 21]);
-  expect([...computeFlameLayout(trace, buildRows(trace, expandAll(trace, [1]))).top]).toEqual([0, none, 21, 21, 21]);
+  expect([...computeFlameLayout(trace, buildRows(trace, expandAll(trace, [1]))).top]).toEqual([0, noIndex, 21, 21, 21]);
 });
 
 test('never overlaps boxes, for arbitrary spans', () => {

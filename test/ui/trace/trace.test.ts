@@ -5,7 +5,7 @@ import {
   formatCall,
   findMainRoot,
   getSpanName,
-  none,
+  noIndex,
   getServiceName,
   getSpanId,
   findSpanById,
@@ -104,8 +104,8 @@ test('visits every span once, for arbitrary parent IDs', () => {
       const { count, order, parent, position } = createTrace(...spans);
       expect(order.toSorted()).toEqual(Uint32Array.from({ length: count }, (_, span) => span));
       for (const span of order) {
-        const parentSpan = parent[span] ?? none;
-        if (parentSpan !== none) expect(position[parentSpan]).toBeLessThan(position[span] ?? 0);
+        const parentSpan = parent[span] ?? noIndex;
+        if (parentSpan !== noIndex) expect(position[parentSpan]).toBeLessThan(position[span] ?? 0);
       }
     }),
   );

@@ -4,7 +4,7 @@ import { Conversation, type Step, type TraceSteps } from '../../../src/otlp/agen
 import type { Message } from '../../../src/otlp/agents/messages.ts';
 import { serializeMessages, type TurnSpan, toTurnSteps } from '../../../src/otlp/agents/turn.ts';
 import type { SpanColumns } from '../span-columns.ts';
-import { none } from '../trace.ts';
+import { noIndex } from '../trace.ts';
 import type { AgentRun } from './agent-run.ts';
 import { decodeAgentSpans, hasAgentCalls } from './agent-spans.ts';
 import { summarizeRun } from './run-summary.ts';
@@ -37,7 +37,7 @@ export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun 
     steps: Array.from(toTurnSteps(spans, steps), (step, index) => {
       const enclosingTool = findEnclosingTool(step.spanId, spansById, toolStepBySpanId);
       // A step always follows its enclosing tool, unless the parent links form a cycle.
-      const parentStep = enclosingTool < index ? enclosingTool : none;
+      const parentStep = enclosingTool < index ? enclosingTool : noIndex;
       const history =
         step.earlier === 0 ? [] : serializeMessages(getEarlierMessages(spansById.get(step.spanId), step.earlier));
       return {
@@ -45,7 +45,7 @@ export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun 
         inside: parentStep,
         lines: buildStepLines(step, {
           history,
-          handoffTo: parentStep === none && step.tool === null ? detectHandoff(step) : null,
+          handoffTo: parentStep === noIndex && step.tool === null ? detectHandoff(step) : null,
           executedCallIds,
         }),
       };
@@ -73,7 +73,7 @@ function getWarnings({ steps, isPartial }: TraceSteps): string[] {
   ];
 }
 
-/** Returns the step index of the span's nearest tool ancestor, or `none`. */
+/** Returns the step index of the span's nearest tool ancestor, or `noIndex`. */
 function findEnclosingTool(
   spanId: string,
   spansById: ReadonlyMap<string, TurnSpan>,
@@ -90,7 +90,7 @@ function findEnclosingTool(
     if (stepIndex !== undefined) return stepIndex;
     seen.add(id);
   }
-  return none;
+  return noIndex;
 }
 
 /** Returns the first `count` input messages of a call, excluding system instructions. */

@@ -6,7 +6,7 @@ import { pluralize, formatDuration } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import type { VisualizationProps } from '../waterfall-view.tsx';
-import { none, findSpanById, type Trace } from '../trace.ts';
+import { noIndex, findSpanById, type Trace } from '../trace.ts';
 import { compileFilter } from '../values/filter.ts';
 import type { AgentRun } from './agent-run.ts';
 import { findStepForSpan, getEnclosingTools } from './step-lookup.ts';
@@ -34,7 +34,7 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
   /** The tool steps whose nested steps are visible. */
   const [expandedSteps, setExpandedSteps] = useState<ReadonlySet<number>>(new Set());
   const stepsByParent = useMemo(
-    () => Map.groupBy(steps.keys(), (stepIndex) => steps[stepIndex]?.inside ?? none),
+    () => Map.groupBy(steps.keys(), (stepIndex) => steps[stepIndex]?.inside ?? noIndex),
     [steps],
   );
   const selectedSpan = state.selectedSpan.value;
@@ -71,7 +71,7 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
     if (!next.delete(stepIndex)) next.add(stepIndex);
     setExpandedSteps(next);
   };
-  const selectStep = (stepIndex = none): void => selectSpanId(steps[stepIndex]?.spanId);
+  const selectStep = (stepIndex = noIndex): void => selectSpanId(steps[stepIndex]?.spanId);
   const moveSelection = (delta: number): void => {
     const visibleSteps = [...steps.keys()].filter(isShown);
     const position = visibleSteps.findLastIndex((stepIndex) => stepIndex <= currentStep) + delta;
@@ -95,7 +95,7 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
     previousMatch: () => selectNextMatch(-1),
     selectNextError: () => state.selectNextError(1),
     previousError: () => state.selectNextError(-1),
-    back: () => (selectedSpan === none ? onLeave() : state.select(none)),
+    back: () => (selectedSpan === noIndex ? onLeave() : state.select(noIndex)),
   });
 
   const renderSteps = (parentStep: number) => (
@@ -152,7 +152,7 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
           {note}
         </p>
       ))}
-      {renderSteps(none)}
+      {renderSteps(noIndex)}
     </div>
   );
 }

@@ -1,21 +1,25 @@
 /** Lookups in the steps of an agent run. Steps are identified by their index. */
-import { none, getSpanId, type Trace } from '../trace.ts';
+import { noIndex, getSpanId, type Trace } from '../trace.ts';
 import type { AgentRun } from './agent-run.ts';
 
-/** Returns the step of the span or of its nearest ancestor that has one, or `none`. */
+/** Returns the step of the span or of its nearest ancestor that has one, or `noIndex`. */
 export function findStepForSpan({ steps }: AgentRun, trace: Trace, span: number): number {
   const indexBySpanId = new Map(steps.map(({ spanId }, stepIndex) => [spanId, stepIndex]));
-  for (let ancestor = span; ancestor !== none; ancestor = trace.parent[ancestor] as number) {
+  for (let ancestor = span; ancestor !== noIndex; ancestor = trace.parent[ancestor] as number) {
     const stepIndex = indexBySpanId.get(getSpanId(trace, ancestor));
     if (stepIndex !== undefined) return stepIndex;
   }
-  return none;
+  return noIndex;
 }
 
 /** Returns the tool steps that enclose a step, innermost first. */
 export function getEnclosingTools({ steps }: AgentRun, stepIndex: number): number[] {
   const tools: number[] = [];
-  for (let ancestor = steps[stepIndex]?.inside ?? none; ancestor !== none; ancestor = steps[ancestor]?.inside ?? none)
+  for (
+    let ancestor = steps[stepIndex]?.inside ?? noIndex;
+    ancestor !== noIndex;
+    ancestor = steps[ancestor]?.inside ?? noIndex
+  )
     tools.push(ancestor);
   return tools;
 }

@@ -3,7 +3,7 @@ import { chartFont } from '../../charts/canvas.ts';
 import { rangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
 import type { Scene } from '../scene.ts';
-import { getEndNs, none, formatSpanLabel } from '../trace.ts';
+import { getEndNs, noIndex, formatSpanLabel } from '../trace.ts';
 import { boxHeight, type FlameLayout } from './flame-layout.ts';
 
 const minLabelWidthPx = 36;
@@ -34,7 +34,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
   }
   for (const [row, boxTop] of layout.top.entries()) {
     const y = boxTop - top;
-    if (boxTop === none || y > height || y + boxHeight < 0) continue;
+    if (boxTop === noIndex || y > height || y + boxHeight < 0) continue;
     const firstMember = rows.firstMember[row] as number;
     for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number))) {
       const left = Math.max(-2, toX(trace.startNs[span] as number));
@@ -79,8 +79,8 @@ export function getConnector(
 ): { readonly from: number; readonly to: number } | null {
   const to = layout.top[row] as number;
   let caller = rows.parent[row] as number;
-  while (caller !== none && layout.top[caller] === none) caller = rows.parent[caller] as number;
-  if (to === none || caller === none) return null;
+  while (caller !== noIndex && layout.top[caller] === noIndex) caller = rows.parent[caller] as number;
+  if (to === noIndex || caller === noIndex) return null;
   const from = (layout.top[caller] as number) + boxHeight;
   return from === to ? null : { from, to };
 }
@@ -98,7 +98,7 @@ export function hitTest(
   { y, ns, toleranceNs }: { readonly y: number; readonly ns: number; readonly toleranceNs: number },
 ): { readonly row: number; readonly span: number } | null {
   for (const [row, top] of layout.top.entries()) {
-    if (top === none || y < top || y >= top + boxHeight) continue;
+    if (top === noIndex || y < top || y >= top + boxHeight) continue;
     const firstMember = rows.firstMember[row] as number;
     for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number)))
       if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= getEndNs(trace, span) + toleranceNs)

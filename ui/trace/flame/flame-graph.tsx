@@ -9,7 +9,7 @@ import { getRowElementId } from '../row-elements.ts';
 import { type VisualizationProps, noVisibleSpansMessage } from '../waterfall-view.tsx';
 import { type Scene, describeRow } from '../scene.ts';
 import { TimelineHeader } from '../timeline-header.tsx';
-import { none, formatSpanLabel } from '../trace.ts';
+import { noIndex, formatSpanLabel } from '../trace.ts';
 import { useTraceShortcuts } from '../use-trace-shortcuts.ts';
 import { useScene } from '../use-scene.ts';
 import { drawRuler } from '../waterfall.ts';
@@ -56,11 +56,11 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
     };
   }, []);
 
-  const cursor = baseScene?.cursor ?? none;
-  const selectedTop = layout?.top[cursor] ?? none;
+  const cursor = baseScene?.cursor ?? noIndex;
+  const selectedTop = layout?.top[cursor] ?? noIndex;
   useEffect(() => {
     const element = scroller.current;
-    if (element === null || selectedTop === none) return;
+    if (element === null || selectedTop === noIndex) return;
     const [top, height] = [element.scrollTop, element.clientHeight];
     if (selectedTop < top || selectedTop + boxHeight > top + height) element.scrollTop = selectedTop - height / 3;
   }, [selectedTop]);
@@ -76,7 +76,7 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
       toleranceNs: hitTolerancePx * nsPerPx,
     });
   };
-  usePointer({ scroller, bars, ruler, minimap }, state, (point) => findBoxUnder(point)?.row ?? none);
+  usePointer({ scroller, bars, ruler, minimap }, state, (point) => findBoxUnder(point)?.row ?? noIndex);
   useTraceShortcuts(state, { onLeave, getRowsPerPage: () => rowsPerPage });
   const updateTooltip = (event: PointerEvent): void => {
     const hit = findBoxUnder(event);
@@ -93,7 +93,7 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
         role="tree"
         aria-label="Spans, as a flame graph"
         tabIndex={0}
-        {...(cursor === none ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
+        {...(cursor === noIndex ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
         onScroll={frameScheduler.request}
       >
         {baseScene === null ? null : <ScreenReaderRow scene={baseScene} />}

@@ -6,10 +6,10 @@
  */
 import type { Range } from '../../charts/range.ts';
 import type { Rows } from '../rows.ts';
-import { getEndNs, none, type Trace } from '../trace.ts';
+import { getEndNs, noIndex, type Trace } from '../trace.ts';
 
 export interface FlameLayout {
-  /** The top of each row in px, or `none` for rows without a box: expanded groups and untraced gaps. */
+  /** The top of each row in px, or `noIndex` for rows without a box: expanded groups and untraced gaps. */
   readonly top: Int32Array;
   /** Total height in px. */
   readonly height: number;
@@ -44,14 +44,14 @@ export function computeFlameLayout(trace: Trace, rows: Rows): FlameLayout {
     const extents = [...getRowIntervals(trace, rows, row), ...boxes];
     const from = extents.reduce((min, extent) => Math.min(min, extent.from), Infinity);
     const to = extents.reduce((max, extent) => Math.max(max, extent.to), 0);
-    const parent = rows.parent[row] ?? none;
-    childBoxes[parent === none ? rows.count : parent]?.push({ row, from, to, height });
+    const parent = rows.parent[row] ?? noIndex;
+    childBoxes[parent === noIndex ? rows.count : parent]?.push({ row, from, to, height });
   }
   const height = stackBoxes(childBoxes[rows.count] ?? [], 0, offset) * stepPx;
   const absoluteTop = new Int32Array(rows.count);
   for (let row = 0; row < rows.count; row += 1)
-    absoluteTop[row] = (offset[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? none] ?? 0);
-  return { top: absoluteTop.map((px, row) => (rows.size[row] !== 0 && isDrawn(row) ? px : none)), height };
+    absoluteTop[row] = (offset[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? noIndex] ?? 0);
+  return { top: absoluteTop.map((px, row) => (rows.size[row] !== 0 && isDrawn(row) ? px : noIndex)), height };
 }
 
 const getRowIntervals = (trace: Trace, rows: Rows, row: number): Range[] => {

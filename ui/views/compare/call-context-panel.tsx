@@ -4,7 +4,7 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { navigate, formatUrl } from '../../router.ts';
 import { palette } from '../../colors.ts';
 import { assignServiceColors, rowHeight } from '../../trace/scene.ts';
-import { none, getSpanId } from '../../trace/trace.ts';
+import { noIndex, getSpanId } from '../../trace/trace.ts';
 import { Waterfall } from '../../trace/waterfall.ts';
 import type { BreakdownLine, ComparedTrace } from './latency-breakdown.ts';
 import { computeCommonLengthNs, type CallContext, buildCallContext } from './call-context.ts';
@@ -83,12 +83,12 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
       colors: assignServiceColors(trace),
       palette: themePalette,
     });
-    if (cursor !== none) waterfall.current?.reveal(cursor);
+    if (cursor !== noIndex) waterfall.current?.reveal(cursor);
   }, [context, lengthNs, themePalette]);
   // Keyboard users have the link above instead.
   useEffect(() => {
     const handleClick = ({ clientY }: MouseEvent): void => {
-      const row = waterfall.current?.findRow(clientY) ?? none;
+      const row = waterfall.current?.findRow(clientY) ?? noIndex;
       const clicked = rows.span[row];
       if (clicked !== undefined) navigate(buildSpanLink(clicked, rows.size[row]));
     };
@@ -98,7 +98,7 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
   return (
     <div class="waterfall">
       <p>
-        <b>{letter}</b> {cursor === none ? <span class="warn">There is no such call here. </span> : null}
+        <b>{letter}</b> {cursor === noIndex ? <span class="warn">There is no such call here. </span> : null}
         <a href={buildSpanLink(span)}>open it in its trace</a>
       </p>
       <div class="ruler">

@@ -1,11 +1,11 @@
 /** The part of a trace around one call, for display next to the same part of another trace. */
 import { findRowForSpan, type Rows, buildRows, pickRows } from '../../trace/rows.ts';
-import { iterateChildren, getEndNs, none } from '../../trace/trace.ts';
+import { iterateChildren, getEndNs, noIndex } from '../../trace/trace.ts';
 import type { CallStats, ComparedTrace } from './latency-breakdown.ts';
 
 export interface CallContext extends ComparedTrace {
   readonly rows: Rows;
-  /** The row of the call, or `none` if this trace does not have it. */
+  /** The row of the call, or `noIndex` if this trace does not have it. */
   readonly cursor: number;
   /** The length of the time range that the rows cover. */
   readonly lengthNs: number;
@@ -18,9 +18,9 @@ export interface CallContext extends ComparedTrace {
 export function buildCallContext({ trace, path }: ComparedTrace, { span, callCount }: CallStats): CallContext {
   const hasCall = callCount > 0;
   const parentSpan = trace.parent[span] as number;
-  const topSpan = hasCall && parentSpan !== none ? parentSpan : span;
+  const topSpan = hasCall && parentSpan !== noIndex ? parentSpan : span;
   const visible = new Uint8Array(trace.count);
-  for (let ancestor = topSpan; ancestor !== none; ancestor = trace.parent[ancestor] as number) visible[ancestor] = 1;
+  for (let ancestor = topSpan; ancestor !== noIndex; ancestor = trace.parent[ancestor] as number) visible[ancestor] = 1;
   for (const expandedSpan of new Set([topSpan, span]))
     for (const call of iterateChildren(trace, expandedSpan)) visible[call] = 1;
   const open = visible.slice();
@@ -32,7 +32,7 @@ export function buildCallContext({ trace, path }: ComparedTrace, { span, callCou
     trace: { ...trace, startNs: shiftTimes(trace.startNs) },
     path: { ...path, fromNs: shiftTimes(path.fromNs), untilNs: shiftTimes(path.untilNs) },
     rows,
-    cursor: hasCall ? findRowForSpan(rows, span) : none,
+    cursor: hasCall ? findRowForSpan(rows, span) : noIndex,
     lengthNs: Math.max(getEndNs(trace, topSpan), getEndNs(trace, span)) - startNs,
   };
 }
@@ -43,7 +43,7 @@ export function buildCallContext({ trace, path }: ComparedTrace, { span, callCou
  */
 export function computeCommonLengthNs(contexts: readonly Pick<CallContext, 'cursor' | 'lengthNs'>[]): number {
   const getMaxLengthNs = (subset: typeof contexts): number => Math.max(1, ...subset.map(({ lengthNs }) => lengthNs));
-  return Math.min(getMaxLengthNs(contexts), 10 * getMaxLengthNs(contexts.filter(({ cursor }) => cursor !== none)));
+  return Math.min(getMaxLengthNs(contexts), 10 * getMaxLengthNs(contexts.filter(({ cursor }) => cursor !== noIndex)));
 }
 
 /** Removes the chain of ancestors at the top, and reduces the depth of the other rows to match. */

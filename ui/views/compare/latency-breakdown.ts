@@ -4,7 +4,7 @@
  *
  * Invariant: the deltas of all lines add up to the difference between the durations of the two roots.
  */
-import { formatCall, none, getServiceName, type Trace } from '../../trace/trace.ts';
+import { formatCall, noIndex, getServiceName, type Trace } from '../../trace/trace.ts';
 import type { CriticalPath } from '../../trace/critical-path.ts';
 
 export interface ComparedTrace {
@@ -52,7 +52,7 @@ export function computeBreakdown(a: ComparedTrace, b: ComparedTrace): BreakdownL
 interface CallPath {
   readonly service: string;
   readonly name: string;
-  /** The caller's path, or `none`. */
+  /** The caller's path, or `noIndex`. */
   readonly parentPath: number;
 }
 
@@ -75,16 +75,16 @@ class CallPathTable {
   /** Sums the calls on each path. Both roots share one path, regardless of their names. */
   accumulate({ trace, path: { root, selfNs } }: ComparedTrace): PathTotals {
     const totals: PathTotals = { ns: [], calls: [], span: [] };
-    const pathBySpan = new Int32Array(trace.count).fill(none);
+    const pathBySpan = new Int32Array(trace.count).fill(noIndex);
     /** Maps this trace's operation IDs to IDs that both traces share. */
-    const sharedOperationIds = new Int32Array(trace.operationCount).fill(none);
+    const sharedOperationIds = new Int32Array(trace.operationCount).fill(noIndex);
     for (const span of trace.order) {
       const caller = trace.parent[span] as number;
-      const parentPath = span === root || caller === none ? none : (pathBySpan[caller] as number);
+      const parentPath = span === root || caller === noIndex ? noIndex : (pathBySpan[caller] as number);
       // Skip spans under another root.
-      if (parentPath === none && span !== root) continue;
+      if (parentPath === noIndex && span !== root) continue;
       const operationId = trace.operation[span] as number;
-      if (sharedOperationIds[operationId] === none)
+      if (sharedOperationIds[operationId] === noIndex)
         sharedOperationIds[operationId] = this.#internOperation(trace, span);
       const pathId = this.#internPath(trace, span, parentPath, sharedOperationIds[operationId] as number);
       pathBySpan[span] = pathId;
@@ -99,9 +99,9 @@ class CallPathTable {
 
   getStats({ ns, calls, span }: PathTotals, pathId: number): CallStats {
     let nearestPath = pathId;
-    while (nearestPath !== none && span[nearestPath] === undefined)
-      nearestPath = this.paths[nearestPath]?.parentPath ?? none;
-    return { selfNs: ns[pathId] ?? 0, callCount: calls[pathId] ?? 0, span: span[nearestPath] ?? none };
+    while (nearestPath !== noIndex && span[nearestPath] === undefined)
+      nearestPath = this.paths[nearestPath]?.parentPath ?? noIndex;
+    return { selfNs: ns[pathId] ?? 0, callCount: calls[pathId] ?? 0, span: span[nearestPath] ?? noIndex };
   }
 
   #internOperation(trace: Trace, span: number): number {
@@ -112,7 +112,7 @@ class CallPathTable {
   }
 
   #internPath(trace: Trace, span: number, parentPath: number, operation: number): number {
-    const key = parentPath === none ? none : parentPath * twoTo32 + operation;
+    const key = parentPath === noIndex ? noIndex : parentPath * twoTo32 + operation;
     const id = this.#byKey.get(key);
     if (id !== undefined) return id;
     const pathId =
@@ -131,5 +131,5 @@ export function countSignificantLines(lines: readonly BreakdownLine[]): number {
   const minDeltaNs = Math.abs(lines[0]?.deltaNs ?? 0) * minDeltaFraction;
   const count = lines.findIndex(({ deltaNs }, index) => index >= maxLines || Math.abs(deltaNs) < minDeltaNs);
   // A single remaining line takes no more room than a row for "1 other".
-  return count === none || count === lines.length - 1 ? lines.length : count;
+  return count === noIndex || count === lines.length - 1 ? lines.length : count;
 }

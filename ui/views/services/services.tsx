@@ -47,10 +47,10 @@ export function ServicesView() {
     period.last === null ? {} : { pollIntervalMs, isIncomplete: ({ series }) => series.length === 0 },
   );
   const { summaries, periodLabel } = useMemo(() => {
-    const time = getEffectivePeriod(period, value?.firstMs ?? null);
+    const effectivePeriod = getEffectivePeriod(period, value?.firstMs ?? null);
     return {
-      summaries: value?.series.map((series) => summarizeSeries(series, time.lengthMs)) ?? [],
-      periodLabel: time.label,
+      summaries: value?.series.map((series) => summarizeSeries(series, effectivePeriod.lengthMs)) ?? [],
+      periodLabel: effectivePeriod.label,
     };
   }, [value]);
   const term = find.toLowerCase();
@@ -65,7 +65,7 @@ export function ServicesView() {
     selectedService.value = rows[next]?.name ?? null;
     body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
   };
-  const open = (): void => {
+  const openSelectedRow = (): void => {
     const row = rows[selectedRow];
     if (row !== undefined) navigate(buildServiceLink(row.name));
   };
@@ -73,10 +73,10 @@ export function ServicesView() {
     label: 'Find a service, or paste a trace id',
     text: find,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
-    onEnter: open,
+    onEnter: openSelectedRow,
   });
   useRowShortcuts(selectedRow, select, {
-    open,
+    open: openSelectedRow,
     ...(find === '' ? {} : { back: () => replaceParameters({ find: null }) }),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.fromMs, value.fromMs + value.lengthMs) }),
   });
@@ -103,13 +103,13 @@ export function ServicesView() {
             onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
           />
           <tbody ref={body}>
-            {rows.map((rate, row) => (
+            {rows.map((summary, row) => (
               <RateRow
-                key={rate.name}
-                summary={rate}
+                key={summary.name}
+                summary={summary}
                 rates={value}
-                href={buildServiceLink(rate.name)}
-                failedHref={buildFailedTracesLink(rate.name)}
+                href={buildServiceLink(summary.name)}
+                failedHref={buildFailedTracesLink(summary.name)}
                 isService
                 isCurrent={row === selectedRow}
               />
@@ -131,8 +131,8 @@ function Headline({
   readonly rates: TrimmedRates;
   readonly periodLabel: string;
 }) {
-  const { failing, slowed } = useMemo(
-    () => ({ failing: findMostFailing(summaries), slowed: findLargestSlowdown(summaries) }),
+  const { failingService, slowdown } = useMemo(
+    () => ({ failingService: findMostFailing(summaries), slowdown: findLargestSlowdown(summaries) }),
     [summaries],
   );
   if (summaries.length === 0)
@@ -141,18 +141,18 @@ function Headline({
         No service sent spans {periodLabel}. Choose a longer time, or <a href="/ui/send">see how to send some</a>.
       </>
     );
-  const calls = summaries.reduce((sum, { perSecond }) => sum + perSecond, 0);
+  const callsPerSecond = summaries.reduce((sum, { perSecond }) => sum + perSecond, 0);
   return (
     <>
-      {pluralize(summaries.length, 'service')}, {formatRate(calls)} calls/s {periodLabel}.{' '}
-      {failing === null ? (
+      {pluralize(summaries.length, 'service')}, {formatRate(callsPerSecond)} calls/s {periodLabel}.{' '}
+      {failingService === null ? (
         'No call failed.'
       ) : (
         <>
-          <ServiceName name={failing.name} /> fails most:{' '}
-          <a class="plain" href={buildFailedTracesLink(failing.name)}>
-            {formatFailures(failing.failed, failing.total)}
-            {failing.total < minCallsForRate ? '' : ' of its calls'}
+          <ServiceName name={failingService.name} /> fails most:{' '}
+          <a class="plain" href={buildFailedTracesLink(failingService.name)}>
+            {formatFailures(failingService.failed, failingService.total)}
+            {failingService.total < minCallsForRate ? '' : ' of its calls'}
           </a>
           .
         </>
@@ -161,11 +161,11 @@ function Headline({
         All exceptions
       </a>
       .{' '}
-      {slowed === null ? null : (
+      {slowdown === null ? null : (
         <>
-          <ServiceName name={slowed.name} /> got slower: {slowed.quantile === 0.5 ? 'half' : '95 %'} of its calls took
-          up to {formatDuration(slowed.beforeNs)}, and in the last{' '}
-          {formatDuration(slowed.recentStepCount * rates.stepMs * 1e6)} up to {formatDuration(slowed.recentNs)}.
+          <ServiceName name={slowdown.name} /> got slower: {slowdown.quantile === 0.5 ? 'half' : '95 %'} of its calls
+          took up to {formatDuration(slowdown.beforeNs)}, and in the last{' '}
+          {formatDuration(slowdown.recentStepCount * rates.stepMs * 1e6)} up to {formatDuration(slowdown.recentNs)}.
         </>
       )}
     </>

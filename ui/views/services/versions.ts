@@ -26,18 +26,18 @@ const toleranceSteps = 2;
 
 export function findDeployments({ values }: VersionLifetimes, stepMs: number): ChartMark[] {
   const isLater = (a: number, b: number): boolean => a - b > toleranceSteps * stepMs;
-  const deployed = values.filter(({ firstMs }) => values.some((other) => isLater(firstMs, other.firstMs)));
-  // A version that an older one outlives was rolled back.
-  const rolledBack = deployed.filter(({ firstMs, lastMs }) =>
+  const deployedVersions = values.filter(({ firstMs }) => values.some((other) => isLater(firstMs, other.firstMs)));
+  // A version was rolled back if an older version kept sending spans after it stopped.
+  const rolledBackVersions = deployedVersions.filter(({ firstMs, lastMs }) =>
     values.some((other) => isLater(firstMs, other.firstMs) && isLater(other.lastMs, lastMs)),
   );
   return [
-    ...deployed.map(({ value, firstMs }) => ({
+    ...deployedVersions.map(({ value, firstMs }) => ({
       atMs: firstMs,
       label: truncateMiddle(value, maxLabelLength),
       text: `version ${value} came`,
     })),
-    ...rolledBack.map(({ value, lastMs }) => ({
+    ...rolledBackVersions.map(({ value, lastMs }) => ({
       atMs: lastMs,
       label: `${truncateMiddle(value, maxLabelLength)} went`,
       text: `version ${value} went`,

@@ -42,17 +42,17 @@ interface StoryProps {
 
 function Story({ parameters }: StoryProps) {
   /** The cursor of the page to load, and the traces of earlier pages. */
-  const [page, setPage] = useState<{ readonly after: string | null; readonly before: readonly StoryTrace[] }>({
-    after: null,
-    before: [],
+  const [page, setPage] = useState<{ readonly cursor: string | null; readonly earlierTraces: readonly StoryTrace[] }>({
+    cursor: null,
+    earlierTraces: [],
   });
-  const { value, error, isLoading, retry } = useRequest(page.after ?? '', async (signal): Promise<TurnsResponse> => {
-    const response = await getJson<TurnsResponse>('/api/v1/turns', { ...parameters, after: page.after }, signal);
-    return { ...response, turns: [...page.before, ...response.turns] };
+  const { value, error, isLoading, retry } = useRequest(page.cursor ?? '', async (signal): Promise<TurnsResponse> => {
+    const response = await getJson<TurnsResponse>('/api/v1/turns', { ...parameters, after: page.cursor }, signal);
+    return { ...response, turns: [...page.earlierTraces, ...response.turns] };
   });
   const traces = value?.turns ?? [];
-  const rows = useRef<HTMLOListElement>(null);
-  const [selectedRow, select] = useRowSelection(rows, traces.length);
+  const listRef = useRef<HTMLOListElement>(null);
+  const [selectedRow, select] = useRowSelection(listRef, traces.length);
   const listHref = formatUrl({ path: '/ui/', parameters: { q: parameters.q } });
   useRowShortcuts(selectedRow, select, {
     open: () => {
@@ -61,7 +61,7 @@ function Story({ parameters }: StoryProps) {
     },
     back: () => navigate(listHref),
   });
-  const next = value?.next ?? null;
+  const nextCursor = value?.next ?? null;
   const ids = traces.map(({ traceId }) => traceId);
   const usageResult = useRequest(ids.join(' '), async (signal) =>
     ids.length === 0 ? null : fetchUsage({ traceIds: ids, ...getTimeRange(traces) }, signal),
@@ -103,7 +103,7 @@ function Story({ parameters }: StoryProps) {
           Messages may be missing: an SDK has left out attributes, or a trace is very large, or has partly expired.
         </p>
       ) : null}
-      <ol ref={rows}>
+      <ol ref={listRef}>
         {traces.map((trace, index) => (
           <TurnRow
             key={trace.traceId}
@@ -114,8 +114,8 @@ function Story({ parameters }: StoryProps) {
           />
         ))}
       </ol>
-      {next === null ? null : (
-        <button disabled={isLoading} onClick={() => setPage({ after: next, before: traces })}>
+      {nextCursor === null ? null : (
+        <button disabled={isLoading} onClick={() => setPage({ cursor: nextCursor, earlierTraces: traces })}>
           {isLoading ? 'Reading' : 'show'} what came later
         </button>
       )}

@@ -59,11 +59,11 @@ function summarizeToolCalls(steps: readonly TurnStep[]): ToolCallSummary[] {
 
 /** Returns the range from the first start to the last end, in ns since the epoch. */
 export function getTimeRange(traces: readonly StoryTrace[]): { readonly from: string; readonly to: string } {
-  const times = traces.map(
+  const intervals = traces.map(
     ({ startNs, durationNs }) => [BigInt(startNs), BigInt(startNs) + BigInt(durationNs)] as const,
   );
-  const from = times.reduce((min, [start]) => (start < min ? start : min), times[0]?.[0] ?? 0n);
-  const to = times.reduce((max, [, end]) => (end > max ? end : max), from);
+  const from = intervals.reduce((min, [start]) => (start < min ? start : min), intervals[0]?.[0] ?? 0n);
+  const to = intervals.reduce((max, [, end]) => (end > max ? end : max), from);
   return { from: `${from}`, to: `${to + 1n}` };
 }
 
@@ -74,17 +74,17 @@ export function summarizeStory(traces: readonly StoryTrace[]): string {
   const durationNs = Number(BigInt(to) - BigInt(from));
   if (turns.length === 0)
     return `${pluralize(traces.length, 'trace')} in ${formatDuration(durationNs)}, the oldest first.`;
-  const failed = turns
+  const toolErrorCount = turns
     .flatMap(({ steps }) => steps)
     .filter(({ tool, error }) => tool !== null && error !== null).length;
-  const answers = turns.filter((turn) => summarizeTurn(turn).modelError === null).length;
-  const answered =
-    answers === 0
+  const answerCount = turns.filter((turn) => summarizeTurn(turn).modelError === null).length;
+  const answerClause =
+    answerCount === 0
       ? 'gave no answer'
-      : `answered ${answers === turns.length ? formatRepeatCount(answers) : `${answers} of ${formatRepeatCount(turns.length)}`}`;
+      : `answered ${answerCount === turns.length ? formatRepeatCount(answerCount) : `${answerCount} of ${formatRepeatCount(turns.length)}`}`;
   const agent = turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? [])[0];
-  const failures = failed === 0 ? '' : `, and a tool failed ${formatRepeatCount(failed)}`;
-  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, 40)} ${answered} in ${formatDuration(durationNs)}${failures}.`;
+  const failureClause = toolErrorCount === 0 ? '' : `, and a tool failed ${formatRepeatCount(toolErrorCount)}`;
+  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, 40)} ${answerClause} in ${formatDuration(durationNs)}${failureClause}.`;
 }
 
 export const sumTokens = (traces: readonly StoryTrace[]): Tokens => ({

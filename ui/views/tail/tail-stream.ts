@@ -21,13 +21,13 @@ export type TailLine = TraceOverview | TailNote;
 export interface TailState {
   /** Newest first. */
   readonly lines: readonly TailLine[];
-  /** For each recent message, the number of traces that it included and skipped. */
-  readonly recent: readonly { readonly shown: number; readonly skipped: number }[];
+  /** For each recent message, the number of traces that it included, and the number that it skipped. */
+  readonly recentCounts: readonly { readonly shown: number; readonly skipped: number }[];
   /** Whether the node could not keep up in the last message. */
   readonly isTruncated: boolean;
 }
 
-export const emptyTail: TailState = { lines: [], recent: [], isTruncated: false };
+export const emptyTail: TailState = { lines: [], recentCounts: [], isTruncated: false };
 
 const maxLines = 300;
 const maxRecentMessages = 20;
@@ -41,21 +41,21 @@ const isNote = (line: TailLine): line is TailNote => 'note' in line;
  * more of their spans arrive.
  */
 export function applyTailMessage(
-  { lines, recent }: TailState,
+  { lines, recentCounts }: TailState,
   { traces, skipped, truncated = false }: TailMessage,
 ): TailState {
-  const byId = new Map(traces.map((trace) => [trace.traceId, trace]));
-  const updated = lines.map((line) => {
-    const newer = isNote(line) ? undefined : byId.get(line.traceId);
-    if (newer !== undefined) byId.delete(newer.traceId);
-    return newer ?? line;
+  const incomingById = new Map(traces.map((trace) => [trace.traceId, trace]));
+  const updatedLines = lines.map((line) => {
+    const updatedTrace = isNote(line) ? undefined : incomingById.get(line.traceId);
+    if (updatedTrace !== undefined) incomingById.delete(updatedTrace.traceId);
+    return updatedTrace ?? line;
   });
-  const noteIndex = updated.findIndex(isNote);
-  const top = updated.slice(0, noteIndex === -1 ? undefined : noteIndex) as readonly TraceOverview[];
-  const ordered = [...byId.values()].toReversed().concat(top).toSorted(compareNewestFirst);
+  const noteIndex = updatedLines.findIndex(isNote);
+  const tracesAboveNote = updatedLines.slice(0, noteIndex === -1 ? undefined : noteIndex) as readonly TraceOverview[];
+  const orderedTraces = [...incomingById.values()].toReversed().concat(tracesAboveNote).toSorted(compareNewestFirst);
   return {
-    lines: [...ordered, ...updated.slice(top.length)].slice(0, maxLines),
-    recent: [...recent, { shown: traces.length, skipped }].slice(-maxRecentMessages),
+    lines: [...orderedTraces, ...updatedLines.slice(tracesAboveNote.length)].slice(0, maxLines),
+    recentCounts: [...recentCounts, { shown: traces.length, skipped }].slice(-maxRecentMessages),
     isTruncated: truncated,
   };
 }
@@ -65,10 +65,10 @@ export const addNote = (tail: TailState, note: string, atMs: number): TailState 
   lines: [{ note, atMs }, ...tail.lines].slice(0, maxLines),
 });
 
-/** Returns the number of matching traces per trace shown. */
-export function getSamplingRatio({ recent }: TailState): number {
-  const shown = recent.reduce((sum, message) => sum + message.shown, 0);
-  const skipped = recent.reduce((sum, message) => sum + message.skipped, 0);
+/** Returns the sampling ratio: the number of matching traces divided by the number shown. */
+export function getSamplingRatio({ recentCounts }: TailState): number {
+  const shown = recentCounts.reduce((sum, message) => sum + message.shown, 0);
+  const skipped = recentCounts.reduce((sum, message) => sum + message.skipped, 0);
   return shown === 0 ? 1 : (shown + skipped) / shown;
 }
 

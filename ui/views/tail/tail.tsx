@@ -22,9 +22,9 @@ export function TailView() {
   const [attempt, setAttempt] = useState(0);
   const [tail, setTail] = useState(emptyTail);
   /** The snapshot shown while paused, or null while live. */
-  const [frozen, setFrozen] = useState<TailState | null>(null);
-  const latest = useRef(tail);
-  latest.current = tail;
+  const [pausedTail, setPausedTail] = useState<TailState | null>(null);
+  const latestTail = useRef(tail);
+  latestTail.current = tail;
 
   useSearchBox({
     label: 'Which traces to show, for example service:checkout error',
@@ -36,7 +36,7 @@ export function TailView() {
     resumeCursor.value = currentLocation.peek().parameters['after'] ?? null;
     setError(null);
     setTail(emptyTail);
-    setFrozen(null);
+    setPausedTail(null);
     return runWhileVisible(
       (signal) => void followTail(q, setTail, signal).catch((reason: unknown) => signal.aborted || setError(reason)),
     );
@@ -46,19 +46,19 @@ export function TailView() {
   const isHovered = useRef(false);
   const pause = (): void => {
     isHovered.current = false;
-    setFrozen((previous) => previous ?? latest.current);
+    setPausedTail((previous) => previous ?? latestTail.current);
   };
   const resume = (): void => {
-    setFrozen(null);
+    setPausedTail(null);
     scrollTo({ top: 0 });
   };
   const handlePointerEnter = (): void => {
-    if (frozen !== null) return;
+    if (pausedTail !== null) return;
     pause();
     isHovered.current = true;
   };
   const handlePointerLeave = (): void => {
-    if (isHovered.current) setFrozen(null);
+    if (isHovered.current) setPausedTail(null);
     isHovered.current = false;
   };
   useEffect(() => {
@@ -69,7 +69,7 @@ export function TailView() {
   const isNodeDown = clusterError.value?.code === 'no-answer';
   // Put the cursor in the URL, so that another node can resume without a gap.
   useEffect(() => replaceParameters({ after: isNodeDown ? resumeCursor.peek() : null }), [isNodeDown]);
-  useShortcuts({ pause: () => (frozen === null ? pause() : resume()), resume });
+  useShortcuts({ pause: () => (pausedTail === null ? pause() : resume()), resume });
 
   if (error instanceof ApiError && error.position !== null)
     return (
@@ -77,14 +77,14 @@ export function TailView() {
         <QueryErrorMessage query={q} error={error} />
       </div>
     );
-  const { lines } = frozen ?? tail;
+  const { lines } = pausedTail ?? tail;
   const getBarWidth = createBarScale(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
-  const newCount = frozen === null ? 0 : countNewTraces(tail.lines, frozen.lines);
+  const newCount = pausedTail === null ? 0 : countNewTraces(tail.lines, pausedTail.lines);
   return (
     <div class="page tail">
       <header>
         <h1 class="sentence">
-          {describeTail(q, frozen ?? tail)}
+          {describeTail(q, pausedTail ?? tail)}
           {lines.length === 0 && q === '' ? (
             <>
               {' '}
@@ -93,7 +93,7 @@ export function TailView() {
           ) : null}
         </h1>
         <p class="quiet" role="status">
-          {frozen === null ? (
+          {pausedTail === null ? (
             <button onClick={pause}>
               pause <kbd aria-hidden="true">Space</kbd>
             </button>
@@ -139,14 +139,14 @@ function describeTail(q: string, tail: TailState): string {
   return `${heading}${qualifier}.`;
 }
 
-function countNewTraces(lines: readonly TailLine[], frozenLines: readonly TailLine[]): number {
-  const seen = new Set(frozenLines.map((line) => ('note' in line ? '' : line.traceId)));
-  return lines.filter((line) => !('note' in line) && !seen.has(line.traceId)).length;
+function countNewTraces(lines: readonly TailLine[], pausedLines: readonly TailLine[]): number {
+  const seenTraceIds = new Set(pausedLines.map((line) => ('note' in line ? '' : line.traceId)));
+  return lines.filter((line) => !('note' in line) && !seenTraceIds.has(line.traceId)).length;
 }
 
 /**
- * Calls `start` whenever the page becomes visible, and aborts it when hidden, to free one of the browser's few
- * connections.
+ * Calls `start` whenever the page becomes visible, and aborts it when the page is hidden, to free one of the browser's
+ * few connections. Returns a cleanup function.
  */
 function runWhileVisible(start: (signal: AbortSignal) => void): () => void {
   let controller = new AbortController();

@@ -11,8 +11,8 @@ import { findNearestName } from '../../../src/common/nearest-name.ts';
 const serviceConditionPattern = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}])/;
 
 export function DidYouMean({ query }: { readonly query: string }) {
-  const [, before = '', operator = '', quoted, bare = ''] = serviceConditionPattern.exec(query) ?? [];
-  const name = quoted ?? bare;
+  const [, prefix = '', operator = '', quotedName, bareName = ''] = serviceConditionPattern.exec(query) ?? [];
+  const name = quotedName ?? bareName;
   const { value: services } = useRequest(name, async (signal) =>
     name === ''
       ? []
@@ -49,23 +49,23 @@ export function DidYouMean({ query }: { readonly query: string }) {
       </>
     );
   if (services === null || name === '' || services.includes(name)) return null;
-  const closest =
+  const closestService =
     services.find((entry) => entry.toLowerCase() === name.toLowerCase()) ?? findNearestName(name, services);
   return (
     <>
       In the last hour, no service was called <bdi>{name}</bdi>.{' '}
-      {closest === undefined ? null : (
+      {closestService === undefined ? null : (
         <button
           onClick={() =>
             replaceParameters({
               q: query.replace(
                 serviceConditionPattern,
-                () => `${before}service${operator}${formatQueryValue(closest)}`,
+                () => `${prefix}service${operator}${formatQueryValue(closestService)}`,
               ),
             })
           }
         >
-          search for <code>service:{formatQueryValue(closest)}</code>
+          search for <code>service:{formatQueryValue(closestService)}</code>
         </button>
       )}
     </>

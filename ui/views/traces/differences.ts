@@ -1,9 +1,9 @@
 /**
- * Differential analysis: what distinguishes a group of traces (inside) from the rest (outside), and which findings to
- * report.
+ * Differential analysis: what distinguishes a group of traces from the baseline of all other traces, and which findings
+ * to report. In the API, `inside` fields describe the group and `outside` fields describe the baseline.
  */
 
-/** How often the median trace of each group calls an operation. */
+/** The number of times that the median trace of the group, and of the baseline, calls an operation. */
 export interface RepeatedCalls {
   readonly service: string;
   readonly operation: string;
@@ -13,7 +13,7 @@ export interface RepeatedCalls {
   readonly outside: number;
 }
 
-/** A condition or a repeated call, with the number of traces in each group that have it. */
+/** A condition or a repeated call, with the number of traces that have it in the group and in the baseline. */
 export interface Difference {
   readonly condition: string | null;
   readonly calls?: RepeatedCalls;
@@ -21,12 +21,15 @@ export interface Difference {
   readonly outside: number;
   /** Other conditions that match the same traces. */
   readonly also: readonly string[];
-  /** Queries for the traces with and without a matching span. */
+  /** Queries for the traces that have a matching span (`only`), and for those that do not (`without`). */
   readonly only: string | null;
   readonly without: string | null;
 }
 
-/** Response of `GET /api/v1/traces/differences` (docs/http.md). */
+/**
+ * Response of `GET /api/v1/traces/differences` (docs/http.md). `inside` and `outside` are the numbers of traces in the
+ * group and in the baseline.
+ */
 export interface Differences {
   /** A query for the traces inside the group. */
   readonly query: string;
@@ -37,10 +40,10 @@ export interface Differences {
   readonly sampled: boolean;
 }
 
-/** The node reports no differences if either group is smaller. */
+/** The node reports no differences if the group or the baseline has fewer traces than this. */
 export const minComparedTraces = 4;
 
-/** Under load, the node may not find enough traces for both groups in time. */
+/** Under load, the node may not find enough traces for both the group and the baseline in time. */
 export const hasEnoughToCompare = ({ inside, outside }: Pick<Differences, 'inside' | 'outside'>): boolean =>
   Math.min(inside, outside) >= minComparedTraces;
 
@@ -66,16 +69,17 @@ export const isSampleTooSmall = ({ sampled, inside, outside, differences }: Diff
   sampled &&
   (outside < minBaselineTraces || (differences.length === 0 && Math.min(inside, outside) < minTracesForNoDifference));
 
-type Reason = Pick<Difference, 'condition' | 'calls' | 'inside'>;
+type CauseCandidate = Pick<Difference, 'condition' | 'calls' | 'inside'>;
 
 /** A duration condition shows where the time went, but not why. */
-const isCause = ({ condition, calls }: Reason): boolean => calls !== undefined || !/ >\d+m?s$/.test(condition ?? '');
+const isCause = ({ condition, calls }: CauseCandidate): boolean =>
+  calls !== undefined || !/ >\d+m?s$/.test(condition ?? '');
 
 /** A cause must apply to more than this fraction of the group. */
-const minCauseShare = 1 / 3;
+const minCauseFraction = 1 / 3;
 
 /** Prefers a cause that applies to many traces, and falls back to the top difference. */
-export function pickBestDifference<Item extends Reason>({
+export function pickBestDifference<Item extends CauseCandidate>({
   inside,
   differences,
 }: {
@@ -83,16 +87,16 @@ export function pickBestDifference<Item extends Reason>({
   readonly differences: readonly Item[];
 }): Item | undefined {
   return (
-    differences.find((difference) => isCause(difference) && difference.inside > inside * minCauseShare) ??
+    differences.find((difference) => isCause(difference) && difference.inside > inside * minCauseFraction) ??
     differences[0]
   );
 }
 
 type GroupCounts = Pick<Differences, 'inside' | 'outside'>;
 
-export const isMoreCommonInside = (difference: GroupCounts, { inside, outside }: GroupCounts): boolean =>
+export const isMoreCommonInGroup = (difference: GroupCounts, { inside, outside }: GroupCounts): boolean =>
   difference.inside * outside > difference.outside * inside;
 
-/** Returns the possible causes that are more common inside the group than outside. */
+/** Returns the possible causes that are more common in the group than in the baseline. */
 export const findCauses = (result: Differences): Difference[] =>
-  result.differences.filter((difference) => isCause(difference) && isMoreCommonInside(difference, result));
+  result.differences.filter((difference) => isCause(difference) && isMoreCommonInGroup(difference, result));

@@ -108,7 +108,7 @@ interface DifferenceRowsProps {
 
 function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
   const searchFor = (q: string): void => replaceParameters({ q, over: null, upTo: null, why: null });
-  const renderShareCell = (count: number, total: number) => (
+  const renderFractionCell = (count: number, total: number) => (
     <td>
       <i class="share" style={{ '--share': count / Math.max(1, total) }} /> {count} of {total}
     </td>
@@ -129,8 +129,8 @@ function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
               </span>
             )}
           </th>
-          {renderShareCell(inside, comparison.inside)}
-          {renderShareCell(outside, comparison.outside)}
+          {renderFractionCell(inside, comparison.inside)}
+          {renderFractionCell(outside, comparison.outside)}
           <td>
             {only === null || without === null ? null : (
               <>

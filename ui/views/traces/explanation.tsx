@@ -14,7 +14,7 @@ import {
   type Differences,
   fetchUntilConclusive,
   hasEnoughToCompare,
-  isMoreCommonInside,
+  isMoreCommonInGroup,
   pickBestDifference,
   type RepeatedCalls,
 } from './differences.ts';
@@ -29,8 +29,8 @@ export interface TraceGroup {
   /** For example, `slow traces`. */
   readonly name: string;
   /**
-   * Whether all of its traces failed. They lack the calls that would have followed, so absences are not reported as
-   * causes.
+   * Whether all traces in the group failed. Failed traces lack the calls that would have followed the failure, so a
+   * missing call is not reported as a cause.
    */
   readonly hasFailed?: boolean;
   readonly parameters: Partial<DurationRange> & Partial<Readonly<Record<'slow' | 'failed' | 'alike', 'true'>>>;
@@ -62,16 +62,16 @@ export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly
       const comparison = await fetchUntilConclusive(async () => {
         const response = await getJson<Differences>('/api/v1/traces/differences', parameters, signal);
         const differences = response.differences.filter(
-          (difference) => group.hasFailed !== true || isMoreCommonInside(difference, response),
+          (difference) => group.hasFailed !== true || isMoreCommonInGroup(difference, response),
         );
         return { ...response, differences };
       });
-      return { key, found: comparison };
+      return { key, comparison };
     },
     // Retry, because a busy node may return a larger sample later.
-    { isIncomplete: (result) => result !== null && isSampleTooSmall(result.found) },
+    { isIncomplete: (result) => result !== null && isSampleTooSmall(result.comparison) },
   );
-  return group === undefined || value?.key !== key ? null : { comparison: value.found, parameters, group, groups };
+  return group === undefined || value?.key !== key ? null : { comparison: value.comparison, parameters, group, groups };
 }
 
 const toggleExplanation = ({ id }: TraceGroup): void =>
@@ -91,11 +91,11 @@ export function RepeatedCallsText({ service, operation, to, inside, outside }: R
   );
 }
 
-/** This happens, for example, if every call of one customer is slow. */
+/** Shown if the baseline is too small, for example because every call of one customer is slow. */
 export const noBaselineMessage = 'Nearly all such calls are like these: there are no others to compare them with.';
 
 export function ExplanationSummary({ comparison, group }: Explanation) {
-  const best = pickBestDifference(comparison);
+  const bestDifference = pickBestDifference(comparison);
   const text = group.name.charAt(0).toUpperCase() + group.name.slice(1);
   const name =
     group.id !== 'slow' ? (
@@ -120,10 +120,10 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
         {name} could not be compared yet. {renderToggle('look at each operation')}
       </p>
     );
-  // Too few traces in the group to say anything.
+  // The group or the baseline has too few traces for a comparison.
   if (!hasEnoughToCompare(comparison))
     return comparison.inside < minComparedTraces ? null : <p class="sentence quiet">{noBaselineMessage}</p>;
-  if (best === undefined)
+  if (bestDifference === undefined)
     return (
       <p class="sentence quiet">
         {name} have nothing in common that others lack. {renderToggle('look at each operation')}
@@ -131,11 +131,11 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
     );
   return (
     <p class="sentence">
-      {name} {isMoreCommonInside(best, comparison) ? 'more' : 'less'} often have{' '}
-      {best.calls === undefined ? null : <RepeatedCallsText {...best.calls} />}
-      {best.calls === undefined || best.condition === null ? null : ', and '}
-      {best.condition === null ? null : <code>{best.condition}</code>}: {best.inside} of {comparison.inside}, and{' '}
-      {best.outside} of {comparison.outside} others. {renderToggle('why')}
+      {name} {isMoreCommonInGroup(bestDifference, comparison) ? 'more' : 'less'} often have{' '}
+      {bestDifference.calls === undefined ? null : <RepeatedCallsText {...bestDifference.calls} />}
+      {bestDifference.calls === undefined || bestDifference.condition === null ? null : ', and '}
+      {bestDifference.condition === null ? null : <code>{bestDifference.condition}</code>}: {bestDifference.inside} of{' '}
+      {comparison.inside}, and {bestDifference.outside} of {comparison.outside} others. {renderToggle('why')}
     </p>
   );
 }

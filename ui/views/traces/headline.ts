@@ -2,7 +2,7 @@
 import { type DurationRange, formatDurationRange, type Histogram, sumHistogram } from '../../charts/heatmap-grid.ts';
 import { pluralize, formatCount, type TimeZone, formatClock, toMs, toNs } from '../../format.ts';
 import { periodPresets } from '../../shared/period.ts';
-import { countsTraces, parseLastCondition } from './search-period.ts';
+import { isRootOnlyQuery, parseLastCondition } from './search-period.ts';
 import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
 
 /** The values of `last:` that have a button. */
@@ -28,12 +28,12 @@ export const getDurationRange = ({ over, upTo }: SearchCriteria): DurationRange 
 /** Counts of the listed traces that fall within the chart's time range. */
 interface ListCounts {
   readonly count: number;
-  readonly failed: number;
+  readonly failedCount: number;
   /** Whether the list has all traces in that range. */
   readonly isComplete: boolean;
 }
 
-function countListed(
+function countListedTraces(
   { traces, end }: Pick<SearchState, 'traces' | 'end'>,
   { order }: SearchCriteria,
   fromMs: number,
@@ -42,7 +42,7 @@ function countListed(
   const inRange = traces.filter(({ rankNs }) => BigInt(rankNs) >= fromNs);
   return {
     count: inRange.length,
-    failed: inRange.filter(({ errors }) => errors > 0).length,
+    failedCount: inRange.filter(({ errors: errorClause }) => errorClause > 0).length,
     isComplete:
       end !== null &&
       !isCappedList(order, traces) &&
@@ -63,36 +63,36 @@ export function buildTraceHeadline({
   firstMs,
   zone,
 }: HeadlineInput): string {
-  const searching = hasFailed ? 'The traces could not be counted.' : 'Searching for traces';
-  if (histogram === null || search === null) return searching;
+  const pendingMessage = hasFailed ? 'The traces could not be counted.' : 'Searching for traces';
+  if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
   const durations = getDurationRange(criteria);
-  const time = [formatDurationRange(durations), describeSearchPeriod(criteria, zone)]
+  const rangeDescription = [formatDurationRange(durations), describeSearchPeriod(criteria, zone)]
     .filter((text) => text !== '')
     .join(' ');
   const firstSeenClause = firstMs === null ? '' : `, none before ${formatClock(firstMs, zone)}`;
-  const [count, failed] = sumHistogram(histogram, durations);
+  const [count, failedCount] = sumHistogram(histogram, durations);
   const { sample } = histogram;
-  const listed = countListed(search, criteria, histogram.fromMs);
-  const bound = getCountQualifier(histogram);
+  const listCounts = countListedTraces(search, criteria, histogram.fromMs);
+  const countQualifier = getCountQualifier(histogram);
   // Prefer a complete list to an inexact histogram, because the list has no duplicates.
-  const usesHistogram =
+  const shouldUseHistogram =
     sample === undefined
-      ? bound !== 'at most ' || !listed.isComplete
-      : sample.traces === undefined && !listed.isComplete;
-  if (countsTraces(q) && count > 0 && usesHistogram)
+      ? countQualifier !== 'at most ' || !listCounts.isComplete
+      : sample.traces === undefined && !listCounts.isComplete;
+  if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram)
     return sample === undefined
-      ? `${capitalize(bound)}${pluralize(count, 'trace')} ${time}, ${describeFailedCount(failed, count)}${firstSeenClause}.`
-      : `About ${pluralize(roundEstimate(count), 'trace')} ${time}, ${failed === 0 || failed === count ? '' : 'about '}${describeFailedCount(roundEstimate(failed), roundEstimate(count))}${firstSeenClause}.`;
-  if (listed.count === 0) return search.end === null ? searching : `No traces ${time}.`;
-  const qualifier = listed.isComplete ? '' : search.end === null && !hasFailed ? 'So far, ' : 'At least ';
+      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}, ${describeFailedCount(failedCount, count)}${firstSeenClause}.`
+      : `About ${pluralize(roundEstimate(count), 'trace')} ${rangeDescription}, ${failedCount === 0 || failedCount === count ? '' : 'about '}${describeFailedCount(roundEstimate(failedCount), roundEstimate(count))}${firstSeenClause}.`;
+  if (listCounts.count === 0) return search.end === null ? pendingMessage : `No traces ${rangeDescription}.`;
+  const qualifier = listCounts.isComplete ? '' : search.end === null && !hasFailed ? 'So far, ' : 'At least ';
   const spanClause =
-    countsTraces(q) || count === 0 || sample?.traces !== undefined
+    isRootOnlyQuery(q) || count === 0 || sample?.traces !== undefined
       ? ''
-      : `. ${capitalize(`${sample === undefined ? bound : 'about '}${pluralize(sample === undefined ? count : roundEstimate(count), 'span matches', 'spans match')}`)}`;
-  const errors = listed.isComplete ? `, ${describeErrorCount(listed)}${firstSeenClause}` : '';
-  const traceCount = Math.max(listed.count, sample?.traces ?? 0);
-  return `${qualifier}${pluralize(traceCount, 'trace')} ${time}${errors}${spanClause}.`;
+      : `. ${capitalize(`${sample === undefined ? countQualifier : 'about '}${pluralize(sample === undefined ? count : roundEstimate(count), 'span matches', 'spans match')}`)}`;
+  const errorClause = listCounts.isComplete ? `, ${describeErrorCount(listCounts)}${firstSeenClause}` : '';
+  const traceCount = Math.max(listCounts.count, sample?.traces ?? 0);
+  return `${qualifier}${pluralize(traceCount, 'trace')} ${rangeDescription}${errorClause}${spanClause}.`;
 }
 
 const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
@@ -110,11 +110,15 @@ export function getCountQualifier({
 /** Rounds to two significant digits, to avoid false precision. */
 export const roundEstimate = (count: number): number => Number(count.toPrecision(2));
 
-export const describeFailedCount = (failed: number, count: number): string =>
-  failed === 0 ? 'none failed' : failed === count ? 'all failed' : `${formatCount(failed)} failed`;
+export const describeFailedCount = (failedCount: number, count: number): string =>
+  failedCount === 0 ? 'none failed' : failedCount === count ? 'all failed' : `${formatCount(failedCount)} failed`;
 
-const describeErrorCount = ({ failed, count }: ListCounts): string =>
-  failed === 0 ? 'none with errors' : failed === count ? 'all with errors' : `${formatCount(failed)} with errors`;
+const describeErrorCount = ({ failedCount, count }: ListCounts): string =>
+  failedCount === 0
+    ? 'none with errors'
+    : failedCount === count
+      ? 'all with errors'
+      : `${formatCount(failedCount)} with errors`;
 
 export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): string {
   if (from !== null && to !== null && /^\d+$/.test(from + to))

@@ -13,12 +13,12 @@ export const maxDownloadRows = 1_000;
 type FileFormat = 'csv' | 'json';
 
 export async function downloadList(criteria: SearchCriteria, format: FileFormat): Promise<void> {
-  const { isSpans = false } = criteria;
-  const text = isSpans
+  const { isSpanList = false } = criteria;
+  const text = isSpanList
     ? serializeSpans(await fetchSpans(criteria), format, criteria)
     : serializeTraces(await fetchTraces(criteria), format, criteria);
   const type = format === 'csv' ? 'text/csv' : 'application/json';
-  saveFile(`${isSpans ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}.${format}`, type, [text]);
+  saveFile(`${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}.${format}`, type, [text]);
 }
 
 async function fetchTraces(criteria: SearchCriteria): Promise<readonly RankedTrace[]> {

@@ -9,10 +9,10 @@ export function describeSearchCoverage(
   zone: TimeZone,
 ): string {
   if (end === null) return '';
-  const { order, isSpans = false } = criteria;
-  const truncatedCount = isSpans ? countTruncatedTraces(traces) : 0;
+  const { order, isSpanList = false } = criteria;
+  const truncatedCount = isSpanList ? countTruncatedTraces(traces) : 0;
   const sentences: string[] = [];
-  const skipped = [...new Set(end.skippedFiles?.map(({ name }) => name))];
+  const skippedFileNames = [...new Set(end.skippedFiles?.map(({ name }) => name))];
   if (isCappedList(order, traces))
     sentences.push(
       `These are the ${formatCount(rowCount)} ${order}${end.truncated === true ? ' that were found in time' : ''}.`,
@@ -21,14 +21,14 @@ export function describeSearchCoverage(
     sentences.push(`Searched back to ${formatTime(toMs(end.searchedTo), zone, { date: true, fraction: false })}.`);
   else if (end.truncated === true && end.next === null)
     sentences.push('There was no time to find all: refresh, or choose a shorter time.');
-  else if (skipped.length === 0) {
-    if (traces.length === 0) sentences.push(`No ${isSpans ? 'span' : 'trace'} matches.`);
+  else if (skippedFileNames.length === 0) {
+    if (traces.length === 0) sentences.push(`No ${isSpanList ? 'span' : 'trace'} matches.`);
     else if (truncatedCount === 0) sentences.push('These are all.');
     if (end.expired === true) sentences.push('Older traces have expired.');
   }
-  if (skipped.length > 0)
+  if (skippedFileNames.length > 0)
     sentences.push(
-      `The list is incomplete: ${pluralize(skipped.length, 'archive file', 'archive files')} could not be read (${skipped[0]}${skipped.length > 1 ? ' and others' : ''}).`,
+      `The list is incomplete: ${pluralize(skippedFileNames.length, 'archive file', 'archive files')} could not be read (${skippedFileNames[0]}${skippedFileNames.length > 1 ? ' and others' : ''}).`,
     );
   if (end.patternBytes !== undefined)
     sentences.push(`The pattern saw only the first ${formatBytes(end.patternBytes)} of each value.`);

@@ -40,7 +40,7 @@ export function ListHeader({ criteria, search, order, refresh }: ListHeaderProps
             {label}
           </button>
         ))}
-        <button aria-pressed={criteria.isSpans} onClick={() => triggerAction('singleSpans')}>
+        <button aria-pressed={criteria.isSpanList} onClick={() => triggerAction('singleSpans')}>
           single spans <kbd aria-hidden="true">s</kbd>
         </button>
         <button onClick={() => triggerAction('groupBy')}>

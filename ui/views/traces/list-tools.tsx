@@ -12,7 +12,7 @@ import { maxDownloadRows, downloadList } from './list-download.ts';
 import { parseColumns, type SearchCriteria } from './search.ts';
 
 /** The built-in fields that can be shown as columns. */
-const fields = ['version', 'to'];
+const builtInFields = ['version', 'to'];
 const maxColumns = 8;
 
 export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
@@ -41,7 +41,7 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
           </button>
         ))}
         <span class="quiet">
-          Up to {formatCount(maxDownloadRows)} {criteria.isSpans === true ? 'spans' : 'traces'}.
+          Up to {formatCount(maxDownloadRows)} {criteria.isSpanList === true ? 'spans' : 'traces'}.
         </span>
       </Menu>
     </>
@@ -93,7 +93,7 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
           />
         </label>
         <datalist id="column-names">
-          {[...fields, ...(value?.attributes.map(({ name }) => name) ?? [])].map((name) => (
+          {[...builtInFields, ...(value?.attributes.map(({ name }) => name) ?? [])].map((name) => (
             <option key={name}>{name}</option>
           ))}
         </datalist>

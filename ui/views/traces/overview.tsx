@@ -10,7 +10,7 @@ import { periodPresets, parseLengthMs, defaultPreset } from '../../shared/period
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { getDurationRange, buildTraceHeadline, presetLabels } from './headline.ts';
-import { countsTraces, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
+import { isRootOnlyQuery, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
 import { getCountQuery, type SearchState, type SearchCriteria } from './search.ts';
@@ -41,19 +41,19 @@ export interface OverviewProps {
 }
 
 export function Overview({ histogram, isStale, criteria, search, hasFailed }: OverviewProps) {
-  const { q, from, to, isSpans = false } = criteria;
+  const { q, from, to, isSpanList = false } = criteria;
   const durationRange = getDurationRange(criteria);
   const durationLabel = formatDurationRange(durationRange);
   const last = parseLastCondition(q);
   const clearedRange = { from: null, to: null };
-  const setLast = (length: string | null): void =>
-    replaceParameters({ q: setLastCondition(q, length) || null, ...clearedRange });
+  const setLast = (preset: string | null): void =>
+    replaceParameters({ q: setLastCondition(q, preset) || null, ...clearedRange });
   // Without a period, the chart shows the last hour.
   const isUnbounded = last === null && from === null && to === null;
   // Only the default period is trimmed, because a new cluster has no data for most of it.
   const isDefaultPeriod = last === null && from === null;
   // Memoized per response, so that the columns do not shift under the pointer when a new minute starts.
-  const displayed = useMemo(
+  const displayedHistogram = useMemo(
     () =>
       histogram !== null && isComplete(histogram) && isDefaultPeriod
         ? trimEmptySteps(histogram, minSteps, Date.now())
@@ -61,16 +61,19 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
     [histogram, isDefaultPeriod],
   );
   const dots = useMemo(
-    () => (displayed === null || search === null ? [] : buildDots(displayed, search)),
-    [displayed, search],
+    () => (displayedHistogram === null || search === null ? [] : buildDots(displayedHistogram, search)),
+    [displayedHistogram, search],
   );
-  const isTrimmed = displayed !== null && displayed.sample === undefined && displayed.fromMs !== histogram?.fromMs;
+  const isTrimmed =
+    displayedHistogram !== null &&
+    displayedHistogram.sample === undefined &&
+    displayedHistogram.fromMs !== histogram?.fromMs;
   const firstMs = isTrimmed
-    ? displayed.fromMs + displayed.stepMs * displayed.counts.findIndex((count) => count > 0)
+    ? displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.findIndex((count) => count > 0)
     : null;
   const { zone } = settings.value;
   const isDone = !isStale && histogram?.isPart !== true;
-  const headline = (isSpans ? buildSpanHeadline : buildTraceHeadline)({
+  const headline = (isSpanList ? buildSpanHeadline : buildTraceHeadline)({
     criteria,
     histogram: isDone ? histogram : null,
     search,
@@ -122,11 +125,11 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
           {from === null && to === null ? null : (
             <button onClick={() => replaceParameters(clearedRange)}>any time</button>
           )}
-          {Object.entries(presetLabels).map(([length, label]) => (
+          {Object.entries(presetLabels).map(([preset, label]) => (
             <button
-              key={length}
-              aria-pressed={(isUnbounded ? defaultPreset : last) === length}
-              onClick={() => setLast(length === defaultPreset ? null : length)}
+              key={preset}
+              aria-pressed={(isUnbounded ? defaultPreset : last) === preset}
+              onClick={() => setLast(preset === defaultPreset ? null : preset)}
             >
               {label}
             </button>
@@ -137,15 +140,17 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
           />
         </div>
       </header>
-      {displayed === null ||
-      (dots.length === 0 && isComplete(displayed) && displayed.counts.every((count) => count === 0)) ? (
+      {displayedHistogram === null ||
+      (dots.length === 0 &&
+        isComplete(displayedHistogram) &&
+        displayedHistogram.counts.every((count) => count === 0)) ? (
         <div class="no-chart" />
       ) : (
         <div class={isStale ? 'old' : ''} inert={isStale}>
           <Heatmap
-            histogram={displayed}
+            histogram={displayedHistogram}
             dots={dots}
-            unit={!isSpans && countsTraces(q) ? 'trace' : 'matching span'}
+            unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'matching span'}
             label={`${headline} By time and duration. Enter opens the newest trace of a cell, Shift and arrow keys choose an area.`}
             selectedRange={durationRange}
             onOpen={openCell}
@@ -154,8 +159,8 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
             {service === null ? null : (
               <ReleaseMarkers
                 service={service}
-                fromMs={displayed.fromMs}
-                toMs={displayed.fromMs + displayed.stepMs * displayed.counts.length}
+                fromMs={displayedHistogram.fromMs}
+                toMs={displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.length}
               />
             )}
           </Heatmap>
@@ -188,18 +193,18 @@ function buildDots(histogram: Histogram, { traces }: SearchState): HeatmapDot[] 
 
 /** Returns the query for the failed traces in the headline, or null if none or all of them failed. */
 function buildFailedQuery(histogram: Histogram, criteria: SearchCriteria): string | null {
-  const [count, failed] = sumHistogram(histogram, getDurationRange(criteria));
+  const [count, failedCount] = sumHistogram(histogram, getDurationRange(criteria));
   const q = getCountQuery(criteria);
   // With braces, `error` would have to go inside the first group, so it cannot simply be appended.
-  const canAppendError = (criteria.isSpans === true ? !/\bor\b/.test(q) : countsTraces(q)) && !q.includes('{');
-  return failed > 0 && failed < count && canAppendError ? `${q} error`.trim() : null;
+  const canAppendError = (criteria.isSpanList === true ? !/\bor\b/.test(q) : isRootOnlyQuery(q)) && !q.includes('{');
+  return failedCount > 0 && failedCount < count && canAppendError ? `${q} error`.trim() : null;
 }
 
 /** Returns the groups of traces that are worth explaining, most relevant first. */
 function getComparableGroups(histogram: Histogram, criteria: SearchCriteria): TraceGroup[] {
   const groups: TraceGroup[] = [];
   const durationRange = getDurationRange(criteria);
-  const [count, failed] = sumHistogram(histogram, { over: null, upTo: null });
+  const [count, failedCount] = sumHistogram(histogram, { over: null, upTo: null });
   if (formatDurationRange(durationRange) !== '')
     groups.push({
       id: 'chosen',
@@ -208,17 +213,17 @@ function getComparableGroups(histogram: Histogram, criteria: SearchCriteria): Tr
     });
   else if (count >= minTracesForSlowGroup)
     groups.push({ id: 'slow', name: 'slow traces', parameters: { slow: 'true' } });
-  if (failed >= minFailedTraces && failed < count)
+  if (failedCount >= minFailedTraces && failedCount < count)
     groups.push({ id: 'failed', name: 'failed traces', hasFailed: true, parameters: { failed: 'true' } });
   if (setLastCondition(criteria.q, null) !== '') {
     const hasFailed = /(?:^|[\s{(])error(?=$|[\s})])/.test(criteria.q);
     const matchingGroup: TraceGroup = {
       id: 'found',
       hasFailed,
-      name: criteria.isSpans === true ? 'the traces of these spans' : 'the traces below',
+      name: criteria.isSpanList === true ? 'the traces of these spans' : 'the traces below',
       parameters: { alike: 'true' },
     };
-    // A search for slow or failed traces most likely aims to find out why they are slow or failed.
+    // A user who searches for slow or failed traces most likely wants that group explained first.
     if (hasFailed || /(?:^|[\s{(]|trace)[<>]=?\d/.test(criteria.q)) groups.unshift(matchingGroup);
     else groups.push(matchingGroup);
   }
@@ -240,7 +245,7 @@ async function findNewestLink(criteria: SearchCriteria, area: HeatmapArea): Prom
   const [trace] = traces;
   if (trace === undefined) return null;
   const [span] = trace.matching ?? [];
-  return criteria.isSpans === true && span !== undefined
+  return criteria.isSpanList === true && span !== undefined
     ? buildSpanLink({ trace, span })
     : `/ui/trace/${trace.traceId}`;
 }

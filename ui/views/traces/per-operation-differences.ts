@@ -40,11 +40,11 @@ export type TraceGroupId = 'slow' | 'failed' | 'chosen' | 'found';
 /** Each operation needs a request that can take up to a second. */
 const maxOperations = 8;
 const maxCauses = 3;
-const slowShare = 1 / 20;
+const slowFraction = 1 / 20;
 
 /** Estimates how likely an operation is to yield a finding. Returns 0 if too few of its traces are in the group. */
 function scoreOperation(group: GroupStatistics, groupId: TraceGroupId): number {
-  const groupSize = groupId === 'failed' ? sumErrors(group) : sumCalls(group) * (groupId === 'slow' ? slowShare : 1);
+  const groupSize = groupId === 'failed' ? sumErrors(group) : sumCalls(group) * (groupId === 'slow' ? slowFraction : 1);
   if (groupSize < minComparedTraces) return 0;
   // If only a few customers are slow, p99 is many times the median.
   return groupId === 'slow'
@@ -63,7 +63,7 @@ export async function compareByOperation(
   const { groups } = await fetchOperations();
   // With a single operation, the overall comparison already covered it.
   if (groups.length < 2) return result;
-  const reported = new Set(overall.differences.map(getDifferenceKey));
+  const reportedKeys = new Set(overall.differences.map(getDifferenceKey));
   const candidates = groups
     .filter((group) => scoreOperation(group, groupId) > 0)
     .toSorted((a, b) => scoreOperation(b, groupId) - scoreOperation(a, groupId));
@@ -71,7 +71,7 @@ export async function compareByOperation(
     if (query === null) continue;
     const { inside, outside, ...response } = await fetchUntilConclusive(() => compare(query));
     const causes = findCauses({ inside, outside, ...response }).filter(
-      (cause) => !reported.has(getDifferenceKey(cause)),
+      (cause) => !reportedKeys.has(getDifferenceKey(cause)),
     );
     const finding = { operation, query, inside, outside, differences: causes.slice(0, maxCauses) };
     result = {

@@ -17,16 +17,16 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
   const isUnverified =
     isBareWord && [`service:${invalidText}`, `*=${invalidText}`].some((guess) => suggestion?.includes(guess));
   const isGuess = suggestion === null || isUnverified || suggestion.includes(`${invalidText}=`);
-  const corrected = isUnverified
+  const correctedQuery = isUnverified
     ? (suggestion?.replace(`service:${invalidText}`, `*=${invalidText}`) ?? null)
     : suggestion;
-  const verified = isGuess ? (storedSuggestions ?? []).filter((candidate) => candidate !== query) : [];
+  const verifiedQueries = isGuess ? (storedSuggestions ?? []).filter((candidate) => candidate !== query) : [];
   // The word could also be part of a longer text.
-  const guesses =
-    corrected === null
+  const unverifiedQueries =
+    correctedQuery === null
       ? []
-      : [corrected, ...(isUnverified ? [corrected.replace(`*=${invalidText}`, `text:${invalidText}`)] : [])];
-  const corrections = verified.length > 0 ? verified : isGuess && isLoading ? [] : guesses;
+      : [correctedQuery, ...(isUnverified ? [correctedQuery.replace(`*=${invalidText}`, `text:${invalidText}`)] : [])];
+  const corrections = verifiedQueries.length > 0 ? verifiedQueries : isGuess && isLoading ? [] : unverifiedQueries;
   const isEnterPending = useRef(false);
   const acceptFirst = (): void => {
     const [first] = corrections;
@@ -47,7 +47,7 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
       <p class="sentence">
         <InlineCodeText text={message} />
       </p>
-      {isUnverified && !isLoading && verified.length === 0 ? (
+      {isUnverified && !isLoading && verifiedQueries.length === 0 ? (
         <p>In the last hour, no service or operation had this name. Its value in an attribute takes longer to find:</p>
       ) : null}
       {corrections.map((candidate, index) => (

@@ -8,11 +8,15 @@ const serviceConditionPattern = /(?<![^\s{(])service[:=](?<value>[^\s(){}]+)/g;
 export function extractSingleService(query: string): string | null {
   // Mask quoted strings, so that their content is not parsed as conditions.
   const literals: string[] = [];
-  const masked = query.replaceAll(quotedPattern, (text) => `"${literals.push(text) - 1}"`);
+  const maskedQuery = query.replaceAll(quotedPattern, (text) => `"${literals.push(text) - 1}"`);
   // Ignore alternatives such as `(kind:server or root)`, which do not change the service.
-  const rest = masked.replaceAll(/\((?![^()]*service[:=])[^()]*\)/g, ' ').replaceAll(/!\{[^}]*\}/g, ' ');
-  if (/(?:^|\s)or\s|-\(/.test(rest)) return null;
-  const values = new Set(Array.from(rest.matchAll(serviceConditionPattern), ({ groups }) => groups?.['value'] ?? ''));
+  const simplifiedQuery = maskedQuery
+    .replaceAll(/\((?![^()]*service[:=])[^()]*\)/g, ' ')
+    .replaceAll(/!\{[^}]*\}/g, ' ');
+  if (/(?:^|\s)or\s|-\(/.test(simplifiedQuery)) return null;
+  const values = new Set(
+    Array.from(simplifiedQuery.matchAll(serviceConditionPattern), ({ groups }) => groups?.['value'] ?? ''),
+  );
   const [value = '', ...others] = values;
   if (others.length > 0 || value === '' || /^\/|\*$/.test(value)) return null;
   const [, literalIndex] = /^"(\d+)"$/.exec(value) ?? [];

@@ -68,14 +68,14 @@ export function describeChangeContext({
   alternatives = [],
 }: DetectedChange): string {
   const affected = affects.filter((item) => item.service !== service || item.operation !== operation);
-  const roots = Array.from(
+  const affectedLabels = Array.from(
     Map.groupBy(affected, (item) => item.service),
     ([root, operations]) => `${root} ${operations.map((item) => item.operation).join(', ')}`,
   );
-  const others = alternatives.map((item) => formatChangeAlternative(item, kind));
+  const alternativeLabels = alternatives.map((item) => formatChangeAlternative(item, kind));
   return [
-    roots.length === 0 ? '' : `Affects ${roots.join(' and ')}. `,
-    others.length === 0 ? '' : `Could also be ${others.join(' or ')}.`,
+    affectedLabels.length === 0 ? '' : `Affects ${affectedLabels.join(' and ')}. `,
+    alternativeLabels.length === 0 ? '' : `Could also be ${alternativeLabels.join(' or ')}.`,
   ].join('');
 }
 

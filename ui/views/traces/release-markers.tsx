@@ -15,9 +15,9 @@ interface ReleaseMarkersProps {
 }
 
 /** Beyond this fraction of the width, a label goes to the left of its marker. */
-const rightEdgeShare = 0.85;
+const rightEdgeFraction = 0.85;
 /** Labels are staggered over this many lines. Each extends to the next label on its line. */
-const labelLines = 3;
+const labelLineCount = 3;
 
 export function ReleaseMarkers({ service, fromMs, toMs }: ReleaseMarkersProps) {
   const { value } = useRequest(`${service} ${fromMs} ${toMs}`, (signal) => {
@@ -30,15 +30,15 @@ export function ReleaseMarkers({ service, fromMs, toMs }: ReleaseMarkersProps) {
   return (
     <ul class="releases" aria-label={`Releases of ${service}`}>
       {marks.map(({ atMs, label, text }, index) => {
-        const isNearRightEdge = toFraction(atMs) > rightEdgeShare;
-        const neighbor = marks[isNearRightEdge ? index - labelLines : index + labelLines];
+        const isNearRightEdge = toFraction(atMs) > rightEdgeFraction;
+        const neighbor = marks[isNearRightEdge ? index - labelLineCount : index + labelLineCount];
         const limit = neighbor === undefined ? (isNearRightEdge ? 0 : 1) : toFraction(neighbor.atMs);
         const [left, right] = isNearRightEdge ? [limit, toFraction(atMs)] : [toFraction(atMs), limit];
         return (
           <li
             key={text}
             class={isNearRightEdge ? 'late' : ''}
-            style={{ left: `${100 * left}%`, right: `${100 * (1 - right)}%`, '--line': index % labelLines }}
+            style={{ left: `${100 * left}%`, right: `${100 * (1 - right)}%`, '--line': index % labelLineCount }}
           >
             <bdi aria-hidden="true">{label}</bdi>
             <span class="spoken">

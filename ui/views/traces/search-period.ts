@@ -13,13 +13,15 @@ export function parseLastCondition(query: string): string | null {
 /** Replaces the query's `last:` condition, or removes it if `last` is null. */
 export function setLastCondition(query: string, last: string | null): string {
   const tokens = query.match(tokenPattern) ?? [];
-  const isLast = (token: string | undefined): boolean => token?.startsWith('last:') === true;
+  const isLastCondition = (token: string | undefined): boolean => token?.startsWith('last:') === true;
   // Also remove the whitespace that follows it.
-  const rest = tokens.filter((token, index) => !isLast(token) && !(isLast(tokens[index - 1]) && token.trim() === ''));
-  return `${rest.join('').trim()}${last === null ? '' : ` last:${last}`}`.trim();
+  const remainingTokens = tokens.filter(
+    (token, index) => !isLastCondition(token) && !(isLastCondition(tokens[index - 1]) && token.trim() === ''),
+  );
+  return `${remainingTokens.join('').trim()}${last === null ? '' : ` last:${last}`}`.trim();
 }
 
-const lacksSpanConditions = (query: string): boolean =>
+const hasNoSpanConditions = (query: string): boolean =>
   (query.match(tokenPattern) ?? []).every((token) => /^(?:\s+|last:.*|trace[<>=].*)$/.test(token));
 
 /**
@@ -27,10 +29,10 @@ const lacksSpanConditions = (query: string): boolean =>
  * `last:` and `trace>2s`.
  */
 export const ensureSpanCondition = (query: string): string =>
-  lacksSpanConditions(query) ? `root ${query}`.trim() : query;
+  hasNoSpanConditions(query) ? `root ${query}`.trim() : query;
 
 /** Whether the query counts at most one span per trace, because its first group requires the root. */
-export function countsTraces(query: string): boolean {
+export function isRootOnlyQuery(query: string): boolean {
   const [group = ''] = ensureSpanCondition(query).replace(/^\{/, '').split('}');
   const tokens: readonly string[] = group.match(tokenPattern) ?? [];
   return tokens.includes('root') && !tokens.includes('or');

@@ -10,7 +10,7 @@ import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-per
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
-interface PageEnd {
+interface PageTrailer {
   readonly searchedTo: string | null;
   readonly next: string | null;
   readonly truncated?: boolean;
@@ -34,15 +34,15 @@ export interface SearchCriteria {
   readonly order: TraceOrder;
   /** Comma-separated attributes to show as columns. */
   readonly columns: string;
-  /** Lists the matching spans instead of their traces. */
-  readonly isSpans?: boolean;
-  /** Also searches the archive. */
-  readonly isArchive?: boolean;
+  /** Whether to list the matching spans instead of their traces. */
+  readonly isSpanList?: boolean;
+  /** Whether to search the archive as well. */
+  readonly includesArchive?: boolean;
 }
 
 /** Returns the query whose spans are counted. A trace list without span conditions counts root spans. */
-export const getCountQuery = ({ q, isSpans = false }: Pick<SearchCriteria, 'q' | 'isSpans'>): string =>
-  isSpans ? q : ensureSpanCondition(q);
+export const getCountQuery = ({ q, isSpanList = false }: Pick<SearchCriteria, 'q' | 'isSpanList'>): string =>
+  isSpanList ? q : ensureSpanCondition(q);
 
 export const parseColumns = ({ columns }: Pick<SearchCriteria, 'columns'>): string[] =>
   columns.split(',').filter((name) => name !== '');
@@ -58,7 +58,7 @@ export interface SearchState {
   readonly criteria: SearchCriteria;
   readonly traces: readonly RankedTrace[];
   /** The trailer of the last complete page, or null before the first. */
-  readonly end: PageEnd | null;
+  readonly end: PageTrailer | null;
   readonly isLoading: boolean;
   /** The error of the last page request, or null. */
   readonly error: unknown;
@@ -68,9 +68,9 @@ export interface SearchState {
 }
 
 const pageSize = 50;
-/** Per trace, in a list of spans. Few traces have more matching spans. */
+/** Maximum number of matching spans to request per trace, in a list of spans. Few traces have more. */
 const maxMatchingSpans = 100;
-/** Older results are fetched again when the user returns to the list. */
+/** Results older than this are fetched again when the user returns to the list. */
 const staleMs = 60_000;
 
 export const currentSearch = signal<SearchState | null>(null);
@@ -89,7 +89,8 @@ export const isCappedList = (order: TraceOrder, traces: readonly unknown[]): boo
 /** Starts a search, unless fresh results for it already exist. */
 export function ensureSearch(criteria: SearchCriteria): void {
   const existing = currentSearch.peek();
-  const isFresh = existing !== null && (criteria.isArchive === true || Date.now() - existing.requestedAtMs < staleMs);
+  const isFresh =
+    existing !== null && (criteria.includesArchive === true || Date.now() - existing.requestedAtMs < staleMs);
   if (isFresh && isSameCriteria(existing.criteria, criteria) && existing.error === null) return;
   startSearch(criteria);
 }
@@ -115,18 +116,18 @@ export function startSearch(criteria: SearchCriteria): void {
 
 export function loadNextPage(): void {
   const existing = currentSearch.peek();
-  const next = existing?.end?.next ?? null;
-  if (existing?.isLoading === false && next !== null) void fetchPage(next);
+  const nextCursor = existing?.end?.next ?? null;
+  if (existing?.isLoading === false && nextCursor !== null) void fetchPage(nextCursor);
 }
 
 /** Requests the failed page again. */
 export const retrySearch = (): void => void fetchPage(lastPageCursor);
 
-/** `after` is the cursor of the page. Null fetches the first page, which replaces all current results. */
-async function fetchPage(after: string | null): Promise<void> {
+/** `cursor` identifies the page. A null cursor fetches the first page, which replaces all current results. */
+async function fetchPage(cursor: string | null): Promise<void> {
   controller.abort();
   controller = new AbortController();
-  lastPageCursor = after;
+  lastPageCursor = cursor;
   const { signal: abortSignal } = controller;
   const existing = currentSearch.peek();
   if (existing === null) return;
@@ -136,20 +137,20 @@ async function fetchPage(after: string | null): Promise<void> {
   };
   const requestedAtMs = Date.now();
   update({ isLoading: true, error: null, ...(existing.end === null ? { requestedAtMs } : {}) });
-  const isRefresh = after === null && existing.traces.length > 0;
+  const isRefresh = cursor === null && existing.traces.length > 0;
   // Request turn summaries only on clusters that have agents.
   const turns = hasAgents.peek() ? 'true' : null;
-  let traces = after === null ? [] : existing.traces;
+  let traces = cursor === null ? [] : existing.traces;
   let lastRenderMs = 0;
   try {
-    let end: PageEnd | null = null;
+    let end: PageTrailer | null = null;
     for await (const line of streamJsonLines(
       '/api/v1/traces',
-      { ...buildSearchParameters(existing.criteria), turns, after },
+      { ...buildSearchParameters(existing.criteria), turns, after: cursor },
       abortSignal,
     )) {
       if (!isTraceLine(line)) {
-        end = line as PageEnd;
+        end = line as PageTrailer;
         break;
       }
       traces = [...traces, line];
@@ -160,10 +161,10 @@ async function fetchPage(after: string | null): Promise<void> {
     }
     if (end === null) throw new ApiError('cut-off', 'The node did not finish the search.');
     // An empty result keeps the old request time, so that the chart is not fetched again.
-    const hasNewResults = after === null && traces.length > 0;
+    const hasNewResults = cursor === null && traces.length > 0;
     if (hasNewResults) recordSuccessfulSearch(existing.criteria.q);
-    const skippedBefore = after === null ? [] : (existing.end?.skippedFiles ?? []);
-    end = { ...end, skippedFiles: [...skippedBefore, ...(end.skippedFiles ?? [])] };
+    const previouslySkippedFiles = cursor === null ? [] : (existing.end?.skippedFiles ?? []);
+    end = { ...end, skippedFiles: [...previouslySkippedFiles, ...(end.skippedFiles ?? [])] };
     update({
       traces,
       end,
@@ -177,12 +178,12 @@ async function fetchPage(after: string | null): Promise<void> {
 }
 
 export function buildSearchParameters(criteria: SearchCriteria): QueryParameters {
-  const { q, from, to, over, upTo, order, columns, isSpans = false, isArchive = false } = criteria;
+  const { q, from, to, over, upTo, order, columns, isSpanList = false, includesArchive = false } = criteria;
   // An empty query lists all traces, even those without a root. Filtering or sorting by duration needs the root.
   const query = over === null && upTo === null && order !== 'longest' ? q : getCountQuery(criteria);
   const queryAndPeriod = { q: query, from, to };
-  const matching = isSpans ? maxMatchingSpans : null;
-  const archive = isArchive ? 'true' : null;
+  const matching = isSpanList ? maxMatchingSpans : null;
+  const archive = includesArchive ? 'true' : null;
   const options = { over, upTo, limit: pageSize, columns: columns || null, matching, archive };
   if (order === 'newest') return { ...getListPeriod(queryAndPeriod), ...options };
   // Other orders use the chart's period, rather than scanning all stored data.

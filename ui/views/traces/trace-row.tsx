@@ -6,7 +6,8 @@ import { settings } from '../../settings.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
 /**
- * Props shared by trace rows and span rows. A row that reads a signal is rendered again only if one of them changes.
+ * Props shared by trace rows and span rows. A row that reads a signal is rendered again only if one of its props
+ * changes.
  */
 export interface RowProps {
   /** Maps a duration to a fraction of the width. All rows share the scale, so that slow ones stand out. */
@@ -105,12 +106,12 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, slowness, co
         <ColumnValues columns={columns} values={trace.columns} />
         <span class="number">{formatDuration(getRootDurationNs(trace))}</span>
         <span class="strip" aria-hidden="true" style={{ width: `${100 * getBarWidth(totalNs)}%` }}>
-          {services.map(([name, from, serviceDurationNs]) => (
+          {services.map(([name, serviceStartNs, serviceDurationNs]) => (
             <i
               key={name}
               title={`${name}: ${formatDuration(Number(serviceDurationNs))}`}
               style={{
-                left: `${(100 * Number(BigInt(from) - BigInt(startNs))) / totalNs}%`,
+                left: `${(100 * Number(BigInt(serviceStartNs) - BigInt(startNs))) / totalNs}%`,
                 width: `${(100 * Number(serviceDurationNs)) / totalNs}%`,
                 background: getServiceColor(name),
               }}

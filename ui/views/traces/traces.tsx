@@ -65,9 +65,13 @@ function getCriteriaFromUrl(): SearchCriteria {
     as,
     archive,
   } = currentLocation.value.parameters;
-  const display = { order: getSelectedOrder(), columns: columns ?? settings.value.columns, isSpans: as === 'spans' };
-  const isArchive = archive === 'true' && display.order === 'newest';
-  return { q, from, to, over, upTo, ...display, ...(isArchive ? { isArchive } : {}) };
+  const displayOptions = {
+    order: getSelectedOrder(),
+    columns: columns ?? settings.value.columns,
+    isSpanList: as === 'spans',
+  };
+  const includesArchive = archive === 'true' && displayOptions.order === 'newest';
+  return { q, from, to, over, upTo, ...displayOptions, ...(includesArchive ? { includesArchive } : {}) };
 }
 
 /** A trace, or one of its spans. */
@@ -81,7 +85,7 @@ const buildRowLink = ({ trace, listedSpan }: Row): string =>
 
 export function TracesView() {
   const criteria = getCriteriaFromUrl();
-  const { q, from, to, isSpans = false } = criteria;
+  const { q, from, to, isSpanList = false } = criteria;
   const search = useSearch(criteria);
   useSearchBox({
     label: 'Search for traces, for example service:checkout error >200ms',
@@ -98,10 +102,10 @@ export function TracesView() {
   const order = getSelectedOrder();
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
-    if (isSpans) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listedSpan }));
+    if (isSpanList) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listedSpan }));
     return sortTraces(search.traces, order).map((trace) => ({ trace, listedSpan: null }));
-  }, [search?.traces, search?.end, order, isSpans]);
-  const slowness = useSlowTraces(isSpans ? null : search);
+  }, [search?.traces, search?.end, order, isSpanList]);
+  const slowness = useSlowTraces(isSpanList ? null : search);
   const columns = useMemo(() => parseColumns(criteria), [criteria.columns]);
   const getBarWidth = useMemo(
     () => createBarScale(rows.map(({ trace, listedSpan }) => Number((listedSpan?.span ?? trace).durationNs))),
@@ -109,7 +113,7 @@ export function TracesView() {
   );
   const last = parseLastCondition(q);
   const selectedRow = Math.min(selectedListRow.value, rows.length - 1);
-  const current = rows[selectedRow];
+  const currentRow = rows[selectedRow];
   const list = useRef<HTMLOListElement>(null);
   const select = (row: number): void => {
     if (row >= rows.length) loadNextPage();
@@ -131,12 +135,12 @@ export function TracesView() {
   };
   useRowShortcuts(selectedRow, select, {
     open: () => {
-      if (current !== undefined) navigate(buildRowLink(current));
+      if (currentRow !== undefined) navigate(buildRowLink(currentRow));
     },
     mark: () => {
-      if (current !== undefined) toggleMark(current.trace.traceId);
+      if (currentRow !== undefined) toggleMark(currentRow.trace.traceId);
     },
-    singleSpans: () => replaceParameters({ as: isSpans ? null : 'spans' }),
+    singleSpans: () => replaceParameters({ as: isSpanList ? null : 'spans' }),
     compare,
     preview: () => (isPreviewOpen.value = !isPreviewOpen.peek()),
     ...(isPreviewOpen.value ? { back: () => (isPreviewOpen.value = false) } : {}),
@@ -145,7 +149,7 @@ export function TracesView() {
     copyLink: () => {
       const { parameters } = currentLocation.peek();
       // Pin the time range, so that the link shows the same traces later.
-      const times =
+      const timeParameters =
         histogram === null || search === null || to !== null
           ? {}
           : {
@@ -153,8 +157,8 @@ export function TracesView() {
               to: toNs(search.requestedAtMs),
             };
       const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
-      const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...times, ...columnParameters } });
-      void copyToClipboard(getNodeUrl() + link, `the link to these ${isSpans ? 'spans' : 'traces'}`);
+      const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...timeParameters, ...columnParameters } });
+      void copyToClipboard(getNodeUrl() + link, `the link to these ${isSpanList ? 'spans' : 'traces'}`);
     },
   });
   const error = search?.error ?? null;
@@ -168,7 +172,7 @@ export function TracesView() {
   const isUnfiltered = [q, from, to, criteria.over, criteria.upTo].every((value) => value === null || value === '');
   if (isUnfiltered && error === null && search?.traces.length === 0 && search.end?.next === null && !hasExpired)
     return <FirstRun />;
-  const previewed = isPreviewOpen.value ? current?.trace : undefined;
+  const previewedTrace = isPreviewOpen.value ? currentRow?.trace : undefined;
   return (
     <div class="page traces">
       {isUnfiltered ? <RecentChanges /> : null}
@@ -195,7 +199,7 @@ export function TracesView() {
       )}
       <ListHeader criteria={criteria} search={search} order={order} refresh={() => startSearch(criteria)} />
       <div class="listed">
-        <div class={isSpans ? 'rows spans' : 'rows'}>
+        <div class={isSpanList ? 'rows spans' : 'rows'}>
           {columns.length === 0 || rows[0] === undefined ? null : (
             <ColumnHeaders columns={columns} startNs={(rows[0].listedSpan?.span ?? rows[0].trace).startNs} />
           )}
@@ -203,7 +207,7 @@ export function TracesView() {
             ref={list}
             class="found"
             style={getColumnStyle(columns)}
-            aria-label={`${isSpans ? 'Spans' : 'Traces'}, ${orderLabels[order]}`}
+            aria-label={`${isSpanList ? 'Spans' : 'Traces'}, ${orderLabels[order]}`}
           >
             {rows.map(({ trace, listedSpan }, row) => {
               const { traceId } = trace;
@@ -221,7 +225,7 @@ export function TracesView() {
             })}
           </ol>
         </div>
-        {previewed === undefined ? null : <TracePreview trace={previewed} />}
+        {previewedTrace === undefined ? null : <TracePreview trace={previewedTrace} />}
       </div>
       {error === null ? (
         <ListFooter search={search} rowCount={rows.length} />
@@ -242,7 +246,7 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
     <p class="quiet">
       {describeSearchCoverage(search, rowCount, settings.value.zone)}{' '}
       {end.next === null ? null : <button onClick={loadNextPage}>search further back</button>}{' '}
-      {end.expired === true && criteria.isArchive !== true && criteria.order === 'newest' ? (
+      {end.expired === true && criteria.includesArchive !== true && criteria.order === 'newest' ? (
         <ArchiveSearchButton criteria={criteria} />
       ) : null}{' '}
       {traces.length === 0 && end.next === null ? (
@@ -277,13 +281,13 @@ function TracePreview({ trace }: { readonly trace: TraceOverview }) {
       {loaded === null || loaded.failure === null ? null : <p>{summarizeFailure(loaded.trace, loaded.failure)}</p>}
       <p class="where">{loaded === null ? error?.message : summarizeBottleneck(loaded.trace, loaded.path).text}</p>
       <ul>
-        {services.map(([name, from, serviceDurationNs]) => (
+        {services.map(([name, serviceStartNs, serviceDurationNs]) => (
           <li key={name}>
             <bdi>{name}</bdi>
             <span class="number">{formatDuration(Number(serviceDurationNs))}</span>
             <i
               style={{
-                'margin-left': `${Math.min(99, (100 * Number(BigInt(from) - BigInt(startNs))) / totalNs)}%`,
+                'margin-left': `${Math.min(99, (100 * Number(BigInt(serviceStartNs) - BigInt(startNs))) / totalNs)}%`,
                 width: `${(100 * Number(serviceDurationNs)) / totalNs}%`,
                 background: getServiceColor(name),
               }}
@@ -354,15 +358,15 @@ function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): 
   const { value, ...state } = useRequest<HistogramResult>(
     `${queryKey} ${requestedAtMs}`,
     async (abortSignal, onPartial) => {
-      let latest: Histogram | null = null;
+      let latestHistogram: Histogram | null = null;
       const parameters = { ...getChartPeriod({ q, from, to }) };
       for await (const line of streamJsonLines('/api/v1/traces/histogram', parameters, abortSignal)) {
-        latest = line as Histogram;
-        if (latest.isPart === true) onPartial({ queryKey, histogram: latest });
+        latestHistogram = line as Histogram;
+        if (latestHistogram.isPart === true) onPartial({ queryKey, histogram: latestHistogram });
       }
-      if (latest === null || latest.isPart === true)
+      if (latestHistogram === null || latestHistogram.isPart === true)
         throw new ApiError('no-answer', 'The answer of this node broke off: try again.');
-      return { queryKey, histogram: latest };
+      return { queryKey, histogram: latestHistogram };
     },
   );
   return { ...state, histogram: value?.histogram ?? null, isStale: value !== null && value.queryKey !== queryKey };

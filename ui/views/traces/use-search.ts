@@ -21,7 +21,7 @@ export function useSearch(criteria: SearchCriteria): SearchState | null {
 /** An empty, open-ended search is repeated, because matching traces may still arrive. Returns the delay, or null. */
 export function getSearchPollMs({ criteria, traces, end, isLoading, error, elapsedMs }: SearchState): number | null {
   const isEmpty = traces.length === 0 && end !== null && end.next === null;
-  return isEmpty && !isLoading && error === null && criteria.to === null && criteria.isArchive !== true
+  return isEmpty && !isLoading && error === null && criteria.to === null && criteria.includesArchive !== true
     ? getRetryDelayMs(elapsedMs)
     : null;
 }

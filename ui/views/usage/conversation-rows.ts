@@ -14,9 +14,9 @@ export interface ConversationRow {
   readonly agent: string | null;
   /** The opening message, or null if the SDK does not capture message content. */
   readonly firstMessage: string | null;
-  readonly failed: TurnOverview['failed'];
+  readonly failure: TurnOverview['failed'];
   /** Null if some turns have not been loaded. */
-  readonly turns: number | null;
+  readonly turnCount: number | null;
   readonly tokens: number;
   /** In US dollars, or null if no price is known. */
   readonly cost: number | null;
@@ -54,7 +54,7 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
         tokens: hasTotals ? totals.read + totals.written : tokens,
         cost: hasTotals ? totals.cost : costs.length === 0 ? null : costs.reduce((sum, cost) => sum + cost, 0),
         isCostPartial: hasTotals
-          ? totals.unpriced > 0
+          ? totals.unpricedCalls > 0
           : costs.length < conversationTurns.length ||
             conversationTurns.some(({ unpricedCalls }) => unpricedCalls !== undefined),
       };
@@ -67,24 +67,24 @@ const buildConversationLink = (conversation: string): string =>
 
 /** Restricts a query to agent traces. */
 export function buildAgentsQuery(q: string, isFailed: boolean): string {
-  const calls = isFailed ? '{(model:* or tool:*) error}' : '{model:*}';
-  return `${calls} ${q === '' || /[{}]/.test(q) ? q : `{${q}}`}`.trim();
+  const callCondition = isFailed ? '{(model:* or tool:*) error}' : '{model:*}';
+  return `${callCondition} ${q === '' || /[{}]/.test(q) ? q : `{${q}}`}`.trim();
 }
 
 /** Treats plain words as a full-text search. */
-export function interpretSearchText(typed: string): string {
-  if (typed === '' || /[:=<>{}]|^[-!(]*(?:error|root)\b/.test(typed)) return typed;
-  return `text:${quote(typed.replace(/^"(.*)"$/, '$1'))}`;
+export function interpretSearchText(input: string): string {
+  if (input === '' || /[:=<>{}]|^[-!(]*(?:error|root)\b/.test(input)) return input;
+  return `text:${quote(input.replace(/^"(.*)"$/, '$1'))}`;
 }
 
-const maxCostliest = 20;
+const maxCostliestConversations = 20;
 
 /** Returns a query for the most expensive conversations that have an ID, or an empty string if there are none. */
 export function buildCostliestQuery(usageRows: readonly UsageRow[]): string {
   const conditions = usageRows
     .filter((row): row is UsageRow & { readonly value: string } => row.value !== null)
     .toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.read - a.read)
-    .slice(0, maxCostliest)
+    .slice(0, maxCostliestConversations)
     .map(({ value }) => `conversation:${formatQueryValue(value)}`);
   return conditions.length === 0 ? '' : `{${conditions.join(' or ')}}`;
 }
@@ -101,8 +101,14 @@ export function summarizeConversations(
 ): string {
   if (rows.length === 0) return `No conversations of AI agents ${periodLabel}.`;
   const subject = `${pluralize(rows.length, 'conversation')} of AI agents ${periodLabel}`;
-  const failed = rows.filter((row) => row.failed !== null).length;
+  const failedCount = rows.filter((row) => row.failure !== null).length;
   const failedSubject =
-    failed === 0 ? 'None' : failed < rows.length ? formatCount(failed) : failed === 1 ? 'It' : 'All';
+    failedCount === 0
+      ? 'None'
+      : failedCount < rows.length
+        ? formatCount(failedCount)
+        : failedCount === 1
+          ? 'It'
+          : 'All';
   return `${selection === '' ? subject : `The ${selection} ${subject}`}. ${failedSubject} had a failure.`;
 }

@@ -60,7 +60,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
     },
   );
   const conversations = groupConversations(value?.traces ?? [], usageRows).filter(
-    (row) => !isFailed || row.failed !== null,
+    (row) => !isFailed || row.failure !== null,
   );
   const rows = isSortedByCost
     ? conversations.toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.tokens - a.tokens)
@@ -166,7 +166,7 @@ interface ConversationItemProps {
 
 /** One conversation: its last activity, opening message, failure and cost. */
 function ConversationItem({ row, isCurrent }: ConversationItemProps) {
-  const { href, startNs, agent, firstMessage, failed, turns, tokens, cost, isCostPartial } = row;
+  const { href, startNs, agent, firstMessage, failure, turnCount, tokens, cost, isCostPartial } = row;
   return (
     <li {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <a href={href}>
@@ -174,13 +174,13 @@ function ConversationItem({ row, isCurrent }: ConversationItemProps) {
         <bdi class="quiet">{agent}</bdi>
         <span class="what">
           {firstMessage === null ? <span class="quiet">Its SDK sent no texts.</span> : <bdi>{firstMessage}</bdi>}
-          {failed === null ? null : (
+          {failure === null ? null : (
             <span class="error">
-              ✕ <bdi>{failed.name === null ? failed.error : `${failed.name}: ${failed.error}`}</bdi>
+              ✕ <bdi>{failure.name === null ? failure.error : `${failure.name}: ${failure.error}`}</bdi>
             </span>
           )}
         </span>
-        <span class="number quiet">{turns === null ? '' : pluralize(turns, 'turn')}</span>
+        <span class="number quiet">{turnCount === null ? '' : pluralize(turnCount, 'turn')}</span>
         <span class="number quiet tokens">{tokens === 0 ? '' : `${formatCompact(tokens)} tokens`}</span>
         <span class="number">{cost === null ? '' : `${isCostPartial ? '>' : ''}${formatDollars(cost)}`}</span>
       </a>

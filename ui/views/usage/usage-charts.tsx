@@ -21,7 +21,7 @@ const charts: readonly ChartSpec[] = [
   { metric: 'errors', title: 'Errors', format: formatCount },
 ];
 /** The error axis extends to at least this fraction of the peak call count. */
-const minErrorAxisShare = 0.1;
+const minErrorAxisFraction = 0.1;
 
 export interface UsageChartsProps {
   readonly response: Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime'>;
@@ -32,16 +32,16 @@ export interface UsageChartsProps {
 
 export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, metrics }: UsageChartsProps) {
   const { zone } = settings.value;
-  const getStepMs = (step: number): number => fromMs + step * stepMs;
-  const shown = metrics?.flatMap((name) => charts.filter(({ metric }) => metric === name)) ?? charts;
+  const getStepStartMs = (step: number): number => fromMs + step * stepMs;
+  const visibleCharts = metrics?.flatMap((name) => charts.filter(({ metric }) => metric === name)) ?? charts;
   return (
     <div class="charts used">
-      {shown.map(({ metric, title, format }) => {
+      {visibleCharts.map(({ metric, title, format }) => {
         const values = overTime[metric];
-        const highest = Math.max(...values);
-        if (highest === 0) return null;
+        const maxValue = Math.max(...values);
+        if (maxValue === 0) return null;
         const axisMax =
-          metric === 'errors' ? Math.max(highest, minErrorAxisShare * Math.max(...overTime.calls)) : highest;
+          metric === 'errors' ? Math.max(maxValue, minErrorAxisFraction * Math.max(...overTime.calls)) : maxValue;
         const formatSum = (from?: number, to?: number): string =>
           format(values.slice(from, to).reduce((total, value) => total + value, 0));
         return (
@@ -53,11 +53,11 @@ export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, me
             describe={(steps) =>
               steps === null
                 ? formatSum()
-                : `${formatClock(getStepMs(steps.from), zone)} to ${formatClock(getStepMs(steps.to), zone)}: ${formatSum(steps.from, steps.to)}`
+                : `${formatClock(getStepStartMs(steps.from), zone)} to ${formatClock(getStepStartMs(steps.to), zone)}: ${formatSum(steps.from, steps.to)}`
             }
             draw={(area) => drawBars(area, values, axisMax, metric === 'errors' ? area.colors.error : area.colors.bar)}
             onSelect={({ from, to }) =>
-              pushParameters({ last: null, from: toNs(getStepMs(from)), to: toNs(getStepMs(to)) })
+              pushParameters({ last: null, from: toNs(getStepStartMs(from)), to: toNs(getStepStartMs(to)) })
             }
           />
         );

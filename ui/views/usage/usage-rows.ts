@@ -14,23 +14,24 @@ export const groupingLabels = {
 export type UsageGrouping = keyof typeof groupingLabels;
 
 /** Usage summed over all models. */
-export interface UsageTotal extends UsageTotals {
+export interface UsageSummary extends UsageTotals {
   readonly errors: number;
+  /** Total duration of the calls. */
   readonly tookNs: number;
   /** In US dollars, or null if no call has a price. */
   readonly cost: number | null;
   /** Number of calls without a price. */
-  readonly unpriced: number;
+  readonly unpricedCalls: number;
 }
 
-export interface UsageRow extends UsageTotal {
+export interface UsageRow extends UsageSummary {
   /** Null for calls that lack the attribute. */
   readonly value: string | null;
   /** Null if there are too many rows for the node to return time series. */
   readonly overTime: Pick<UsageSeries, 'calls' | 'errors' | 'tokens'> | null;
 }
 
-const zeroTotal: UsageTotal = {
+const emptySummary: UsageSummary = {
   calls: 0,
   errors: 0,
   tookNs: 0,
@@ -38,10 +39,10 @@ const zeroTotal: UsageTotal = {
   cached: 0,
   written: 0,
   cost: null,
-  unpriced: 0,
+  unpricedCalls: 0,
 };
 
-export const sumUsage = (usage: readonly ModelUsage[]): UsageTotal =>
+export const sumUsage = (usage: readonly ModelUsage[]): UsageSummary =>
   usage.reduce(
     (sum, entry) => ({
       calls: sum.calls + entry.calls,
@@ -51,9 +52,9 @@ export const sumUsage = (usage: readonly ModelUsage[]): UsageTotal =>
       cached: sum.cached + entry.cached,
       written: sum.written + entry.written,
       cost: entry.cost === null ? sum.cost : (sum.cost ?? 0) + entry.cost,
-      unpriced: sum.unpriced + entry.unpriced.calls,
+      unpricedCalls: sum.unpricedCalls + entry.unpriced.calls,
     }),
-    zeroTotal,
+    emptySummary,
   );
 
 /** Merges the per-model entries of each value, since an agent can call several models. */
@@ -94,9 +95,9 @@ export function buildUsageQuery({ kind, value, q, isFailed = false }: RowQueryOp
   if (kind === 'model' || kind === 'tool')
     return value === null ? null : [valueCondition, ...extraConditions].join(' ');
   // Some SDKs set the attribute only on the calling agent's span, so match it in a separate group.
-  const call = `{${['model:*', ...extraConditions].join(' ')}}`;
-  if (value === null) return `${call} !{${valueCondition}}`;
-  return extraConditions.length === 0 ? valueCondition : `{${valueCondition}} ${call}`;
+  const callCondition = `{${['model:*', ...extraConditions].join(' ')}}`;
+  if (value === null) return `${callCondition} !{${valueCondition}}`;
+  return extraConditions.length === 0 ? valueCondition : `{${valueCondition}} ${callCondition}`;
 }
 
 /** A null `value` matches any value. */

@@ -1,20 +1,20 @@
 /** The headline and footnotes of the usage views. */
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { formatCompact, pluralize, formatCount, formatDollars } from '../../format.ts';
-import { type UsageGrouping, type UsageTotal, getUnpricedModels } from './usage-rows.ts';
+import { type UsageGrouping, type UsageSummary, getUnpricedModels } from './usage-rows.ts';
 
 export function summarizeUsage(
   kind: UsageGrouping,
-  { calls, errors, read, written, cost, unpriced }: UsageTotal,
+  { calls, errors, read, written, cost, unpricedCalls }: UsageSummary,
   periodLabel: string,
 ): string {
   const subject = kind === 'tool' ? 'tools' : 'models';
   if (calls === 0) return `No calls of ${subject} ${periodLabel}.`;
-  const failed = errors === 0 ? '' : ` ${formatCount(errors)} failed.`;
-  const costClause = cost === null ? '' : `, for ${unpriced === 0 ? '' : 'over '}${formatDollars(cost)}`;
-  const tokens =
+  const failureSentence = errors === 0 ? '' : ` ${formatCount(errors)} failed.`;
+  const costClause = cost === null ? '' : `, for ${unpricedCalls === 0 ? '' : 'over '}${formatDollars(cost)}`;
+  const tokenSentence =
     kind === 'tool' ? '' : ` They read ${formatCompact(read)} tokens and wrote ${formatCompact(written)}${costClause}.`;
-  return `${pluralize(calls, 'call')} of ${subject} ${periodLabel}.${failed}${tokens}`;
+  return `${pluralize(calls, 'call')} of ${subject} ${periodLabel}.${failureSentence}${tokenSentence}`;
 }
 
 /** Maximum number of unpriced models to list by name. */

@@ -13,7 +13,7 @@ interface Column {
   readonly title?: string;
   /** Rows are sorted by this value, descending. */
   readonly getSortValue: (row: UsageRow) => number;
-  /** `addErrorCondition` finds the traces with failed calls, or is null if no query can. */
+  /** `failedQuery` finds the traces with failed calls, or is null if no query can express that. */
   readonly renderCell: (row: UsageRow, failedQuery: string | null) => ComponentChildren;
 }
 
@@ -153,8 +153,8 @@ const Amount = ({ count }: { readonly count: number }) => (
   <span title={formatCount(count)}>{formatCompact(count)}</span>
 );
 
-function Cost({ row: { cost, unpriced } }: { readonly row: UsageRow }) {
-  if (cost === null) return unpriced === 0 ? null : <span class="quiet">no price</span>;
-  if (unpriced === 0) return <>{formatDollars(cost)}</>;
-  return <span title={`${pluralize(unpriced, 'call')} without a price`}>&gt;{formatDollars(cost)}</span>;
+function Cost({ row: { cost, unpricedCalls } }: { readonly row: UsageRow }) {
+  if (cost === null) return unpricedCalls === 0 ? null : <span class="quiet">no price</span>;
+  if (unpricedCalls === 0) return <>{formatDollars(cost)}</>;
+  return <span title={`${pluralize(unpricedCalls, 'call')} without a price`}>&gt;{formatDollars(cost)}</span>;
 }
