@@ -1,6 +1,6 @@
 /**
  * Finds candidate traces in the archive for a search, newest first. SQL queries over batches of files produce the
- * candidates, and the search then evaluates each complete trace (rule S1).
+ * candidates, and the search then evaluates each complete trace (rule S1 in docs/protocol.md).
  *
  * Most spans in a file started around the time that its entries were written. A few outliers arrive days late or come
  * from clients with a wrong clock. They would widen the time range of each file until finding the newest trace meant
@@ -58,14 +58,17 @@ async function* findCandidates(
   { spans, time, signal, initialLimit }: CandidateQuery,
 ): AsyncGenerator<TraceIdPage, void, void> {
   const ranges = splitTimeRanges(files, time);
-  // Report only the upper bound at first. The log may have newer traces, so nothing is read until the search reaches
-  // it.
+  // Report only the upper bound at first. The log may have newer traces, so no file is read until the search reaches
+  // that bound.
   yield { traces: [], searchedToNs: ranges[0]?.toNs ?? null };
   for (let index = 0; index < ranges.length;) {
     const batch = takeBatch(ranges, index);
     index += batch.length;
     const nextNs = ranges[index]?.toNs ?? null;
-    const fromNs = batch.reduce((earliest, range) => (range.fromNs < earliest ? range.fromNs : earliest), time.toNs);
+    const fromNs = batch.reduce(
+      (earliestNs, range) => (range.fromNs < earliestNs ? range.fromNs : earliestNs),
+      time.toNs,
+    );
     const batchFiles = [...new Set(batch.map(({ file }) => file))];
     let limit = initialLimit;
     let toNs = batch[0]?.toNs ?? null;
@@ -98,14 +101,18 @@ async function* findCandidates(
   }
 }
 
-function takeBatch(ranges: readonly FileTimeRange[], from: number): readonly FileTimeRange[] {
+function takeBatch(ranges: readonly FileTimeRange[], startIndex: number): readonly FileTimeRange[] {
   let bytes = 0;
-  let to = from;
-  while (to < ranges.length && to - from < maxBatchRanges && (to === from || bytes < batchBytes)) {
-    bytes += ranges[to]?.bytes ?? 0;
-    to += 1;
+  let endIndex = startIndex;
+  while (
+    endIndex < ranges.length &&
+    endIndex - startIndex < maxBatchRanges &&
+    (endIndex === startIndex || bytes < batchBytes)
+  ) {
+    bytes += ranges[endIndex]?.bytes ?? 0;
+    endIndex += 1;
   }
-  return ranges.slice(from, to);
+  return ranges.slice(startIndex, endIndex);
 }
 
 /**
@@ -114,19 +121,19 @@ function takeBatch(ranges: readonly FileTimeRange[], from: number): readonly Fil
  */
 function splitTimeRanges(files: readonly ArchivedFile[], { fromNs, toNs }: TimeRangeNs): readonly FileTimeRange[] {
   const ranges = files.flatMap((file): FileTimeRange[] => {
-    const [earliest, latest] = [BigInt(file.earliestNanos), BigInt(file.latestNanos)];
+    const [earliestNs, latestNs] = [BigInt(file.earliestNanos), BigInt(file.latestNanos)];
     const typicalFromNs = BigInt(Math.max(0, file.firstMs - maxLatenessMs)) * nsPerMs;
     const typicalToNs = BigInt(file.lastMs + maxClockSkewMs) * nsPerMs;
     const outlierBytes = file.bytes * outlierFraction;
     return [
-      { file, fromNs: typicalToNs + 1n, toNs: latest, bytes: outlierBytes },
+      { file, fromNs: typicalToNs + 1n, toNs: latestNs, bytes: outlierBytes },
       {
         file,
-        fromNs: earliest > typicalFromNs ? earliest : typicalFromNs,
-        toNs: latest < typicalToNs ? latest : typicalToNs,
+        fromNs: earliestNs > typicalFromNs ? earliestNs : typicalFromNs,
+        toNs: latestNs < typicalToNs ? latestNs : typicalToNs,
         bytes: file.bytes,
       },
-      { file, fromNs: earliest, toNs: typicalFromNs - 1n, bytes: outlierBytes },
+      { file, fromNs: earliestNs, toNs: typicalFromNs - 1n, bytes: outlierBytes },
     ];
   });
   return ranges

@@ -28,13 +28,13 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { PageCursor, TracePage } from './lookup.ts';
 
 /** The `origin` of a page cursor normally names a local log. This value marks a position in the archive instead. */
-const origin = 'from-the-archive';
+const archiveOrigin = 'from-the-archive';
 /** An upper bound on the row groups in a file. */
 const maxRowGroups = 1_000;
 /** The number of row groups that are read concurrently. */
 const readConcurrency = 2;
 
-export const isArchiveCursor = (after: PageCursor | null): boolean => after?.origin === origin;
+export const isArchiveCursor = (after: PageCursor | null): boolean => after?.origin === archiveOrigin;
 
 export interface ArchiveLookupRequest {
   readonly traceId: Uint8Array;
@@ -49,7 +49,7 @@ export interface ArchiveLookupDeps {
   readonly archive: ReadableArchive;
   readonly clock: Clock;
   readonly executor: Executor;
-  readonly largeLookups: Semaphore;
+  readonly largeLookupSemaphore: Semaphore;
 }
 
 /** Returns the files that may contain expired spans of the trace, according to the log index. */
@@ -66,7 +66,7 @@ const selectCandidateFiles = (
 export async function addArchivedSpans<Page extends TracePage>(
   page: Page,
   lookup: ArchiveLookupRequest,
-  { archive, clock, executor, largeLookups }: ArchiveLookupDeps,
+  { archive, clock, executor, largeLookupSemaphore }: ArchiveLookupDeps,
 ): Promise<Page> {
   const { traceId, visibility, after } = lookup;
   let releasePermit = (): void => undefined;
@@ -78,17 +78,17 @@ export async function addArchivedSpans<Page extends TracePage>(
   try {
     const files = (await archive.files()).filter(({ first }) => first <= page.base);
     if (files.length === 0) return page;
-    const expired = (page.expiredBlocks ?? []).some(
+    const hasExpiredBlocks = (page.expiredBlocks ?? []).some(
       (block) => !files.some(({ first, last }) => first <= block && block <= last),
     );
     uncheckedFiles = selectCandidateFiles(files, page, lookup);
     const located = await withArchiveTimeout(
-      settleLocations(archive.reader.locateTrace(traceId, uncheckedFiles)),
+      catchUnindexedFiles(archive.reader.locateTrace(traceId, uncheckedFiles)),
       clock,
     );
     const { locations } = located;
     if (locations.length === 0 && after === null)
-      return { ...page, expired, ...describeGaps(page.trace, { located, skipped: [], visibility }) };
+      return { ...page, expired: hasExpiredBlocks, ...describeGaps(page.trace, { located, skipped: [], visibility }) };
     uncheckedFiles = null;
     const archivePage = await withArchiveTimeout(readPage(lookup, locations, { archive, clock, executor }), clock);
     await requireStillArchived(archive, files, archivePage.skipped);
@@ -96,18 +96,18 @@ export async function addArchivedSpans<Page extends TracePage>(
     const bytes = slices.reduce((sum, { length }) => sum + length, 0);
     if (bytes > limits.largeLookupBytes) {
       page.release();
-      releasePermit = await largeLookups.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+      releasePermit = await largeLookupSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     }
     const trace = await executor.run(mergeTrace(slices, traceId, visibility.allowsScope));
     const next = archivePage.next ?? page.next;
-    const merged = trace.length === 0 && next === null && after === null ? null : trace;
+    const pageTrace = trace.length === 0 && next === null && after === null ? null : trace;
     return {
       ...page,
-      trace: merged,
+      trace: pageTrace,
       next,
       isArchived: archivePage.slices.length > 0,
-      ...describeGaps(merged, { located, skipped: archivePage.skipped, visibility }),
-      expired,
+      ...describeGaps(pageTrace, { located, skipped: archivePage.skipped, visibility }),
+      expired: hasExpiredBlocks,
       release: () => {
         releasePermit();
         page.release();
@@ -138,7 +138,7 @@ interface TraceLocations {
   readonly error: UnindexedFilesError | null;
 }
 
-async function settleLocations(promise: Promise<readonly TraceLocation[]>): Promise<TraceLocations> {
+async function catchUnindexedFiles(promise: Promise<readonly TraceLocation[]>): Promise<TraceLocations> {
   try {
     return { locations: await promise, uncheckedFiles: [], error: null };
   } catch (error) {
@@ -159,12 +159,17 @@ function describeGaps(
   trace: Uint8Array | null,
   { located: { uncheckedFiles, error }, skipped, visibility }: GapInputs,
 ): Pick<TracePage, 'lacksArchive' | 'skippedFiles'> {
-  const relevant = new Set(selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => toSpansKey(name)));
-  if (error !== null && relevant.size > 0 && error.faults.length === 0) {
+  const relevantFileNames = new Set(
+    selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => toSpansKey(name)),
+  );
+  if (error !== null && relevantFileNames.size > 0 && error.faults.length === 0) {
     if (trace === null) throw error;
     return { lacksArchive: true };
   }
-  const fileErrors = deduplicateFaults([...skipped, ...(error?.faults ?? []).filter(({ name }) => relevant.has(name))]);
+  const fileErrors = deduplicateFaults([
+    ...skipped,
+    ...(error?.faults ?? []).filter(({ name }) => relevantFileNames.has(name)),
+  ]);
   if (fileErrors.length === 0) return {};
   if (trace === null) throw new ArchiveFileError(fileErrors);
   return { lacksArchive: true, skippedFiles: visibility.maskFaults(fileErrors) };
@@ -198,27 +203,28 @@ interface ArchivePage {
 async function readPage(
   { traceId, visibility, after }: ArchiveLookupRequest,
   locations: readonly TraceLocation[],
-  { archive: { reader }, clock, executor }: Omit<ArchiveLookupDeps, 'largeLookups'>,
+  { archive: { reader }, clock, executor }: Omit<ArchiveLookupDeps, 'largeLookupSemaphore'>,
 ): Promise<ArchivePage> {
   // A trace that is spread over many files can take longer to read than one response may.
   const deadlineMs = clock.monotonicMs() + limits.archiveReadMs / 2;
   const groups = locations.flatMap(({ file, groups: groupIndexes }) =>
     groupIndexes.map((group) => ({ file, group, position: toCursorPosition(file, group) })),
   );
-  const remaining = groups
+  const remainingGroups = groups
     .filter(({ position }) => !isArchiveCursor(after) || position > (after?.index ?? 0))
     .toSorted((a, b) => a.position - b.position);
   const slices: Uint8Array[] = [];
   const skipped: FileFault[] = [];
   let bytes = 0;
-  for (let readCount = 0; readCount < remaining.length;) {
-    // Files written under different rules can share a position, so they must be on the same page.
-    const last = remaining[Math.min(readCount + readConcurrency, remaining.length) - 1]?.position ?? asIndex(0);
-    const batch = remaining.slice(readCount).filter(({ position }) => position <= last);
+  for (let readCount = 0; readCount < remainingGroups.length;) {
+    // Files written under different archive rules can share a position, so they must be on the same page.
+    const lastPosition =
+      remainingGroups[Math.min(readCount + readConcurrency, remainingGroups.length) - 1]?.position ?? asIndex(0);
+    const batch = remainingGroups.slice(readCount).filter(({ position }) => position <= lastPosition);
     const batchLocations = batch.map(({ file, group }): TraceLocation => ({ file, groups: [group] }));
     // Skip unreadable files only on the first page, because some clients check only that page for the partial marker.
     const rawSlices = await (after === null
-      ? readIntact(reader, traceId, batchLocations, skipped)
+      ? readSkippingFailedFiles(reader, traceId, batchLocations, skipped)
       : reader.readTrace(traceId, batchLocations));
     // Spans that the client may not read do not count toward the budget, or an empty page would reveal their existence.
     const visibleSlices = visibility.isRestricted
@@ -228,29 +234,30 @@ async function readPage(
     bytes += visibleSlices.reduce((sum, { length }) => sum + length, 0);
     readCount += batch.length;
     const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= deadlineMs);
-    if (isFull && readCount < remaining.length) return { slices, next: { origin, index: last }, skipped };
+    if (isFull && readCount < remainingGroups.length)
+      return { slices, next: { origin: archiveOrigin, index: lastPosition }, skipped };
   }
   return { slices, next: null, skipped };
 }
 
 /** Reads the locations in readable files, and appends newly failed files to `skipped`. */
-async function readIntact(
+async function readSkippingFailedFiles(
   reader: ReadableArchive['reader'],
   traceId: Uint8Array,
   locations: readonly TraceLocation[],
   skipped: FileFault[],
 ): Promise<readonly Uint8Array[]> {
-  const intact = locations.filter(({ file }) => !skipped.some(({ name }) => name === toSpansKey(file.name)));
-  if (intact.length === 0) return [];
+  const readableLocations = locations.filter(({ file }) => !skipped.some(({ name }) => name === toSpansKey(file.name)));
+  if (readableLocations.length === 0) return [];
   try {
-    return await reader.readTrace(traceId, intact);
+    return await reader.readTrace(traceId, readableLocations);
   } catch (error) {
     const fileErrors = listSkippedFiles(error).filter(({ name }) =>
-      intact.some(({ file }) => toSpansKey(file.name) === name),
+      readableLocations.some(({ file }) => toSpansKey(file.name) === name),
     );
     if (fileErrors.length === 0) throw error;
     skipped.push(...fileErrors);
-    return readIntact(reader, traceId, intact, skipped);
+    return readSkippingFailedFiles(reader, traceId, readableLocations, skipped);
   }
 }
 

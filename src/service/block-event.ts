@@ -54,15 +54,15 @@ export function* readTraceCounts(
   const services = new Map<Scope, string>();
   const traces = new Map<string, ServiceSpanCounts[]>();
   // The spans of a trace are adjacent, so its ID is decoded only once.
-  let trace: ServiceSpanCounts[] = [];
-  let last: { readonly bytes: Uint8Array; readonly offset: number } = { bytes: new Uint8Array(0), offset: 0 };
+  let traceCounts: ServiceSpanCounts[] = [];
+  let lastTraceId: { readonly bytes: Uint8Array; readonly offset: number } = { bytes: new Uint8Array(0), offset: 0 };
   const countSpan = ({ bytes, fields, scope }: StoredSpan): void => {
     const { traceIdOffset: offset, statusCode } = fields;
-    if (last.bytes !== bytes || !isSameId(bytes, last.offset, offset)) {
+    if (lastTraceId.bytes !== bytes || !isSameId(bytes, lastTraceId.offset, offset)) {
       const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('hex');
-      trace = traces.get(traceId) ?? [];
-      traces.set(traceId, trace);
-      last = { bytes, offset };
+      traceCounts = traces.get(traceId) ?? [];
+      traces.set(traceId, traceCounts);
+      lastTraceId = { bytes, offset };
     }
     let service = services.get(scope);
     if (service === undefined) {
@@ -70,10 +70,10 @@ export function* readTraceCounts(
       services.set(scope, service);
     }
     let serviceCounts: ServiceSpanCounts | undefined;
-    for (const candidate of trace) if (candidate.service === service) serviceCounts = candidate;
+    for (const candidate of traceCounts) if (candidate.service === service) serviceCounts = candidate;
     if (serviceCounts === undefined) {
       serviceCounts = { service, spans: 0, errors: 0 };
-      trace.push(serviceCounts);
+      traceCounts.push(serviceCounts);
     }
     serviceCounts.spans += 1;
     if (statusCode === statusCodes.error) serviceCounts.errors += 1;
@@ -97,18 +97,18 @@ interface EventTotals {
 
 function computeTotals({ traces }: BlockTraceCounts, { visibility, onlyErrors }: VisibleEventFilter): EventTotals {
   const traceIds = new Set<string>();
-  const names = new Set<string>();
-  let spans = 0;
-  let errors = 0;
+  const serviceNames = new Set<string>();
+  let spanCount = 0;
+  let errorCount = 0;
   for (const [traceId, traceServices] of traces)
     for (const serviceCounts of traceServices) {
       if ((onlyErrors && serviceCounts.errors === 0) || !visibility.allowsService(serviceCounts.service)) continue;
       traceIds.add(traceId);
-      names.add(serviceCounts.service);
-      spans += onlyErrors ? serviceCounts.errors : serviceCounts.spans;
-      errors += serviceCounts.errors;
+      serviceNames.add(serviceCounts.service);
+      spanCount += onlyErrors ? serviceCounts.errors : serviceCounts.spans;
+      errorCount += serviceCounts.errors;
     }
-  return { spans, errors, services: [...names], traceIds: [...traceIds] };
+  return { spans: spanCount, errors: errorCount, services: [...serviceNames], traceIds: [...traceIds] };
 }
 
 /**
@@ -134,23 +134,23 @@ function* readSummaryTotals(block: BlockReader): Generator<void, EventTotals | n
   if (summary === null || summary.columns.frames[0] !== 0) return null;
   const { columns, spanCounts } = summary;
   const services = new Set<string>();
-  let errors = 0;
+  let errorCount = 0;
   for (let series = 1; series < columns.bits.length; series += 1) {
     services.add(columns.strings.stringAt(columns.service[series] as number));
     const isError = (((columns.bits[series] as number) >>> labelBits.status) & 3) === statusCodes.error;
-    if (isError) errors += spanCounts[series] as number;
+    if (isError) errorCount += spanCounts[series] as number;
   }
   const traceIds = new Set<string>();
   const fields = new SpanFields();
   for (const { raw, start, end } of block.slices(new Uint8Array(limits.frameRawBytesTarget + 1))) {
-    const span = new SpanCursor(raw, start, end);
-    span.next();
-    fields.read(raw, span.start, span.end);
+    const cursor = new SpanCursor(raw, start, end);
+    cursor.next();
+    fields.read(raw, cursor.start, cursor.end);
     traceIds.add(Buffer.from(raw.buffer, raw.byteOffset + fields.traceIdOffset, traceIdBytes).toString('hex'));
     // Yield once per frame, because decompression dominates the cost.
     if (start === 0) yield;
   }
-  return { spans: block.header.spanCount, errors, services: [...services], traceIds: [...traceIds] };
+  return { spans: block.header.spanCount, errors: errorCount, services: [...services], traceIds: [...traceIds] };
 }
 
 export const allEventsFilter: VisibleEventFilter = { visibility: Visibility.all, onlyErrors: false };

@@ -18,7 +18,10 @@ export interface Freshness {
   readonly applied: LogIndex;
   readonly mode: Mode;
   readonly consistency: Consistency;
-  /** For a linearizable read, the members whose spans from mode ap may not be in the Raft log yet (rule H7). */
+  /**
+   * For a linearizable read, the members whose spans from mode ap may not be in the Raft log yet (rule H7 in
+   * docs/protocol.md).
+   */
   readonly undrainedMembers: readonly NodeId[];
 }
 
@@ -40,7 +43,7 @@ export interface ReadContext {
 const graceMs = 50;
 
 /**
- * Waits until the consistency level is satisfied, then calls `read`. If `requested` is null, the default is
+ * Waits until the consistency level is satisfied, then calls `read`. If `requestedConsistency` is null, the default is
  * linearizable in mode cp and stale in mode ap. `onLateResult` receives a result that arrives after the deadline, so
  * that it can be released.
  *
@@ -49,7 +52,7 @@ const graceMs = 50;
  */
 export async function readWithConsistency<Result extends object>(
   node: RaftNode,
-  requested: Consistency | null,
+  requestedConsistency: Consistency | null,
   read: (context: ReadContext) => Promise<Result>,
   onLateResult: (result: Result) => void = () => undefined,
 ): Promise<Result & Freshness> {
@@ -57,7 +60,7 @@ export async function readWithConsistency<Result extends object>(
   const { localWrites } = group;
   const { platform, logger, limits } = node.context;
   const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-  const consistency = requested ?? (localWrites.appliedMode === 'ap' ? 'stale' : 'linearizable');
+  const consistency = requestedConsistency ?? (localWrites.appliedMode === 'ap' ? 'stale' : 'linearizable');
   const { applied, undrainedMembers } =
     consistency === 'linearizable' ? await linearize(group, deadlineMs) : await awaitLocalReplay(group, deadlineMs);
   try {
@@ -147,7 +150,7 @@ async function awaitLocalReplay(
   const hasCompleteLog = replica.status.lostTail === null;
   if (localWrites.modeEpoch > 0 && hasCompleteLog && !(await group.waitUntilReplayed(deadlineMs)))
     throw new QuorateError('not-ready', 'this node still reads its log after its start: ask another node, or retry');
-  // Otherwise, blocks that are in both logs would be counted twice.
+  // Without this wait, blocks that are in both the local log and the Raft log would be counted twice.
   await localWrites.waitUntilExact(deadlineMs);
   return { applied: replica.status.applied, undrainedMembers: [] };
 }

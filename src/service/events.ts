@@ -42,28 +42,24 @@ const maxPageEntries = 64;
 
 /** Caches a value derived from each of the newest blocks, so that a block is decoded once for all subscribers. */
 class RecentBlockCache<Value> {
-  readonly #blocks = new Map<LogIndex, { readonly value: Promise<Value>; readonly traces: number }>();
-  #traces = 0;
+  readonly #blocks = new Map<LogIndex, { readonly value: Promise<Value>; readonly traceCount: number }>();
+  #traceCount = 0;
 
   /** Calls `load` on a cache miss. */
-  getOrLoad(
-    index: LogIndex,
-    { header: { traceCount: traces } }: BlockReader,
-    load: () => Promise<Value>,
-  ): Promise<Value> {
+  getOrLoad(index: LogIndex, { header: { traceCount } }: BlockReader, load: () => Promise<Value>): Promise<Value> {
     const cached = this.#blocks.get(index);
     if (cached !== undefined) return cached.value;
     const value = load();
-    this.#blocks.set(index, { value, traces });
-    this.#traces += traces;
-    while (this.#traces > limits.eventTracesKept) this.#evictOldest();
+    this.#blocks.set(index, { value, traceCount });
+    this.#traceCount += traceCount;
+    while (this.#traceCount > limits.eventTracesKept) this.#evictOldest();
     return value;
   }
 
   /** Evicts by log index, so that a lagging subscriber cannot push out the new blocks that others are about to read. */
   #evictOldest(): void {
     const oldest = asIndex(Math.min(...this.#blocks.keys()));
-    this.#traces -= this.#blocks.get(oldest)?.traces ?? 0;
+    this.#traceCount -= this.#blocks.get(oldest)?.traceCount ?? 0;
     this.#blocks.delete(oldest);
   }
 }
@@ -73,11 +69,11 @@ export class EventReader {
   readonly #log: NodeContext['log'];
   readonly #filteredLog: NodeContext['filteredLog'];
   /** Limits the disk reads of lagging subscribers, so that lookups and writes do not queue behind them. */
-  readonly #reads: DiskReadSemaphore;
+  readonly #diskReads: DiskReadSemaphore;
   readonly #throttle: QueryThrottle;
   readonly #platform: NodeContext['platform'];
   /** Most subscribers use no filter, so their finished events are cached separately. */
-  readonly #caches: () => {
+  readonly #getCaches: () => {
     readonly unfilteredEvents: RecentBlockCache<BlockEvent | null>;
     readonly traceCounts: RecentBlockCache<BlockTraceCounts>;
   };
@@ -88,31 +84,32 @@ export class EventReader {
     this.#platform = platform;
     this.#log = log;
     this.#filteredLog = filteredLog;
-    this.#caches = filteredLog.memoizeUntilDeletion(() => ({
+    this.#getCaches = filteredLog.memoizeUntilDeletion(() => ({
       unfilteredEvents: new RecentBlockCache(),
       traceCounts: new RecentBlockCache(),
     }));
-    this.#reads = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
+    this.#diskReads = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
     this.#throttle = throttle;
   }
 
   /**
-   * Returns the events of the entries from `first` on. Rejects with `NotInLogError` if they have expired, and like
-   * `LogReader.readRange`.
+   * Returns the events of the entries from `firstIndex` on. Rejects with `NotInLogError` if they have expired, and
+   * otherwise with the same errors as `LogReader.readRange`.
    */
   async read(
-    first: LogIndex,
-    last: LogIndex,
+    firstIndex: LogIndex,
+    lastIndex: LogIndex,
     filter: VisibleEventFilter & { readonly withChanges: boolean },
-    identify: (index: LogIndex) => EventIdentity,
+    getIdentity: (index: LogIndex) => EventIdentity,
   ): Promise<EventPage> {
     const { clock, executor, codec } = this.#platform;
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-    const read = (): Promise<Entry[]> => this.#filteredLog.readRange(first, last, limits.appendBytesMax, deadlineMs);
+    const read = (): Promise<Entry[]> =>
+      this.#filteredLog.readRange(firstIndex, lastIndex, limits.appendBytesMax, deadlineMs);
     const { tombstoneIndex } = this.#filteredLog;
-    const { unfilteredEvents, traceCounts } = this.#caches();
-    const isRecent = this.#log.getCached(first, last) !== null;
-    const entries = await (isRecent ? read() : this.#reads.limiter(deadlineMs)(read));
+    const { unfilteredEvents, traceCounts } = this.#getCaches();
+    const isRecent = this.#log.getCached(firstIndex, lastIndex) !== null;
+    const entries = await (isRecent ? read() : this.#diskReads.limiter(deadlineMs)(read));
     const runner = isRecent ? executor : this.#throttle;
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
@@ -122,21 +119,21 @@ export class EventReader {
       )
       .map(async (entry) => {
         const { index } = entry;
-        if (entry.kind === 'notice') return createChangeEvent(decodeChange(entry), filter, identify(index));
+        if (entry.kind === 'notice') return createChangeEvent(decodeChange(entry), filter, getIdentity(index));
         const block = new BlockReader(entry.payload, codec);
         if (isUnfiltered)
           return unfilteredEvents.getOrLoad(index, block, () =>
-            runner.run(readBlockEvent(entry, block, identify(index))),
+            runner.run(readBlockEvent(entry, block, getIdentity(index))),
           );
         return createFilteredEvent(
           await traceCounts.getOrLoad(index, block, () => runner.run(readTraceCounts(entry, block))),
           filter,
-          identify(index),
+          getIdentity(index),
         );
       });
     return {
       events: (await Promise.all(events)).filter((event) => event !== null),
-      upTo: entries.at(-1)?.index ?? first,
+      upTo: entries.at(-1)?.index ?? firstIndex,
     };
   }
 }
@@ -216,7 +213,7 @@ export class Events {
     const { filteredLog, platform } = this.#node.context;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     let [low, high] = [this.baseIndex, this.appliedIndex];
-    // Entry times never decrease (rule E3).
+    // Entry times never decrease (rule E3 in docs/protocol.md).
     while (low < high) {
       const middle = asIndex(Math.ceil((low + high) / 2));
       const entry = await filteredLog.read(middle, deadlineMs);
@@ -234,7 +231,7 @@ export class Events {
    * Returns the next events after an index, if this node has any. Throws `expired` if some have expired, `not-ready`,
    * and `unavailable` or `damaged` if the log cannot be read.
    */
-  async read(after: LogIndex, { services: requestedServices, onlyErrors }: EventFilter): Promise<EventPage> {
+  async read(afterIndex: LogIndex, { services: requestedServices, onlyErrors }: EventFilter): Promise<EventPage> {
     const applied = this.appliedIndex;
     const filter = {
       visibility: this.#visibility.narrow(requestedServices),
@@ -242,14 +239,14 @@ export class Events {
       // Change events can be derived from services that this client may not see.
       withChanges: !this.#visibility.isRestricted,
     };
-    if (applied <= after) return { events: [], upTo: after };
-    this.#requireRetained(after);
-    const last = asIndex(Math.min(applied, after + maxPageEntries));
+    if (applied <= afterIndex) return { events: [], upTo: afterIndex };
+    this.#requireRetained(afterIndex);
+    const lastIndex = asIndex(Math.min(applied, afterIndex + maxPageEntries));
     const { source } = this;
-    const identify = (index: LogIndex): EventIdentity => ({ id: this.formatId(index), source });
-    return this.#reader.read(asIndex(after + 1), last, filter, identify).catch((error: unknown) => {
+    const getIdentity = (index: LogIndex): EventIdentity => ({ id: this.formatId(index), source });
+    return this.#reader.read(asIndex(afterIndex + 1), lastIndex, filter, getIdentity).catch((error: unknown) => {
       // Retention trimmed the entries during the read.
-      if (error instanceof NotInLogError) this.#requireRetained(after);
+      if (error instanceof NotInLogError) this.#requireRetained(afterIndex);
       throw error;
     });
   }

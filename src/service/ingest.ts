@@ -1,8 +1,8 @@
 /**
- * Batches exports into blocks with group commit (rules C3, F4). An export is validated completely before any part of it
- * is proposed. Exports that arrive together share a block. While one block is in flight, the next one fills, and is
- * proposed when it is full or soon after the earlier one completes. A small block first waits briefly for the clients
- * that were just acknowledged, so that their next exports can join it. A single client never waits.
+ * Batches exports into blocks with group commit (rules C3, F4 in docs/protocol.md). An export is validated completely
+ * before any part of it is proposed. Exports that arrive together share a block. While one block is in flight, the next
+ * one fills, and is proposed when it is full or soon after the earlier one completes. A small block first waits briefly
+ * for the clients that were just acknowledged, so that their next exports can join it. A single client never waits.
  */
 import { QuorateError } from '../common/errors.ts';
 import { type Limits, limits } from '../common/limits.ts';
@@ -39,7 +39,7 @@ export interface IngestOptions {
   /** Returns null if no trace has ever been deleted. */
   readonly getTombstones: () => Pick<TombstoneSet, 'has' | 'newest'> | null;
   /** Whether this node has applied deletions whose trace IDs it still has to fetch from another node. */
-  readonly lacksTombstones: () => boolean;
+  readonly isFetchingTombstones: () => boolean;
   /** The error for a write whose outcome is unknown. */
   readonly createUnavailableError: () => QuorateError;
   /** Called with the latency of every stored export. */
@@ -82,7 +82,7 @@ interface PendingExport {
 const batchingTurns = 4;
 /** Maximum number of exports added to blocks per event loop turn, so that other work is not delayed (rule F4). */
 const exportsPerTurn = 4;
-/** Requests up to this size are walked without yielding, which takes about half a millisecond. */
+/** Requests up to this size are validated without yielding, which takes about half a millisecond. */
 const maxSyncWalkBytes = 256 * 1024;
 /** Blocks up to this size are compressed without yielding, which takes about 2 ms. */
 const maxSyncSealBytes = 512 * 1024;
@@ -95,7 +95,7 @@ export class Ingest {
   #spareBuilder: BlockBuilder | null = null;
   /** The exports that have spans in the open block. */
   #blockExports = new Set<PendingExport>();
-  #inFlight = 0;
+  #inFlightBlockCount = 0;
   /** Tracks the clients of the most recently completed block, which are likely to send again soon. */
   readonly #batchDelay: BatchDelayEstimator;
   #cancelWait: (() => void) | null = null;
@@ -109,9 +109,9 @@ export class Ingest {
   }
 
   #acquireBuilder(): BlockBuilder {
-    const spare = this.#spareBuilder;
+    const spareBuilder = this.#spareBuilder;
     this.#spareBuilder = null;
-    if (spare !== null) return spare;
+    if (spareBuilder !== null) return spareBuilder;
     const { codec, bootId, limits: blockLimits } = this.#options;
     return new BlockBuilder({ codec, bootId, blockRawBytesTarget: blockLimits.blockRawBytesTarget });
   }
@@ -154,7 +154,7 @@ export class Ingest {
     knownDeletionIndex: LogIndex | undefined,
     outcome: ProposalOutcome,
   ): void {
-    if (outcome === 'committed' && this.#options.lacksTombstones())
+    if (outcome === 'committed' && this.#options.isFetchingTombstones())
       throw new QuorateError(
         'unavailable',
         'this node is still fetching the list of deleted traces: send the spans again',
@@ -186,11 +186,11 @@ export class Ingest {
     return new Promise((resolve) => {
       const cancelDeadline = this.#options.clock.after(limits.writeDeadlineMs, () => {
         // Spans that are not in a block yet are dropped. Those in a block may still be committed.
-        const index = this.#queue.indexOf(pending);
+        const index = this.#queue.indexOf(pendingExport);
         if (index >= 0) this.#queue.splice(index, 1);
-        pending.resolve('unknown');
+        pendingExport.resolve('unknown');
       });
-      const pending: PendingExport = {
+      const pendingExport: PendingExport = {
         enqueuedAtMs: this.#options.clock.monotonicMs(),
         request,
         walked,
@@ -200,15 +200,15 @@ export class Ingest {
         outcome: 'committed',
         isResolved: false,
         resolve: (outcome) => {
-          if (pending.isResolved) return;
-          pending.isResolved = true;
+          if (pendingExport.isResolved) return;
+          pendingExport.isResolved = true;
           cancelDeadline();
           if (outcome !== 'unknown')
-            this.#options.onAcknowledged(this.#options.clock.monotonicMs() - pending.enqueuedAtMs);
+            this.#options.onAcknowledged(this.#options.clock.monotonicMs() - pendingExport.enqueuedAtMs);
           resolve(outcome);
         },
       };
-      this.#queue.push(pending);
+      this.#queue.push(pendingExport);
       this.#batchDelay.recordArrival();
       void this.#run();
     });
@@ -235,13 +235,13 @@ export class Ingest {
     this.#isRunning = true;
     for (let turn = 0; turn < batchingTurns; turn += 1) await this.#options.executor.nextTurn();
     for (;;) {
-      for (let built = 0; built < exportsPerTurn && this.#hasRoom; built += 1) {
-        const pending = this.#queue[0];
-        if (pending === undefined) break;
-        this.#addToBlock(pending);
-        if (pending.addedSpans === pending.walked.spanCount) this.#queue.shift();
+      for (let addedExports = 0; addedExports < exportsPerTurn && this.#hasRoom; addedExports += 1) {
+        const pendingExport = this.#queue[0];
+        if (pendingExport === undefined) break;
+        this.#addToBlock(pendingExport);
+        if (pendingExport.addedSpans === pendingExport.walked.spanCount) this.#queue.shift();
       }
-      if (this.#inFlight === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
+      if (this.#inFlightBlockCount === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
       if (this.#queue.length === 0 || !this.#hasRoom) break;
       await this.#options.executor.nextTurn();
     }
@@ -260,17 +260,22 @@ export class Ingest {
   }
 
   get #hasRoom(): boolean {
-    return this.#inFlight < limits.blocksInFlightMax;
+    return this.#inFlightBlockCount < limits.blocksInFlightMax;
   }
 
-  #addToBlock(pending: PendingExport): void {
-    const previouslyAdded = pending.addedSpans;
-    pending.addedSpans = this.#builder.add(pending.request, pending.walked, previouslyAdded, pending.origin);
-    if (pending.addedSpans > previouslyAdded) {
-      this.#blockExports.add(pending);
-      pending.pendingBlocks += 1;
+  #addToBlock(pendingExport: PendingExport): void {
+    const previouslyAdded = pendingExport.addedSpans;
+    pendingExport.addedSpans = this.#builder.add(
+      pendingExport.request,
+      pendingExport.walked,
+      previouslyAdded,
+      pendingExport.origin,
+    );
+    if (pendingExport.addedSpans > previouslyAdded) {
+      this.#blockExports.add(pendingExport);
+      pendingExport.pendingBlocks += 1;
     }
-    if (pending.addedSpans < pending.walked.spanCount) this.#flushBlock();
+    if (pendingExport.addedSpans < pendingExport.walked.spanCount) this.#flushBlock();
   }
 
   #flushBlock(): void {
@@ -281,10 +286,10 @@ export class Ingest {
     const exports = this.#blockExports;
     this.#builder = this.#acquireBuilder();
     this.#blockExports = new Set();
-    this.#inFlight += 1;
+    this.#inFlightBlockCount += 1;
     void this.#propose(builder).then((outcome) => {
-      this.#inFlight -= 1;
-      for (const pending of exports) this.#recordOutcome(pending, outcome);
+      this.#inFlightBlockCount -= 1;
+      for (const pendingExport of exports) this.#recordOutcome(pendingExport, outcome);
       this.#batchDelay.recordAcknowledged(exports.size);
       void this.#run();
     });
@@ -305,13 +310,13 @@ export class Ingest {
     return propose(id, payload);
   }
 
-  #recordOutcome(pending: PendingExport, outcome: ProposalOutcome): void {
-    pending.pendingBlocks -= 1;
+  #recordOutcome(pendingExport: PendingExport, outcome: ProposalOutcome): void {
+    pendingExport.pendingBlocks -= 1;
     // The outcome of an export is the weakest outcome of its blocks.
-    if (outcome === 'unknown' || pending.outcome === 'committed') pending.outcome = outcome;
-    if (pending.pendingBlocks > 0 || pending.addedSpans < pending.walked.spanCount) return;
-    const weakest = pending.outcome === 'alone' ? this.#options.confirmLocalAck() : pending.outcome;
-    if (typeof weakest === 'string') pending.resolve(weakest);
-    else void weakest.then(pending.resolve);
+    if (outcome === 'unknown' || pendingExport.outcome === 'committed') pendingExport.outcome = outcome;
+    if (pendingExport.pendingBlocks > 0 || pendingExport.addedSpans < pendingExport.walked.spanCount) return;
+    const finalOutcome = pendingExport.outcome === 'alone' ? this.#options.confirmLocalAck() : pendingExport.outcome;
+    if (typeof finalOutcome === 'string') pendingExport.resolve(finalOutcome);
+    else void finalOutcome.then(pendingExport.resolve);
   }
 }

@@ -2,8 +2,9 @@
  * Looks up a trace by ID: finds its blocks in the index, decodes the frames that contain it, and merges its spans. An
  * unreadable block causes an error, never a silently incomplete trace.
  *
- * The size of a response is bounded (rule D4). Blocks are read in log order. If the budget runs out before the last
- * block, the result is a page with a cursor that names the last block it covers. A block is never split between pages.
+ * The size of a response is bounded (rule D4 in docs/protocol.md). Blocks are read in log order. If the budget runs out
+ * before the last block, the result is a page with a cursor that names the last block it covers. A block is never split
+ * between pages.
  *
  * In mode ap, a node also has blocks that are only in its local log. These are looked up first, because blocks move
  * from there to the Raft log and never back (rule H8). They also come first in the result.
@@ -63,7 +64,7 @@ export interface LookupOptions extends LogSource {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly codec: Codec;
   readonly executor: Executor;
-  readonly largeLookups: Semaphore;
+  readonly largeLookupSemaphore: Semaphore;
   readonly budget: LookupBudget;
 }
 
@@ -126,13 +127,13 @@ export async function lookUpTrace(request: LookupRequest, options: LookupOptions
   try {
     for (;;) {
       try {
-        return await lookUpAbove(pin.base, request, options);
+        return await lookUpAfterBase(pin.base, request, options);
       } catch (error) {
-        const renewed = log.pin();
+        const newPin = log.pin();
         const { base } = pin;
         pin.release();
-        pin = renewed;
-        if (!isTrimmed(error, base, renewed.base)) throw error;
+        pin = newPin;
+        if (!isTrimmed(error, base, newPin.base)) throw error;
         if (clock.monotonicMs() >= request.deadlineMs)
           throw new QuorateError('unavailable', 'a part of the trace expired while it was read: retry');
       }
@@ -148,17 +149,19 @@ function isTrimmed(error: unknown, previousBase: LogIndex, base: LogIndex): bool
   return error instanceof NotInLogError && base > previousBase;
 }
 
-async function lookUpAbove(base: LogIndex, request: LookupRequest, options: LookupOptions): Promise<TracePage> {
+async function lookUpAfterBase(base: LogIndex, request: LookupRequest, options: LookupOptions): Promise<TracePage> {
   const fingerprint = computeFingerprint(request.traceId);
   const { after } = request;
-  const local = after === null || after.origin !== null ? options.getLocalSource() : null;
-  const pin = local?.log.pin();
+  const localSource = after === null || after.origin !== null ? options.getLocalSource() : null;
+  const pin = localSource?.log.pin();
   try {
     const localBlocks =
-      local === null ? [] : await findCandidateBlocks(local, fingerprint, { after, above: local.replicatedIndex });
+      localSource === null
+        ? []
+        : await findCandidateBlocks(localSource, fingerprint, { after, afterIndex: localSource.replicatedIndex });
     const raftBlocks = await findCandidateBlocks({ ...options, origin: null }, fingerprint, {
       after,
-      above: emptyLog.index,
+      afterIndex: emptyLog.index,
     });
     const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.upTo ?? index));
     const blocks = coveredBlocks.filter(({ index }) => index > base);
@@ -180,13 +183,13 @@ interface CandidateBlock extends PageCursor {
   readonly read: () => Promise<Entry>;
 }
 
-/** Returns the candidates in one log that are above `above` and not covered by earlier pages. */
+/** Returns the candidates in one log that follow `afterIndex` and are not covered by earlier pages. */
 async function findCandidateBlocks(
   { index, log, origin }: LogSource & Pick<PageCursor, 'origin'>,
   fingerprint: Fingerprint,
-  { after, above }: { readonly after: PageCursor | null; readonly above: LogIndex },
+  { after, afterIndex }: { readonly after: PageCursor | null; readonly afterIndex: LogIndex },
 ): Promise<CandidateBlock[]> {
-  const startAfter = Math.max(above, after?.origin === origin ? after.index : 0);
+  const startAfter = Math.max(afterIndex, after?.origin === origin ? after.index : 0);
   const indexes = await index.lookup(fingerprint);
   return indexes
     .filter((blockIndex) => blockIndex > startAfter)
@@ -203,7 +206,7 @@ interface LookupPlan {
 class Lookup {
   readonly #plan: LookupPlan;
   /** The spans of the blocks visited so far. */
-  #collected = new SpanCollection();
+  #collectedSpans = new SpanCollection();
   #visitedBlocks = 0;
   /** The last block that the page covers. */
   #lastBlock: CandidateBlock | null = null;
@@ -221,9 +224,11 @@ class Lookup {
       let trace: Uint8Array | null = null;
       while (trace === null) trace = await this.#run(this.#processBatch(await this.#readBatch()));
       const { request } = this.#plan;
-      const last = this.#lastBlock;
+      const lastBlock = this.#lastBlock;
       const next =
-        last === null || (await this.#hasNoMoreVisibleSpans()) ? null : { origin: last.origin, index: last.index };
+        lastBlock === null || (await this.#hasNoMoreVisibleSpans())
+          ? null
+          : { origin: lastBlock.origin, index: lastBlock.index };
       const isNotFound = trace.length === 0 && next === null && request.after === null;
       return { trace: isNotFound ? null : trace, next, release: () => this.#releasePermit?.() };
     } catch (error) {
@@ -239,7 +244,7 @@ class Lookup {
 
   get #isFull(): boolean {
     const { maxBlocks, maxBytes } = this.#plan.options.budget;
-    return this.#budgetedBlocks >= Math.max(1, maxBlocks) || this.#collected.bytes >= Math.max(1, maxBytes);
+    return this.#budgetedBlocks >= Math.max(1, maxBlocks) || this.#collectedSpans.bytes >= Math.max(1, maxBytes);
   }
 
   /** Whether the remaining blocks have no span that the client may read. */
@@ -257,16 +262,16 @@ class Lookup {
   /** Reads the next batch of blocks. Cached blocks need no I/O. */
   async #readBatch(): Promise<Entry[]> {
     const { blocks, options } = this.#plan;
-    const remaining = Math.max(1, options.budget.maxBlocks - this.#budgetedBlocks);
-    const end = Math.min(blocks.length, this.#visitedBlocks + Math.min(remaining, maxBatchBlocks));
+    const remainingBlocks = Math.max(1, options.budget.maxBlocks - this.#budgetedBlocks);
+    const end = Math.min(blocks.length, this.#visitedBlocks + Math.min(remainingBlocks, maxBatchBlocks));
     const entries: Entry[] = [];
     let bytes = 0;
     for (let index = this.#visitedBlocks; index < end && bytes < maxBatchBytes; index += readConcurrency) {
-      const loaded = await Promise.all(
+      const loadedEntries = await Promise.all(
         blocks.slice(index, Math.min(index + readConcurrency, end)).map((block) => block.read()),
       );
-      entries.push(...loaded);
-      bytes += loaded.reduce((sum, { payload }) => sum + payload.length, 0);
+      entries.push(...loadedEntries);
+      bytes += loadedEntries.reduce((sum, { payload }) => sum + payload.length, 0);
     }
     return entries;
   }
@@ -287,8 +292,8 @@ class Lookup {
       this.#visitedBlocks += 1;
     }
     if (!this.#isFull && !this.#isAtEnd) return null;
-    const trace = yield* mergeSpans(this.#collected);
-    this.#collected = new SpanCollection();
+    const trace = yield* mergeSpans(this.#collectedSpans);
+    this.#collectedSpans = new SpanCollection();
     return trace;
   }
 
@@ -298,7 +303,7 @@ class Lookup {
    */
   *#collectSpans(payload: Uint8Array): Generator<void, boolean, void> {
     const { request, options } = this.#plan;
-    const collected = this.#collected;
+    const collected = this.#collectedSpans;
     const countBefore = collected.length;
     const block = new BlockReader(payload, options.codec);
     yield* visitTraceSpans(block, request, ({ scope, bytes, fields }) => collected.addCopy(scope, bytes, fields));
@@ -307,17 +312,17 @@ class Lookup {
 
   /** Runs `job` on the executor. Once the lookup becomes large, it waits for a permit before continuing. */
   async #run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
-    const { executor, largeLookups } = this.#plan.options;
+    const { executor, largeLookupSemaphore } = this.#plan.options;
     const step = await executor.run(this.#runUntilLarge(job));
     if (step.done === true) return step.value;
-    this.#releasePermit = await largeLookups.acquire(this.#plan.request.deadlineMs);
+    this.#releasePermit = await largeLookupSemaphore.acquire(this.#plan.request.deadlineMs);
     return executor.run(job);
   }
 
   *#runUntilLarge<Result>(job: Iterator<void, Result, void>): Generator<void, IteratorResult<void, Result>, void> {
     for (;;) {
       const step = job.next();
-      const mustWait = this.#releasePermit === null && this.#collected.bytes > limits.largeLookupBytes;
+      const mustWait = this.#releasePermit === null && this.#collectedSpans.bytes > limits.largeLookupBytes;
       if (step.done === true || mustWait) return step;
       yield;
     }

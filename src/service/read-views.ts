@@ -19,15 +19,15 @@ import { type Consistency, type Freshness, type ReadContext, readWithConsistency
 
 /** Resources that the reads of all clients share, and that keep reads from starving the node's other work. */
 export class ReadResources {
-  /** Disk reads of lookups and aggregations, which must not queue behind those of searches. */
+  /** Limits the disk reads of lookups and aggregations, which must not queue behind the disk reads of searches. */
   readonly lookupReads: DiskReadSemaphore;
   readonly searchReads: DiskReadSemaphore;
-  readonly searches: Semaphore;
-  /** Each archive search runs DuckDB. */
-  readonly archiveSearches: Semaphore;
+  readonly searchSemaphore: Semaphore;
+  /** Limits archive searches separately, because each one runs DuckDB. */
+  readonly archiveSearchSemaphore: Semaphore;
   readonly throttle: QueryThrottle;
-  /** Each deletion discards these caches. */
-  readonly caches: () => {
+  /** Returns the caches, which are discarded after each deletion. */
+  readonly getCaches: () => {
     readonly calleeResolver: CalleeResolver;
     readonly callGraphSampler: CallGraphSampler;
     readonly rebuiltWindows: RebuiltWindowCache;
@@ -39,12 +39,12 @@ export class ReadResources {
     const { clock } = platform;
     this.lookupReads = new DiskReadSemaphore(clock, node.context.limits.lookupReadsAtOnce);
     this.searchReads = new DiskReadSemaphore(clock, limits.searchReadsAtOnce);
-    this.searches = new Semaphore({
+    this.searchSemaphore = new Semaphore({
       clock,
       permits: limits.searchesAtOnce,
       timeoutMessage: 'too many searches are running on this node: retry later, or ask another node',
     });
-    this.archiveSearches = new Semaphore({
+    this.archiveSearchSemaphore = new Semaphore({
       clock,
       permits: 1,
       timeoutMessage: 'another search of the archive is running on this node: retry later, or ask another node',
@@ -53,7 +53,7 @@ export class ReadResources {
       ...platform,
       countOtherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
     });
-    this.caches = filteredLog.memoizeUntilDeletion(() => ({
+    this.getCaches = filteredLog.memoizeUntilDeletion(() => ({
       calleeResolver: new CalleeResolver(clock),
       callGraphSampler: new CallGraphSampler(),
       rebuiltWindows: new RebuiltWindowCache(platform),
@@ -73,7 +73,7 @@ export interface ViewRequest {
 export interface OpenView {
   readonly view: ReadView;
   /** The entries of the Raft log that the view covers. */
-  readonly covered: Pick<PinnedLog, 'afterIndex' | 'lastIndex'>;
+  readonly coveredRange: Pick<PinnedLog, 'afterIndex' | 'lastIndex'>;
   readonly limiter: Limiter;
   readonly release: () => void;
 }
@@ -117,31 +117,34 @@ export class ReadViews {
     const isAggregation = kind === 'aggregation';
     const releases: (() => void)[] = [];
     const release = (): void => {
-      for (const releaseOne of releases.splice(0).toReversed()) releaseOne();
+      for (const releaseResource of releases.splice(0).toReversed()) releaseResource();
     };
     try {
       if (!isAggregation)
         releases.push(
-          await (kind === 'search' ? resources.searches : resources.archiveSearches).acquire(context.deadlineMs),
+          await (kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore).acquire(
+            context.deadlineMs,
+          ),
         );
       const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).limiter(context.deadlineMs);
-      // List these before pinning. Otherwise a purge in between would make a stale window appear to be purged.
+      // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale window appear to be
+      // purged.
       const unpurged = isAggregation ? await listUnpurged(context.group) : null;
       const { local, raftLog } = pinLogs(nodeContext, context, { limiter, unpurged, releases });
       if (upTo !== undefined && upTo > raftLog.lastIndex) throw createNodeBehindError();
-      const covered = { ...raftLog, lastIndex: upTo ?? raftLog.lastIndex };
+      const coveredRange = { ...raftLog, lastIndex: upTo ?? raftLog.lastIndex };
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
         executor: isAggregation ? platform.executor : resources.throttle,
         deadlineMs: Math.min(platform.clock.monotonicMs() + workMs, context.deadlineMs),
         visibility,
-        logs: [...local, covered],
+        logs: [...local, coveredRange],
         limiter,
-        rebuiltWindows: resources.caches().rebuiltWindows,
+        rebuiltWindows: resources.getCaches().rebuiltWindows,
         isDeleted: (traceId) => filteredLog.tombstones?.has(Buffer.from(traceId, 'hex')) === true,
       });
-      return { view, covered, limiter, release };
+      return { view, coveredRange, limiter, release };
     } catch (error) {
       release();
       throw error;
@@ -170,8 +173,8 @@ interface PinOptions {
 
 /**
  * In mode ap, a node also has spans that are only in its local log. Blocks move from there to the Raft log and never
- * back, so the local log is read first (rule H8). Both are pinned synchronously, so that a moving block counts exactly
- * once.
+ * back, so the local log is read first (rule H8 in docs/protocol.md). Both logs are pinned synchronously, so that a
+ * block in transit counts exactly once.
  */
 function pinLogs(
   nodeContext: NodeContext,

@@ -1,5 +1,5 @@
 /**
- * Runs searches on one node, with their consistency, their archive access and their page tokens (rules S3, S4).
+ * Runs searches on one node, and handles consistency, archive access and pagination (rules S3, S4 in docs/protocol.md).
  *
  * All pages of a search cover the log up to the entry that was applied when the first page started. Every node has the
  * same entries up to that index, so any node can serve the next page, and the server keeps no state for the client.
@@ -35,7 +35,7 @@ import { isMonotoneCondition } from './partial-match.ts';
 import type { ReadViews } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 
-export interface SearchRequest {
+export interface SearchPageRequest {
   readonly query: Query;
   /** The range of span start times. Later pages reuse the range of the first page. */
   readonly time: TimeRangeNs;
@@ -69,7 +69,7 @@ export type TraceStream = AsyncGenerator<RankedSummary, SearchPageEnd, void>;
 
 export interface SampledHistogram {
   readonly steps: TimeSteps;
-  readonly counted: HistogramCounts;
+  readonly histogram: HistogramCounts;
   readonly sample: TraceSample;
 }
 
@@ -90,7 +90,7 @@ export interface CombinedTrace {
   readonly skippedFiles: readonly FileFault[];
 }
 
-/** What the search of a page records about the archive, besides its results. */
+/** Information about the archive that is collected while a page is searched. */
 interface ArchivePageState {
   /** The IDs of traces that have archived spans. */
   readonly archivedIds: Set<string>;
@@ -121,12 +121,12 @@ export class Searches {
    * `readWithConsistency`.
    */
   page(
-    request: SearchRequest,
+    request: SearchPageRequest,
     consistency: Consistency | null,
   ): Promise<{ readonly traces: readonly RankedSummary[]; readonly end: SearchPageEnd } & Freshness> {
-    const after = decodePageToken(request);
+    const continuation = decodePageToken(request);
     return this.#read(request, consistency, async (context) => {
-      const results = this.#search(request, after, context);
+      const results = this.#search(request, continuation, context);
       const traces: RankedSummary[] = [];
       for (;;) {
         const step = await results.next();
@@ -141,12 +141,12 @@ export class Searches {
    * until then rejects like `page`. A later failure is thrown by the generator.
    */
   stream(
-    request: SearchRequest,
+    request: SearchPageRequest,
     consistency: Consistency | null,
   ): Promise<{ readonly results: TraceStream } & Freshness> {
-    const after = decodePageToken(request);
+    const continuation = decodePageToken(request);
     const read = async (context: ReadContext): Promise<{ readonly results: TraceStream }> => {
-      const results = this.#search(request, after, context);
+      const results = this.#search(request, continuation, context);
       return { results: prependResult(await results.next(), results) };
     };
     return this.#read(
@@ -217,7 +217,7 @@ export class Searches {
 
   /** Like `readWithConsistency`, but gives an archive search a longer deadline. */
   async #read<Result extends object>(
-    { archive }: SearchRequest,
+    { archive }: SearchPageRequest,
     consistency: Consistency | null,
     read: (context: ReadContext) => Promise<Result>,
     onLateResult?: (result: Result) => void,
@@ -233,7 +233,7 @@ export class Searches {
 
   /** Adapts the archive to the search engine's interface for remote sources. */
   #createArchiveSource(
-    { archive: signal, query }: SearchRequest,
+    { archive: signal, query }: SearchPageRequest,
     files: readonly ArchivedFile[],
     { archivedIds, skipped }: ArchivePageState,
     upTo: LogIndex,
@@ -250,22 +250,22 @@ export class Searches {
   }
 
   /** Holds its view until the generator ends. */
-  async *#search(request: SearchRequest, after: Continuation | null, context: ReadContext): TraceStream {
+  async *#search(request: SearchPageRequest, continuation: Continuation | null, context: ReadContext): TraceStream {
     const kind = request.archive === undefined ? 'search' : 'archive-search';
-    const { view, covered, release } = await this.#views.open(context, {
+    const { view, coveredRange, release } = await this.#views.open(context, {
       kind,
       workMs: request.workMs,
-      upTo: after?.upTo,
+      upTo: continuation?.upTo,
     });
     try {
       const { deadlineMs } = context;
-      const { lastIndex } = covered;
-      const time = after?.time ?? request.time;
+      const { lastIndex } = coveredRange;
+      const time = continuation?.time ?? request.time;
       const startMs = view.clock.monotonicMs();
       const files = request.archive === undefined ? [] : await this.#listExpiredFiles();
       const archiveState: ArchivePageState = { archivedIds: new Set(), skipped: new Map() };
       const results = search(
-        { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
+        { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
         {
           ...view,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
@@ -278,12 +278,13 @@ export class Searches {
       const skipped = [...archiveState.skipped.values()];
       if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
       const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
-      const hasTrimmed =
-        covered.afterIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
+      const isPartlyExpired =
+        coveredRange.afterIndex > emptyLog.index &&
+        this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
       return {
         ...end,
         next: next === null ? null : encodePageToken(request.query, { upTo: lastIndex, time, position: next }),
-        hasExpired: next === null && hasTrimmed,
+        hasExpired: next === null && isPartlyExpired,
         ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };
     } finally {
@@ -315,7 +316,7 @@ export async function sampleHistogram(
     { traces: query, time, maxTraces: limits.sampleTracesMax, visit: (spans) => feeder.add(spans) },
     options,
   );
-  return { steps, counted: aggregator.result(1), sample };
+  return { steps, histogram: aggregator.result(1), sample };
 }
 
 const createNoArchiveError = (): QuorateError =>
@@ -364,7 +365,7 @@ export function encodePageToken(
 }
 
 /** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
-export function decodePageToken({ query, after }: Pick<SearchRequest, 'query' | 'after'>): Continuation | null {
+export function decodePageToken({ query, after }: Pick<SearchPageRequest, 'query' | 'after'>): Continuation | null {
   if (after === null) return null;
   const text = Buffer.from(after, 'base64url').toString('latin1');
   const [, hash, upTo, from, to, rank, traceId = '', scanTo, operands = ''] =

@@ -46,22 +46,27 @@ export async function readServiceMap(
   time: TimeRangeNs,
   neighborhood: Neighborhood,
 ): Promise<AggregationResult<ServiceMapResult>> {
-  const hours = toHourlySteps(time);
+  const hourlySteps = toHourlySteps(time);
   const { statistics } = sources;
   const [{ result: rates, ...freshness }, { result }] = await Promise.all([
-    statistics.callRates(consistency, hours, byAddress),
+    statistics.callRates(consistency, hourlySteps, byAddress),
     statistics.findUnaddressedCalls(consistency, time),
   ]);
-  const { sample, firstMs, ...unaddressed } = result;
-  const { resolved, isTruncated } = await resolveCallees(findDependencies(rates.series), hours, sources, consistency);
-  const { hasMore, ...map } = buildServiceMap(rates.series, resolved, unaddressed, neighborhood);
-  const more = hasMore || isTruncated || rates.more === true ? { more: true as const } : {};
-  return { result: { ...map, sample, firstMs, summarisedFrom: rates.summarisedFrom, ...more }, ...freshness };
+  const { sample, firstMs, ...unaddressedGraph } = result;
+  const { resolved, isTruncated } = await resolveCallees(
+    findDependencies(rates.series),
+    hourlySteps,
+    sources,
+    consistency,
+  );
+  const { hasMore, ...map } = buildServiceMap(rates.series, resolved, unaddressedGraph, neighborhood);
+  const moreFlag = hasMore || isTruncated || rates.more === true ? { more: true as const } : {};
+  return { result: { ...map, sample, firstMs, summarisedFrom: rates.summarisedFrom, ...moreFlag }, ...freshness };
 }
 
 /**
- * Finds the services behind the address of each edge. A search must wait for a permit, so it is skipped if all are
- * cached.
+ * Finds the services behind the address of each edge. A search must wait for a permit, so none is started if all
+ * callees are cached.
  */
 async function resolveCallees(
   dependencies: readonly MapDependency[],
@@ -71,9 +76,14 @@ async function resolveCallees(
 ): Promise<{ readonly resolved: readonly ResolvedDependency[]; readonly isTruncated: boolean }> {
   const entries = dependencies.map((dependency) => {
     const spans = buildDependencyCondition(dependency);
-    const hours = listActiveRanges(dependency, steps);
-    const name = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
-    return { dependency, name, calls: { spans, hours }, callees: calleeResolver.getCached(name, hours, visibility) };
+    const hourlySteps = listActiveRanges(dependency, steps);
+    const dependencyKey = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
+    return {
+      dependency,
+      name: dependencyKey,
+      calls: { spans, hours: hourlySteps },
+      callees: calleeResolver.getCached(dependencyKey, hourlySteps, visibility),
+    };
   });
   const getResolved = (): ResolvedDependency[] =>
     entries.map(({ dependency, callees = [] }) => ({ ...dependency, callees }));

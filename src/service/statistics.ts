@@ -117,16 +117,13 @@ export class Statistics {
     const sources = {
       statistics: this,
       searches: this.#searches,
-      calleeResolver: resources.caches().calleeResolver,
+      calleeResolver: resources.getCaches().calleeResolver,
       visibility,
     };
     return readServiceMap(sources, consistency, time, neighborhood);
   }
 
-  /**
-   * Finds the calls whose client spans have no peer address. Samples if there are many spans, identically for identical
-   * logs.
-   */
+  /** Finds the calls whose client spans have no peer address. If there are many spans, uses a deterministic sample. */
   findUnaddressedCalls(
     consistency: Consistency | null,
     time: TimeRangeNs,
@@ -136,7 +133,7 @@ export class Statistics {
       // Half of the time is reserved for weighting the sample.
       const isLate = (): boolean =>
         view.clock.monotonicMs() >= view.deadlineMs - node.context.limits.readDeadlineMs / 2;
-      return resources.caches().callGraphSampler.sample(view, time, isLate);
+      return resources.getCaches().callGraphSampler.sample(view, time, isLate);
     });
   }
 
@@ -154,7 +151,9 @@ export class Statistics {
     };
     return this.#read(consistency, async (view) =>
       toResponse(
-        await computeSpanHistogram(this.#throttle(view), query, steps, (partial) => onProgress?.(toResponse(partial))),
+        await computeSpanHistogram(this.#withThrottle(view), query, steps, (partial) =>
+          onProgress?.(toResponse(partial)),
+        ),
       ),
     );
   }
@@ -166,7 +165,7 @@ export class Statistics {
   ): Promise<AggregationResult<SpanGroupsResult>> {
     return this.#read(consistency, async (view) => {
       const { counted, uncountedWindows, groups, others, without, hasMore } = await groupSpans(
-        this.#throttle(view),
+        this.#withThrottle(view),
         query,
         request,
       );
@@ -181,7 +180,10 @@ export class Statistics {
     });
   }
 
-  /** Adds all rollups in `steps`, which must be whole minutes. `isDecided` is false if the aggregator rejected one. */
+  /**
+   * Adds all rollups in `steps`, which must be whole minutes, to the aggregator. `isDecided` is false if the rollups
+   * cannot produce the result.
+   */
   rollups(
     consistency: Consistency | null,
     steps: TimeSteps,
@@ -202,7 +204,7 @@ export class Statistics {
   }
 
   /** Aggregations that can fall back to a scan are throttled like searches. */
-  #throttle(view: ReadView): ReadView {
+  #withThrottle(view: ReadView): ReadView {
     return { ...view, executor: this.#views.resources.throttle };
   }
 }

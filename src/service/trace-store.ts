@@ -97,7 +97,7 @@ export class TraceStore {
   readonly #readableArchive: ReadableArchive | null;
   readonly #node: RaftNode;
   readonly #ingest: Ingest;
-  readonly #largeLookups: Semaphore;
+  readonly #largeLookupSemaphore: Semaphore;
   readonly #resources: ReadResources;
   readonly #eventReader: EventReader;
   /** The number of lookups started. */
@@ -113,7 +113,7 @@ export class TraceStore {
       limits,
       redactor,
       getTombstones: () => (node.group?.tombstones.isEmpty === false ? node.group.tombstones : null),
-      lacksTombstones: () => node.group?.tombstoneTracker.rebuilding ?? false,
+      isFetchingTombstones: () => node.group?.tombstoneTracker.rebuilding ?? false,
       propose: (id, payload) => {
         const { group } = node;
         if (group === null) return Promise.resolve('unknown');
@@ -128,7 +128,7 @@ export class TraceStore {
     this.deletions = new Deletions(node);
     this.#readableArchive = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
     this.#resources = new ReadResources(node, () => this.#lookupCount);
-    this.#largeLookups = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
+    this.#largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
     const { throttle } = this.#resources;
     this.#eventReader = new EventReader(node, throttle);
     const { searches, statistics, events } = this.#createReads(Visibility.all);
@@ -237,41 +237,43 @@ export class TraceStore {
   }
 
   /**
-   * Returns the reads for a client that may see only these services. Every result is as if no other services existed.
+   * Returns the read operations for a client that may see only these services. Every result is computed as if no other
+   * services existed.
    */
   getScopedReads(services: Services): NodeReads {
     return services === null ? this : this.#createReads(Visibility.forServices(services));
   }
 
   /**
-   * Reads one page of a trace. If the trace exceeds the page budget, `next` is the cursor for the next page (rule D4).
-   * Rejects like `readWithConsistency`, and with `unavailable` if a large lookup gets no permit before the deadline.
+   * Reads one page of a trace. If the trace exceeds the page budget, `next` is the cursor for the next page (rule D4 in
+   * docs/protocol.md). Rejects with the same errors as `readWithConsistency`, and with `unavailable` if a large lookup
+   * gets no permit before the deadline.
    */
   async read(
     traceId: Uint8Array,
-    requested: Consistency | null,
+    requestedConsistency: Consistency | null,
     { after = null, visibility = Visibility.all, upTo = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const { platform, limits, log, filteredLog } = this.#node.context;
     this.#lookupCount += 1;
     const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TracePage> => {
       if (upTo !== null && upTo > group.index.applied) throw createNodeBehindError();
-      const entries = filteredLog.forTrace(traceId);
-      if (entries === null) return deletedTracePage;
+      const traceLog = filteredLog.forTrace(traceId);
+      if (traceLog === null) return deletedTracePage;
       const limiter = this.#resources.lookupReads.limiter(deadlineMs);
       return lookUpTrace(
         { traceId, after: isArchiveCursor(after) ? null : after, visibility, upTo, deadlineMs },
         {
           ...platform,
-          log: { read: (block) => entries.read(block, deadlineMs, limiter), pin: () => log.pin() },
+          log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },
           index: { lookup: (fingerprint) => group.index.lookup(fingerprint, limiter) },
           getLocalSource: () => (consistency === 'linearizable' ? null : getLocalSource(group, limiter)),
-          largeLookups: this.#largeLookups,
+          largeLookupSemaphore: this.#largeLookupSemaphore,
           budget: { maxBlocks: limits.lookupBlocksMax, maxBytes: limits.lookupBytesMax },
         },
       );
     };
-    const page = await readWithConsistency(this.#node, requested, lookUp, ({ release }) => release());
+    const page = await readWithConsistency(this.#node, requestedConsistency, lookUp, ({ release }) => release());
     const archive = this.#readableArchive;
     if (archive === null || (after !== null && !isArchiveCursor(after)) || filteredLog.forTrace(traceId) === null)
       return page;
@@ -280,7 +282,7 @@ export class TraceStore {
     return addArchivedSpans(
       page,
       { traceId, visibility, after, indexedFrom },
-      { ...platform, archive, largeLookups: this.#largeLookups },
+      { ...platform, archive, largeLookupSemaphore: this.#largeLookupSemaphore },
     );
   }
 

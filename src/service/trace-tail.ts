@@ -22,7 +22,7 @@ import type { ReadViews } from './read-views.ts';
 export interface TailPage {
   /** The current state of the matching traces. A trace is reported again when more of its spans arrive. */
   readonly traces: readonly TraceSummary[];
-  /** The number of other matching traces. An estimate if the query has trace-level conditions. */
+  /** The number of matching traces that are not listed. An estimate if the query has trace-level conditions. */
   readonly skipped: number;
   /** True if some blocks were skipped for lack of time, so more traces may match. */
   readonly isTruncated: boolean;
@@ -35,7 +35,7 @@ const maxBlocksPerTrace = 64;
 
 export class TraceTail {
   readonly #views: ReadViews;
-  /** Matches at least one new span of every trace that may have started to match. */
+  /** A prefilter that matches at least one new span of every trace that may now match the query. */
   readonly #spanMatcher: SpanMatcher;
   readonly #traceMatcher: TraceMatcher;
 
@@ -49,25 +49,25 @@ export class TraceTail {
   }
 
   /**
-   * Returns the matches in the entries after `after`. Rejects like a search, and with `NotInLogError` if they have
-   * expired.
+   * Returns the matches in the entries after `afterIndex`. Rejects with the same errors as a search, and with
+   * `NotInLogError` if the entries have expired.
    */
-  async next(after: LogIndex): Promise<TailPage> {
+  async next(afterIndex: LogIndex): Promise<TailPage> {
     const { context: nodeContext } = this.#views.node;
     const { clock } = nodeContext.platform;
     const group = this.#views.node.requireGroup();
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
     // Exclude the local log. In mode ap, local blocks are reported once they reach the Raft log.
     const context = { group, consistency: 'linearizable', applied: group.index.applied, deadlineMs } as const;
-    const { view, covered, limiter, release } = await this.#views.open(context, { kind: 'search' });
+    const { view, coveredRange, limiter, release } = await this.#views.open(context, { kind: 'search' });
     try {
       const workDeadlineMs = clock.monotonicMs() + limits.tailWorkMs;
       const ids = new Set<string>();
-      let lastIndex = after;
-      while (lastIndex < covered.lastIndex && clock.monotonicMs() < workDeadlineMs) {
+      let lastIndex = afterIndex;
+      while (lastIndex < coveredRange.lastIndex && clock.monotonicMs() < workDeadlineMs) {
         const first = asIndex(lastIndex + 1);
         const entries = await limiter(() =>
-          nodeContext.filteredLog.readRange(first, covered.lastIndex, limits.appendBytesMax, deadlineMs),
+          nodeContext.filteredLog.readRange(first, coveredRange.lastIndex, limits.appendBytesMax, deadlineMs),
         );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')
@@ -82,8 +82,8 @@ export class TraceTail {
       return {
         traces,
         skipped: Math.round(unsampledCount * (traces.length / Math.max(1, sampledIds.length))),
-        isTruncated: lastIndex < covered.lastIndex,
-        upTo: covered.lastIndex,
+        isTruncated: lastIndex < coveredRange.lastIndex,
+        upTo: coveredRange.lastIndex,
       };
     } finally {
       release();
@@ -103,11 +103,11 @@ export class TraceTail {
   }
 
   async #evaluateTraces(ids: readonly string[], view: ReadView): Promise<TraceSummary[]> {
-    const blocks = new OpenBlockCache(view.codec);
+    const blockCache = new OpenBlockCache(view.codec);
     const traces: TraceSummary[] = [];
     for (const id of ids) {
       const traceId = Buffer.from(id, 'latin1');
-      const spans = await readTraceSpans(view, traceId, blocks, maxBlocksPerTrace);
+      const spans = await readTraceSpans(view, traceId, blockCache, maxBlocksPerTrace);
       const summary = await view.executor.run(this.#evaluateTrace(traceId, spans));
       if (summary !== null) traces.push(summary);
     }

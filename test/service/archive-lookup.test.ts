@@ -72,7 +72,7 @@ function lookUp({
   readMs = 0,
 }: TestLookup): Promise<TracePage> {
   const { platform } = new Machine(1);
-  const largeLookups = createLargeLookupSemaphore(platform.clock, 1);
+  const largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, 1);
   const page = {
     trace,
     next: null,
@@ -94,7 +94,7 @@ function lookUp({
   return addArchivedSpans(
     page,
     { traceId, visibility: Visibility.forServices(services), after, indexedFrom: asIndex(indexedFrom) },
-    { archive, clock, largeLookups, executor },
+    { archive, clock, largeLookupSemaphore, executor },
   );
 }
 

@@ -27,7 +27,7 @@ function setUp() {
   };
   const proposals: ((outcome: ProposalOutcome) => void)[] = [];
   const payloads: Uint8Array[] = [];
-  const cluster = { formatLevel: formatLevelOfRollups, lacksTombstones: false };
+  const cluster = { formatLevel: formatLevelOfRollups, isFetchingTombstones: false };
   const ingest = new Ingest({
     clock,
     codec: realCodec,
@@ -35,7 +35,7 @@ function setUp() {
     limits,
     redactor: null,
     getTombstones: () => null,
-    lacksTombstones: () => cluster.lacksTombstones,
+    isFetchingTombstones: () => cluster.isFetchingTombstones,
     bootId: '0'.repeat(32),
     propose: async (_, payload) => {
       payloads.push(payload);
@@ -149,7 +149,7 @@ test('writes rollups into blocks as soon as the format level is raised (invarian
 
 test('does not acknowledge a committed export while tombstones are being fetched, but does acknowledge one in mode ap', async () => {
   const { ingest, proposals, cluster } = setUp();
-  cluster.lacksTombstones = true;
+  cluster.isFetchingTombstones = true;
   const write = async (outcome: ProposalOutcome): Promise<unknown> => {
     const result = ingest.write(encodeSpansAsExport(spanFields())).catch((error: unknown) => error);
     await runEventLoop();

@@ -124,7 +124,7 @@ function mockStore({
     clock: realClock,
     codec: realCodec,
     executor,
-    largeLookups: largeLookups ?? createLargeLookupSemaphore(realClock, 2),
+    largeLookupSemaphore: largeLookups ?? createLargeLookupSemaphore(realClock, 2),
     budget,
   };
   return { options, read };

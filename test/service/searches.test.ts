@@ -4,7 +4,7 @@ import { limits } from '../../src/common/limits.ts';
 import { crc32 } from '../../src/platform/digest.ts';
 import { formatQuery } from '../../src/query/language/format-query.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import type { SearchRequest } from '../../src/service/searches.ts';
+import type { SearchPageRequest } from '../../src/service/searches.ts';
 import { startReadyCluster, type ClusterFixture } from './store-cluster.ts';
 
 let fixture: ClusterFixture;
@@ -13,7 +13,7 @@ beforeAll(async () => {
   await fixture.cluster.write(fixture.leader, [1, 2, 3]);
 });
 
-const createRequest = (overrides: Partial<SearchRequest> = {}): SearchRequest => ({
+const createRequest = (overrides: Partial<SearchPageRequest> = {}): SearchPageRequest => ({
   query: parseQuery(''),
   time: { fromNs: 0n, toNs: 1n << 63n },
   limit: 2,

@@ -5,7 +5,7 @@
 import type { TraceCondition } from '../../src/query/language/query.ts';
 import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
-import type { Searches, SearchRequest } from '../../src/service/searches.ts';
+import type { Searches, SearchPageRequest } from '../../src/service/searches.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
 
@@ -171,11 +171,11 @@ export class SearchClients {
     const undrainedMembers = new Set<string>();
     let sentBefore: SearchResult['sentBefore'] = new Map();
     let consistency: Consistency = 'linearizable';
-    let after: SearchRequest['after'] = null;
+    let after: SearchPageRequest['after'] = null;
     let target = first;
     for (let pages = 1; pages <= maxPages; pages += 1) {
       const workMs = random.pick([0, 10, 400, 400]);
-      const request: SearchRequest = {
+      const request: SearchPageRequest = {
         query: { traces, lastMs: null },
         time: allTime,
         limit: options.limit,

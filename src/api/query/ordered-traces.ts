@@ -7,12 +7,12 @@ import { nsPerMs } from '../../common/units.ts';
 import { findLongestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
 import { findOldestTraces } from '../../query/search/oldest-traces.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import type { SearchRequest } from '../../service/searches.ts';
+import type { SearchPageRequest } from '../../service/searches.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 
 export async function findOrderedTraces(
   order: 'longest' | 'oldest',
-  { query: { traces }, time, limit, visit }: SearchRequest,
+  { query: { traces }, time, limit, visit }: SearchPageRequest,
   { searches, statistics }: TraceReads,
   consistency: Consistency | null,
 ): Promise<OrderedTraces & Freshness> {

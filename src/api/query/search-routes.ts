@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
-import type { TraceStream, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
+import type { TraceStream, SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
@@ -64,7 +64,7 @@ export async function searchRoutes(
 }
 
 /** A search that includes the archive has a longer time limit, and is canceled when its client disconnects. */
-function includeArchive(order: string, reply: FastifyReply): Pick<SearchRequest, 'archive' | 'workMs'> {
+function includeArchive(order: string, reply: FastifyReply): Pick<SearchPageRequest, 'archive' | 'workMs'> {
   if (order !== 'newest')
     throw badRequest(`a search of the archive gives the newest traces first: leave out order=${order}`);
   const controller = new AbortController();
@@ -79,7 +79,7 @@ type TraceFormatter = (summary: RankedSummary) => RankedTrace;
 function sendLines(
   reply: FastifyReply,
   results: TraceStream,
-  search: SearchRequest,
+  search: SearchPageRequest,
   formatTrace: TraceFormatter,
 ): FastifyReply {
   const cancel = (): void =>
@@ -93,7 +93,7 @@ function sendLines(
 
 async function* formatLines(
   results: TraceStream,
-  search: SearchRequest,
+  search: SearchPageRequest,
   formatTrace: TraceFormatter,
 ): AsyncGenerator<string, void, void> {
   for (;;) {
@@ -131,7 +131,7 @@ export function toTraceOverview({
 
 function toPageEnd(
   { next, searchedToNs, isTruncated, hasExpired, skippedFiles = [] }: SearchPageEnd,
-  { query: { patternBytes } }: SearchRequest,
+  { query: { patternBytes } }: SearchPageRequest,
 ): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
   return {
     searchedTo: searchedToNs === null ? null : String(searchedToNs),

@@ -2,7 +2,7 @@
 import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
 import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import type { Query } from '../../query/language/query.ts';
-import type { SearchRequest } from '../../service/searches.ts';
+import type { SearchPageRequest } from '../../service/searches.ts';
 import { latestNs, resolveRange } from './time-range.ts';
 
 interface SearchParameters {
@@ -17,7 +17,7 @@ interface SearchParameters {
 export function resolveSearchScope(
   { q, over = null, upTo = null, to, from }: SearchParameters,
   nowMs: number,
-): Pick<SearchRequest, 'query' | 'time'> {
+): Pick<SearchPageRequest, 'query' | 'time'> {
   const duration = buildDurationCondition({ exclusiveMinNs: over, inclusiveMaxNs: upTo });
   const query = duration === null ? q : { ...q, traces: narrowQuery(q.traces, duration) };
   // There is no default upper bound, so that spans from a clock that is ahead are found too.

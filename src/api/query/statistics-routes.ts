@@ -108,7 +108,7 @@ export async function statisticsRoutes(
       );
     }
     const {
-      counted: histogram,
+      histogram,
       sample,
       steps: effectiveSteps,
       ...freshness

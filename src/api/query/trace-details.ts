@@ -6,14 +6,14 @@ import { MatchingSpanCollector, type SpanOrder } from '../../query/search/matchi
 import type { TraceCondition } from '../../query/language/query.ts';
 import { TraceColumns } from '../../query/search/trace-columns.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
-import type { SearchRequest } from '../../service/searches.ts';
+import type { SearchPageRequest } from '../../service/searches.ts';
 import type { PriceList } from '../prices/prices.ts';
 import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
 
 export interface TraceDetails {
   /** Options for the search, which collect the details as it visits each trace. */
-  readonly searchOptions: Pick<SearchRequest, 'visit'>;
+  readonly searchOptions: Pick<SearchPageRequest, 'visit'>;
   /** Returns the additional response fields of a trace. Call it only once per trace. */
   readonly take: (traceId: string) => object;
 }

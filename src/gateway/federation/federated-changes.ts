@@ -19,10 +19,10 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
     const reads = new FederatedReads(options, services);
     const changes: DetectedChange[] = [];
     for (const change of deduplicateChanges(responses.flatMap((response) => response.changes))) {
-      const [affected, all] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
+      const [affectedQuery, totalQuery] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
       const time = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
       // Recount across all cells, because the others can have matching spans too.
-      changes.push({ ...change, ...(await countChange({ affected, all, time }, reads)) });
+      changes.push({ ...change, ...(await countChange({ affectedQuery, totalQuery, time }, reads)) });
     }
     const scannedRanges = responses.flatMap((response) => response.looked ?? []);
     return {

@@ -40,7 +40,7 @@ import {
   createInvalidTokenError,
   prependResult,
   type SampledHistogram,
-  type SearchRequest,
+  type SearchPageRequest,
   encodePageToken,
 } from '../../service/searches.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
@@ -98,7 +98,7 @@ export class FederatedSearches implements NodeSearches {
     this.#visibility = visibility;
   }
 
-  async page(request: SearchRequest, consistency: Consistency | null): ReturnType<NodeSearches['page']> {
+  async page(request: SearchPageRequest, consistency: Consistency | null): ReturnType<NodeSearches['page']> {
     const cells = new CellFanOut(this.#options, consistency);
     const results = this.#search(request, cells);
     const traces: RankedSummary[] = [];
@@ -109,7 +109,7 @@ export class FederatedSearches implements NodeSearches {
     }
   }
 
-  async stream(request: SearchRequest, consistency: Consistency | null): ReturnType<NodeSearches['stream']> {
+  async stream(request: SearchPageRequest, consistency: Consistency | null): ReturnType<NodeSearches['stream']> {
     const cells = new CellFanOut(this.#options, consistency);
     const results = this.#search(request, cells);
     return { results: prependResult(await results.next(), results), ...cells.freshness };
@@ -194,7 +194,7 @@ export class FederatedSearches implements NodeSearches {
     }
   }
 
-  async *#search(request: SearchRequest, cells: CellFanOut): TraceStream {
+  async *#search(request: SearchPageRequest, cells: CellFanOut): TraceStream {
     const { clock, searchSemaphore } = this.#options;
     const after = decodeFederatedToken(request);
     const state: SearchState = {
@@ -340,7 +340,7 @@ const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
 function decodeFederatedToken({
   query,
   after,
-}: SearchRequest): (Continuation & { readonly snapshot: Snapshot }) | null {
+}: SearchPageRequest): (Continuation & { readonly snapshot: Snapshot }) | null {
   if (after === null) return null;
   const [token, ...entries] = parseTokenArray(after);
   const snapshot = new Map(entries as [string, LogIndex][]);

@@ -13,15 +13,15 @@ const maxAlternatives = 3;
  */
 const minOverlap = 0.8;
 
-/** Returns those with the most affected calls first. */
+/** Returns the alternative explanations of a group's primary change, in descending order of affected calls. */
 export function findAlternatives({ primary, related }: ChangeGroup): ChangeAlternative[] {
   const { kind, operation, attribute } = primary;
   if (kind === 'calls') return [];
   /** Counts within the range of the primary change, so that the results are comparable. */
   const countInRange = ({ sums }: CallChange) => {
-    const matching = sumRange(sums[kind], primary.start, primary.end);
+    const affectedCalls = sumRange(sums[kind], primary.start, primary.end);
     const calls = sumRange(sums.calls, primary.start, primary.end);
-    return { matching, calls, rate: matching / Math.max(1, calls) };
+    return { affectedCalls, calls, rate: affectedCalls / Math.max(1, calls) };
   };
   const primaryCounts = countInRange(primary);
   /**
@@ -33,31 +33,38 @@ export function findAlternatives({ primary, related }: ChangeGroup): ChangeAlter
       ? calls * minOverlap > primaryCounts.calls || rate * minOverlap > primaryCounts.rate
       : rate >= minOverlap * primaryCounts.rate;
   const candidates = related
-    .filter((other) => other.kind === kind)
-    .flatMap((other) => {
-      const isCaller = other.operation.callee === operation.service && other.attribute === null;
-      const isSameCall = other.operation === operation && other.attribute !== null && other.attribute !== attribute;
-      return isCaller || isSameCall ? [{ other, isCaller, ...countInRange(other) }] : [];
+    .filter((relatedChange) => relatedChange.kind === kind)
+    .flatMap((relatedChange) => {
+      const isCaller = relatedChange.operation.callee === operation.service && relatedChange.attribute === null;
+      const isSameCall =
+        relatedChange.operation === operation &&
+        relatedChange.attribute !== null &&
+        relatedChange.attribute !== attribute;
+      return isCaller || isSameCall ? [{ other: relatedChange, isCaller, ...countInRange(relatedChange) }] : [];
     })
     .filter(
       (candidate) =>
-        candidate.matching >= minOverlap * primaryCounts.matching && isInformative(candidate, candidate.isCaller),
+        candidate.affectedCalls >= minOverlap * primaryCounts.affectedCalls &&
+        isInformative(candidate, candidate.isCaller),
     )
-    .toSorted((a, b) => b.matching - a.matching);
+    .toSorted((a, b) => b.affectedCalls - a.affectedCalls);
   // Keep one of several alternatives with identical counts, such as a pod and its host.
   const distinct = new Map(
     candidates
       .toReversed()
-      .map((candidate) => [`${candidate.matching} ${candidate.calls} ${candidate.isCaller}`, candidate]),
+      .map((candidate) => [`${candidate.affectedCalls} ${candidate.calls} ${candidate.isCaller}`, candidate]),
   );
   return [...distinct.values()]
     .toReversed()
     .slice(0, maxAlternatives)
-    .map(({ other, isCaller, matching, calls }) => ({
-      caller: isCaller ? other.operation.service : null,
-      attribute: other.attribute === null ? null : { key: other.attribute.key, value: other.attribute.value },
-      spans: matching,
+    .map(({ other: relatedChange, isCaller, affectedCalls, calls }) => ({
+      caller: isCaller ? relatedChange.operation.service : null,
+      attribute:
+        relatedChange.attribute === null
+          ? null
+          : { key: relatedChange.attribute.key, value: relatedChange.attribute.value },
+      spans: affectedCalls,
       of: calls,
-      tookMs: other.durationMs,
+      tookMs: relatedChange.durationMs,
     }));
 }

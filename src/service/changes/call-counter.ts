@@ -9,7 +9,7 @@ import { ResourceKeySelector } from './resource-keys.ts';
 import { RequestKeySelector } from './request-keys.ts';
 import { type CallAttribute, isOutgoingCall, isRequest, type WatchedSpan } from './watched-span.ts';
 
-/** Bounds both the number of callers and the callees of each, because service names can contain IDs. */
+/** Maximum number of callers, and of callees per caller. Service names can contain IDs, so both need a limit. */
 const maxCallGraphSize = 1_000;
 /** Invalid parent links can form a cycle. */
 const maxDepth = 64;
@@ -46,7 +46,7 @@ export class CallCounter {
         hasFailed: span.hasFailed && ((descendantFlags[index] as number) & failedDescendantFlag) === 0,
         isSlow: isSlow[index] === true && ((descendantFlags[index] as number) & slowDescendantFlag) === 0,
       };
-      this.#count(
+      this.#countCall(
         operation,
         [...this.#resourceKeys.getAttributes(span.resource, nowMinute), ...this.#getRequestAttributes(trace, index)],
         call,
@@ -54,7 +54,7 @@ export class CallCounter {
     }
   }
 
-  #count(operation: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
+  #countCall(operation: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
     if (operation.serviceTotal !== null) this.table.add(operation.serviceTotal, attributes, call);
     this.table.add(operation, attributes, call);
   }
@@ -88,10 +88,12 @@ export class CallCounter {
 
   /** Returns the grouping attributes of the request that contains the span. */
   #getRequestAttributes(trace: readonly WatchedSpan[], index: number): readonly CallAttribute[] {
-    const request = [index, ...iterateAncestors(trace, index)].find((candidate) =>
+    const requestIndex = [index, ...iterateAncestors(trace, index)].find((candidate) =>
       isRequest(trace[candidate] as WatchedSpan),
     );
-    return request === undefined ? [] : this.#requestKeys.getAttributes((trace[request] as WatchedSpan).attributes);
+    return requestIndex === undefined
+      ? []
+      : this.#requestKeys.getAttributes((trace[requestIndex] as WatchedSpan).attributes);
   }
 
   #recordCaller(trace: readonly WatchedSpan[], span: WatchedSpan, operations: readonly (Operation | null)[]): void {
@@ -118,12 +120,12 @@ export class CallCounter {
 
 /** Yields the indexes of a span's ancestors in the same service, nearest first, up to the enclosing request. */
 function* iterateAncestors(trace: readonly WatchedSpan[], index: number): Generator<number, void, void> {
-  const first = trace[index] as WatchedSpan;
-  let span = first;
+  const startSpan = trace[index] as WatchedSpan;
+  let span = startSpan;
   for (let depth = 0; depth < maxDepth && !isRequest(span); depth += 1) {
     const { parent } = span;
     const ancestor = trace[parent];
-    if (ancestor === undefined || ancestor.resource.service !== first.resource.service) return;
+    if (ancestor === undefined || ancestor.resource.service !== startSpan.resource.service) return;
     yield parent;
     span = ancestor;
   }

@@ -21,7 +21,7 @@ const maxCount = 65_535;
  * The first calls of an operation are not broken down by attribute. Otherwise span names that contain IDs would fill
  * the table with rows that are never used again.
  */
-export const callsBeforeBreakdown = 20;
+export const minCallsForBreakdown = 20;
 /** The fraction of rows evicted at a time. */
 const evictionFraction = 1 / 8;
 
@@ -44,7 +44,7 @@ export interface Operation {
   readonly serviceTotal: Operation | null;
   /** Keyed by attribute ID. The key '' holds all calls. */
   readonly rows: Map<string, SeriesRow>;
-  calls: number;
+  callCount: number;
   isEvicted: boolean;
 }
 
@@ -72,12 +72,12 @@ export interface PrefixSums {
   readonly logDuration: Float64Array;
 }
 
-const columns = 3;
+const columnCount = 3;
 
 export class CallTable {
   readonly operations = new Map<string, Operation>();
   /** Indexed by minute, then column, then slot, so that an expired minute is one contiguous range to clear. */
-  readonly #counts = new Uint16Array(retainedMinutes * columns * maxRows);
+  readonly #counts = new Uint16Array(retainedMinutes * columnCount * maxRows);
   readonly #logDurations = new Float32Array(retainedMinutes * maxRows);
   readonly #freeSlots = Array.from({ length: maxRows }, (_, slot) => maxRows - 1 - slot);
   /** The last minute that may have calls, counted from the Unix epoch. */
@@ -88,7 +88,7 @@ export class CallTable {
     const visibleOperations = [...this.operations.values()].filter(({ service }) => visibility.allowsService(service));
     const slots = visibleOperations.flatMap(({ rows }) => rows.get('')?.slot ?? []);
     for (let minute = Math.max(0, this.#lastMinute - retainedMinutes + 1); minute <= this.#lastMinute; minute += 1) {
-      const index = (minute % retainedMinutes) * columns * maxRows;
+      const index = (minute % retainedMinutes) * columnCount * maxRows;
       if (slots.some((slot) => this.#counts[index + slot] !== 0)) return minute;
     }
     return this.#lastMinute + 1;
@@ -99,7 +99,7 @@ export class CallTable {
     if (minute <= this.#lastMinute) return;
     for (let next = Math.max(this.#lastMinute + 1, minute - retainedMinutes + 1); next <= minute; next += 1) {
       const index = next % retainedMinutes;
-      this.#counts.fill(0, index * columns * maxRows, (index + 1) * columns * maxRows);
+      this.#counts.fill(0, index * columnCount * maxRows, (index + 1) * columnCount * maxRows);
       this.#logDurations.fill(0, index * maxRows, (index + 1) * maxRows);
     }
     this.#lastMinute = minute;
@@ -124,7 +124,7 @@ export class CallTable {
       callee: null,
       serviceTotal,
       rows: new Map(),
-      calls: 0,
+      callCount: 0,
       isEvicted: false,
     };
     const operation: Operation = { ...labels, id, ...initialState };
@@ -133,18 +133,18 @@ export class CallTable {
   }
 
   /** Counts the call in the operation's total row, and in the row of each attribute. */
-  add(original: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
+  add(requestedOperation: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
     invariant(this.covers(call.minute), 'the minute is counted');
     // The operation may have been evicted since the caller obtained it.
-    const operation = original.isEvicted ? this.getOperation(original) : original;
-    operation.calls += 1;
+    const operation = requestedOperation.isEvicted ? this.getOperation(requestedOperation) : requestedOperation;
+    operation.callCount += 1;
     this.#addToRow(this.#getRow(operation, null), call);
-    if (operation.calls > callsBeforeBreakdown)
+    if (operation.callCount > minCallsForBreakdown)
       for (const attribute of attributes) this.#addToRow(this.#getRow(operation, attribute), call);
   }
 
   #addToRow({ slot }: SeriesRow, { minute, hasFailed, isSlow, durationMs }: CountedCall): void {
-    const index = (minute % retainedMinutes) * columns * maxRows + slot;
+    const index = (minute % retainedMinutes) * columnCount * maxRows + slot;
     const calls = this.#counts[index] as number;
     if (calls === maxCount) return;
     this.#counts[index] = calls + 1;
@@ -196,23 +196,28 @@ export class CallTable {
   }
 
   #clearRow({ slot }: SeriesRow): void {
-    for (let index = 0; index < retainedMinutes * columns; index += 1) this.#counts[index * maxRows + slot] = 0;
+    for (let index = 0; index < retainedMinutes * columnCount; index += 1) this.#counts[index * maxRows + slot] = 0;
     for (let index = 0; index < retainedMinutes; index += 1) this.#logDurations[index * maxRows + slot] = 0;
   }
 
   #countCalls({ slot }: SeriesRow): number {
     let calls = 0;
     for (let index = 0; index < retainedMinutes; index += 1)
-      calls += this.#counts[index * columns * maxRows + slot] as number;
+      calls += this.#counts[index * columnCount * maxRows + slot] as number;
     return calls;
   }
 
-  /** Computes the sums for the minutes [from, to), overwriting `target`. */
-  computePrefixSums({ slot }: SeriesRow, from: number, to: number, target = createPrefixSums(to - from)): PrefixSums {
+  /** Computes the sums for the minutes [startMinute, endMinute), overwriting `target`. */
+  computePrefixSums(
+    { slot }: SeriesRow,
+    startMinute: number,
+    endMinute: number,
+    target = createPrefixSums(endMinute - startMinute),
+  ): PrefixSums {
     const { calls, failed, slow, logDuration } = target;
-    for (let step = 0; step < to - from; step += 1) {
-      const minute = (from + step) % retainedMinutes;
-      const index = minute * columns * maxRows + slot;
+    for (let step = 0; step < endMinute - startMinute; step += 1) {
+      const minute = (startMinute + step) % retainedMinutes;
+      const index = minute * columnCount * maxRows + slot;
       calls[step + 1] = (calls[step] as number) + (this.#counts[index] as number);
       failed[step + 1] = (failed[step] as number) + (this.#counts[index + maxRows] as number);
       slow[step + 1] = (slow[step] as number) + (this.#counts[index + 2 * maxRows] as number);

@@ -11,7 +11,7 @@
 import { computeSignedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import {
-  callsBeforeBreakdown,
+  minCallsForBreakdown,
   type CallTable,
   copyPrefixSums,
   createPrefixSums,
@@ -44,7 +44,7 @@ export interface CallChange extends MinuteRange {
   /** The geometric mean duration: in the baseline, and during the change. */
   readonly baselineMs: number;
   readonly durationMs: number;
-  /** The sums of the changed row, and those of all calls of the operation. */
+  /** The prefix sums of the changed row, and of the operation's total row. */
   readonly sums: PrefixSums;
   readonly operationSums: PrefixSums;
 }
@@ -67,8 +67,8 @@ const rateChangeKinds = ['failed', 'slow'] as const;
 /** Minimum score of a row against its own calls outside the range. */
 const minScoreVsHistory = 3;
 /**
- * An instrumented callee reports its own slowness, so the caller's view adds only the network and needs stronger
- * evidence.
+ * Minimum score for slow calls to an instrumented service. That service reports its own slowness, so the caller's
+ * measurement adds only network latency and needs stronger evidence.
  */
 const minScoreWithInstrumentedCallee = 10;
 const minVolumeScore = 6;
@@ -94,16 +94,16 @@ const minBaselineMinutes = 5;
 const changePointRadiusMinutes = 15;
 const changePointScoreMargin = 6;
 
-/** Whether the rate `matching / calls` is significantly higher than `otherMatching / otherCalls`. */
+/** Whether the rate of affected (failed or slow) calls is significantly higher than the rate among the other calls. */
 export const isSignificant = (
   kind: RateChangeKind,
-  matching: number,
+  affectedCalls: number,
   calls: number,
-  otherMatching: number,
+  otherAffectedCalls: number,
   otherCalls: number,
 ): boolean =>
-  matching >= thresholds[kind].minCount &&
-  computeSignedLikelihoodRoot(matching, calls, otherMatching, otherCalls) > thresholds[kind].minScore;
+  affectedCalls >= thresholds[kind].minCount &&
+  computeSignedLikelihoodRoot(affectedCalls, calls, otherAffectedCalls, otherCalls) > thresholds[kind].minScore;
 
 /** The minutes and services of the table to analyze. */
 export interface DetectionScope extends MinuteRange {
@@ -120,11 +120,12 @@ export function* detectChanges({ table, visibility, start, end }: DetectionScope
   const changes: CallChange[] = [];
   // Reuse one buffer, because thousands of rows are tested and few have changed.
   const scratch = createPrefixSums(end - start);
-  const requests = new Map<string, PrefixSums>();
+  const requestSumsByService = new Map<string, PrefixSums>();
   const operations = [...table.operations.values()].filter(({ service }) => visibility.allowsService(service));
   for (const { service, name, rows } of operations) {
     const totalRow = rows.get('');
-    if (name === null && totalRow !== undefined) requests.set(service, table.computePrefixSums(totalRow, start, end));
+    if (name === null && totalRow !== undefined)
+      requestSumsByService.set(service, table.computePrefixSums(totalRow, start, end));
   }
   for (const operation of operations) {
     const row = operation.rows.get('');
@@ -137,7 +138,7 @@ export function* detectChanges({ table, visibility, start, end }: DetectionScope
       changes.push(...detector.detectRateChanges(attribute, sums));
       yield;
     }
-    const requestSums = requests.get(operation.service);
+    const requestSums = requestSumsByService.get(operation.service);
     const volumeChange =
       operation.isRequest || requestSums === undefined ? null : detector.detectVolumeIncrease(requestSums);
     if (volumeChange !== null) changes.push(volumeChange);
@@ -150,7 +151,7 @@ class OperationChangeDetector {
   readonly #operationSums: PrefixSums;
   readonly #ranges: readonly MinuteRange[];
   readonly #hasInstrumentedCallee: boolean;
-  readonly #minutes: number;
+  readonly #minuteCount: number;
   readonly #dispersionScale: number;
 
   constructor(operation: Operation, operationSums: PrefixSums, ranges: readonly MinuteRange[], visibility: Visibility) {
@@ -158,25 +159,27 @@ class OperationChangeDetector {
     this.#operationSums = operationSums;
     this.#ranges = ranges;
     this.#hasInstrumentedCallee = hasInstrumentedCallee(operation, visibility);
-    this.#minutes = operationSums.calls.length - 1;
+    this.#minuteCount = operationSums.calls.length - 1;
     this.#dispersionScale = Math.sqrt(estimateOverdispersion(operationSums));
   }
 
   detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): CallChange[] {
-    const calls = sums.calls[this.#minutes] as number;
+    const calls = sums.calls[this.#minuteCount] as number;
     const isOnlyValue =
-      attribute !== null && (this.#operationSums.calls[this.#minutes] as number) - calls <= callsBeforeBreakdown;
+      attribute !== null && (this.#operationSums.calls[this.#minuteCount] as number) - calls <= minCallsForBreakdown;
     if (calls < minCalls || isOnlyValue) return [];
     return rateChangeKinds.flatMap((kind) => {
       // The service total mixes operations with different latencies.
       if (kind === 'slow' && this.#operation.name === null) return [];
-      if ((sums[kind][this.#minutes] as number) < thresholds[kind].minCount) return [];
-      let best: { readonly range: MinuteRange; readonly score: number } | null = null;
+      if ((sums[kind][this.#minuteCount] as number) < thresholds[kind].minCount) return [];
+      let bestCandidate: { readonly range: MinuteRange; readonly score: number } | null = null;
       for (const range of this.#ranges) {
-        const score = this.#computeScore(kind, attribute === null, sums, range, best?.score ?? 0);
-        if (score > 0) best = { range, score };
+        const score = this.#computeScore(kind, attribute === null, sums, range, bestCandidate?.score ?? 0);
+        if (score > 0) bestCandidate = { range, score };
       }
-      return best === null ? [] : [this.#createChange(kind, attribute, sums, best.range, best.score)];
+      return bestCandidate === null
+        ? []
+        : [this.#createChange(kind, attribute, sums, bestCandidate.range, bestCandidate.score)];
     });
   }
 
@@ -190,40 +193,45 @@ class OperationChangeDetector {
   ): number {
     const { start, end } = range;
     const threshold = thresholds[kind];
-    const [rowCounts, operationCounts, last] = [sums[kind], this.#operationSums[kind], this.#minutes];
+    const [rowCounts, operationCounts, minuteCount] = [sums[kind], this.#operationSums[kind], this.#minuteCount];
     const calls = sumRange(sums.calls, start, end);
-    const matching = sumRange(rowCounts, start, end);
-    if (calls < minCalls || matching < threshold.minCount) return 0;
-    const baselineCalls = (this.#operationSums.calls[last] as number) - calls;
-    const baselineMatching = (operationCounts[last] as number) - matching;
+    const affectedCalls = sumRange(rowCounts, start, end);
+    if (calls < minCalls || affectedCalls < threshold.minCount) return 0;
+    const baselineCalls = (this.#operationSums.calls[minuteCount] as number) - calls;
+    const baselineAffectedCalls = (operationCounts[minuteCount] as number) - affectedCalls;
     if (
       baselineCalls < minBaselineCalls ||
-      matching / calls - baselineMatching / baselineCalls < threshold.minRateIncrease
+      affectedCalls / calls - baselineAffectedCalls / baselineCalls < threshold.minRateIncrease
     )
       return 0;
     // Correct for overdispersion only in latency: a fluctuating error rate is itself worth reporting.
     const dispersionScale = kind === 'failed' ? 1 : this.#dispersionScale;
     // Overdispersion affects all attribute values alike, so only the total row is scaled here.
     const score =
-      computeSignedLikelihoodRoot(matching, calls, baselineMatching, baselineCalls) /
+      computeSignedLikelihoodRoot(affectedCalls, calls, baselineAffectedCalls, baselineCalls) /
       (isTotalRow ? dispersionScale : 1);
     if (score <= threshold.minScore || score <= bestScore) return 0;
     if (kind === 'slow' && !this.#isSubstantiallySlower(sums, range)) return 0;
-    const historicalCalls = (sums.calls[last] as number) - calls;
+    const historicalCalls = (sums.calls[minuteCount] as number) - calls;
     if (
       historicalCalls >= minComparisonCalls &&
-      computeSignedLikelihoodRoot(matching, calls, (rowCounts[last] as number) - matching, historicalCalls) /
+      computeSignedLikelihoodRoot(
+        affectedCalls,
+        calls,
+        (rowCounts[minuteCount] as number) - affectedCalls,
+        historicalCalls,
+      ) /
         dispersionScale <
         minScoreVsHistory
     )
       return 0;
     if (kind === 'slow' && score < minScoreWithInstrumentedCallee && this.#hasInstrumentedCallee) return 0;
     const otherValueCalls = sumRange(this.#operationSums.calls, start, end) - calls;
-    const otherValueMatching = sumRange(operationCounts, start, end) - matching;
+    const otherValueAffectedCalls = sumRange(operationCounts, start, end) - affectedCalls;
     const isLikeOtherValues =
       !isTotalRow &&
       otherValueCalls >= minComparisonCalls &&
-      computeSignedLikelihoodRoot(matching, calls, otherValueMatching, otherValueCalls) <
+      computeSignedLikelihoodRoot(affectedCalls, calls, otherValueAffectedCalls, otherValueCalls) <
         threshold.minScoreVsOtherValues;
     return isLikeOtherValues ? 0 : score;
   }
@@ -235,12 +243,12 @@ class OperationChangeDetector {
   }
 
   #computeMeanDurations(sums: PrefixSums, { start, end }: MinuteRange): Pick<CallChange, 'baselineMs' | 'durationMs'> {
-    const last = this.#minutes;
+    const minuteCount = this.#minuteCount;
     const logDuration = sumRange(sums.logDuration, start, end);
     const calls = sumRange(sums.calls, start, end);
-    const baselineCalls = (this.#operationSums.calls[last] as number) - calls;
+    const baselineCalls = (this.#operationSums.calls[minuteCount] as number) - calls;
     return {
-      baselineMs: 2 ** (((this.#operationSums.logDuration[last] as number) - logDuration) / baselineCalls),
+      baselineMs: 2 ** (((this.#operationSums.logDuration[minuteCount] as number) - logDuration) / baselineCalls),
       durationMs: 2 ** (logDuration / calls),
     };
   }
@@ -253,27 +261,27 @@ class OperationChangeDetector {
     score: number,
   ): CallChange {
     const { start, end } = range;
-    const [rowCounts, operationCounts, last] = [sums[kind], this.#operationSums[kind], this.#minutes];
-    const getBaselineCounts = (from: number): readonly [number, number] => [
-      (operationCounts[last] as number) - sumRange(rowCounts, from, end),
-      (this.#operationSums.calls[last] as number) - sumRange(sums.calls, from, end),
+    const [rowCounts, operationCounts, minuteCount] = [sums[kind], this.#operationSums[kind], this.#minuteCount];
+    const getBaselineCounts = (candidateStart: number): readonly [number, number] => [
+      (operationCounts[minuteCount] as number) - sumRange(rowCounts, candidateStart, end),
+      (this.#operationSums.calls[minuteCount] as number) - sumRange(sums.calls, candidateStart, end),
     ];
     const changePointRange: [number, number] = [start, start];
     for (
-      let from = Math.max(1, start - changePointRadiusMinutes);
-      from < Math.min(end, start + changePointRadiusMinutes);
-      from += 1
+      let candidateStart = Math.max(1, start - changePointRadiusMinutes);
+      candidateStart < Math.min(end, start + changePointRadiusMinutes);
+      candidateStart += 1
     ) {
       const candidateScore = computeSignedLikelihoodRoot(
-        sumRange(rowCounts, from, end),
-        sumRange(sums.calls, from, end),
-        ...getBaselineCounts(from),
+        sumRange(rowCounts, candidateStart, end),
+        sumRange(sums.calls, candidateStart, end),
+        ...getBaselineCounts(candidateStart),
       );
       if (candidateScore <= 0 || candidateScore ** 2 <= score ** 2 - changePointScoreMargin) continue;
-      changePointRange[0] = Math.min(changePointRange[0], from);
-      changePointRange[1] = Math.max(changePointRange[1], from);
+      changePointRange[0] = Math.min(changePointRange[0], candidateStart);
+      changePointRange[1] = Math.max(changePointRange[1], candidateStart);
     }
-    const [baselineMatching, baselineCalls] = getBaselineCounts(start);
+    const [baselineAffectedCalls, baselineCalls] = getBaselineCounts(start);
     return {
       kind,
       operation: this.#operation,
@@ -282,7 +290,7 @@ class OperationChangeDetector {
       end,
       score,
       changePointRange,
-      baseline: baselineMatching / baselineCalls,
+      baseline: baselineAffectedCalls / baselineCalls,
       observed: sumRange(rowCounts, start, end) / sumRange(sums.calls, start, end),
       ...this.#computeMeanDurations(sums, range),
       sums: copyPrefixSums(sums),
@@ -293,14 +301,14 @@ class OperationChangeDetector {
   /** Detects a rise in outgoing calls per request that the service handled. */
   detectVolumeIncrease({ calls: requests }: PrefixSums): CallChange | null {
     const { calls } = this.#operationSums;
-    const last = this.#minutes;
-    let best: CallChange | null = null;
+    const minuteCount = this.#minuteCount;
+    let bestChange: CallChange | null = null;
     for (const { start, end } of this.#ranges) {
       const callCount = sumRange(calls, start, end);
       const requestCount = sumRange(requests, start, end);
       const [baselineCalls, baselineRequests] = [
-        (calls[last] as number) - callCount,
-        (requests[last] as number) - requestCount,
+        (calls[minuteCount] as number) - callCount,
+        (requests[minuteCount] as number) - requestCount,
       ];
       if (callCount < minBaselineCalls || requestCount === 0 || baselineCalls <= 0 || baselineRequests <= 0) continue;
       const [baseline, observed] = [baselineCalls / baselineRequests, callCount / requestCount];
@@ -308,10 +316,10 @@ class OperationChangeDetector {
       const precedingRatio = (calls[start] as number) / (requests[start] as number);
       if (!(observed > minVolumeFactor * baseline && observed > minVolumeFactor * precedingRatio)) continue;
       const expected = requestCount * baseline;
-      const extraVariance = (volumeVariation * expected) ** 2 * (1 / (end - start) + 1 / (last - end + start));
+      const extraVariance = (volumeVariation * expected) ** 2 * (1 / (end - start) + 1 / (minuteCount - end + start));
       const score = (callCount - expected) / Math.sqrt(expected + expected ** 2 / baselineCalls + extraVariance);
-      if (score <= minVolumeScore || score <= (best?.score ?? 0)) continue;
-      best = {
+      if (score <= minVolumeScore || score <= (bestChange?.score ?? 0)) continue;
+      bestChange = {
         kind: 'calls',
         operation: this.#operation,
         attribute: null,
@@ -326,7 +334,7 @@ class OperationChangeDetector {
         operationSums: this.#operationSums,
       };
     }
-    return best;
+    return bestChange;
   }
 }
 
@@ -342,13 +350,14 @@ const rangeLengths = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100
 const startResolution = 32;
 
 /** Lists ongoing and finished ranges. Their start minutes are sparser the further back they lie. */
-function listCandidateRanges(minutes: number): MinuteRange[] {
+function listCandidateRanges(minuteCount: number): MinuteRange[] {
   const ranges: MinuteRange[] = [];
   let start = minBaselineMinutes;
-  while (start < minutes) {
-    ranges.push({ start, end: minutes });
-    for (const length of rangeLengths) if (start + length < minutes - 1) ranges.push({ start, end: start + length });
-    start += Math.max(1, Math.floor((minutes - start) / startResolution));
+  while (start < minuteCount) {
+    ranges.push({ start, end: minuteCount });
+    for (const length of rangeLengths)
+      if (start + length < minuteCount - 1) ranges.push({ start, end: start + length });
+    start += Math.max(1, Math.floor((minuteCount - start) / startResolution));
   }
   return ranges;
 }
@@ -359,18 +368,23 @@ function listCandidateRanges(minutes: number): MinuteRange[] {
  * the squared Pearson residuals rather than their mean, so that a single real change does not inflate it.
  */
 function estimateOverdispersion({ calls, slow }: PrefixSums): number {
-  const minutes = calls.length - 1;
-  const totalCalls = calls[minutes] as number;
-  const slowRate = (slow[minutes] as number) / totalCalls;
+  const minuteCount = calls.length - 1;
+  const totalCalls = calls[minuteCount] as number;
+  const slowRate = (slow[minuteCount] as number) / totalCalls;
   if (!(slowRate > 0 && slowRate < 1)) return 1;
-  let step = 2;
-  while (step < minutes / 6 && (totalCalls / minutes) * step * slowRate < minExpectedSlowCalls) step += 1;
+  let bucketMinutes = 2;
+  while (
+    bucketMinutes < minuteCount / 6 &&
+    (totalCalls / minuteCount) * bucketMinutes * slowRate < minExpectedSlowCalls
+  )
+    bucketMinutes += 1;
   const squaredResiduals: number[] = [];
-  for (let start = 0; start + step <= minutes; start += step) {
-    const callCount = sumRange(calls, start, start + step);
+  for (let start = 0; start + bucketMinutes <= minuteCount; start += bucketMinutes) {
+    const callCount = sumRange(calls, start, start + bucketMinutes);
     if (callCount > 0)
       squaredResiduals.push(
-        (sumRange(slow, start, start + step) - callCount * slowRate) ** 2 / (callCount * slowRate * (1 - slowRate)),
+        (sumRange(slow, start, start + bucketMinutes) - callCount * slowRate) ** 2 /
+          (callCount * slowRate * (1 - slowRate)),
       );
   }
   squaredResiduals.sort((a, b) => a - b);

@@ -26,30 +26,33 @@ export function groupChangesByCause(
   visibility: Visibility,
 ): ChangeGroup[] {
   const getDownstream = createDownstreamLookup(callees, visibility);
-  const callsInstrumentedService = ({ operation }: CallChange): boolean => hasInstrumentedCallee(operation, visibility);
+  const isCallToInstrumentedService = ({ operation }: CallChange): boolean =>
+    hasInstrumentedCallee(operation, visibility);
   const isSymptomOf = (candidate: CallChange, primary: CallChange): boolean => {
     if (candidate.start - 1 > primary.end || primary.start > candidate.end + 1 || haveDisjointCalls(candidate, primary))
       return false;
-    const [service, cause] = [candidate.operation.service, primary.operation.service];
+    const [service, causeService] = [candidate.operation.service, primary.operation.service];
     const isCovered = (): boolean =>
       computeOverlapFraction(candidate, primary) > 0.5 || !isSignificantWithout(candidate, primary);
-    if (callsInstrumentedService(candidate)) {
+    if (isCallToInstrumentedService(candidate)) {
       const { callee } = candidate.operation;
       const isDownstream =
-        service === cause || callee === cause || (callee !== null && getDownstream(callee).has(cause));
+        service === causeService ||
+        callee === causeService ||
+        (callee !== null && getDownstream(callee).has(causeService));
       return isDownstream && isCovered();
     }
-    if (service === cause) return isCovered();
+    if (service === causeService) return isCovered();
     return (
       candidate.attribute === null &&
-      getDownstream(service).has(cause) &&
+      getDownstream(service).has(causeService) &&
       computeOverlapFraction(candidate, primary) > 0.7
     );
   };
   const groups: { readonly primary: CallChange; readonly related: CallChange[] }[] = [];
   for (const candidate of [
-    ...changes.filter((change) => !callsInstrumentedService(change)),
-    ...changes.filter(callsInstrumentedService),
+    ...changes.filter((change) => !isCallToInstrumentedService(change)),
+    ...changes.filter(isCallToInstrumentedService),
   ]) {
     const group = groups.find(({ primary }) => isSymptomOf(candidate, primary));
     if (group === undefined) groups.push({ primary: candidate, related: [] });
@@ -58,7 +61,10 @@ export function groupChangesByCause(
   return groups;
 }
 
-/** A call has only one value per key. */
+/**
+ * Whether the changes concern different values of one attribute. A call has only one value per key, so they share no
+ * calls.
+ */
 const haveDisjointCalls = ({ attribute: a }: CallChange, { attribute: b }: CallChange): boolean =>
   a !== null && b !== null && a.key === b.key && a.value !== b.value;
 
@@ -69,23 +75,23 @@ const computeOverlapFraction = (range: MinuteRange, other: MinuteRange): number 
 /** Whether a change is still significant after excluding the minutes of another one. */
 function isSignificantWithout({ kind, start, end, sums, operationSums }: CallChange, other: MinuteRange): boolean {
   if (kind === 'calls') return false;
-  const last = operationSums.calls.length - 1;
-  const [from, to] = [Math.max(0, other.start - 1), Math.min(last, other.end + 1)];
+  const minuteCount = operationSums.calls.length - 1;
+  const [excludedStart, excludedEnd] = [Math.max(0, other.start - 1), Math.min(minuteCount, other.end + 1)];
   const sumExcludingOther = (column: Float64Array, range: MinuteRange): number => {
-    const shared = { start: Math.max(range.start, from), end: Math.min(range.end, to) };
-    const covered = shared.start < shared.end ? sumRange(column, shared.start, shared.end) : 0;
-    return sumRange(column, range.start, range.end) - covered;
+    const overlap = { start: Math.max(range.start, excludedStart), end: Math.min(range.end, excludedEnd) };
+    const overlapSum = overlap.start < overlap.end ? sumRange(column, overlap.start, overlap.end) : 0;
+    return sumRange(column, range.start, range.end) - overlapSum;
   };
-  const [matching, calls] = [
+  const [affectedCalls, calls] = [
     sumExcludingOther(sums[kind], { start, end }),
     sumExcludingOther(sums.calls, { start, end }),
   ];
-  const fullRange = { start: 0, end: last };
+  const fullRange = { start: 0, end: minuteCount };
   return isSignificant(
     kind,
-    matching,
+    affectedCalls,
     calls,
-    sumExcludingOther(operationSums[kind], fullRange) - matching,
+    sumExcludingOther(operationSums[kind], fullRange) - affectedCalls,
     sumExcludingOther(operationSums.calls, fullRange) - calls,
   );
 }

@@ -34,15 +34,15 @@ export class ChangePublisher {
    * Publishes the new changes if this node is the leader, and yields each event exactly once, as soon as it is
    * committed. Rejects with `unavailable` if the leader has no quorum, and like `LogReader.readRange`.
    */
-  async *publish(detected: readonly DetectedChange[]): AsyncGenerator<BlockEvent, void, void> {
+  async *publish(detectedChanges: readonly DetectedChange[]): AsyncGenerator<BlockEvent, void, void> {
     const { replica } = this.#node.requireGroup();
     const { role, term } = replica.status;
-    if (role !== 'leader' || detected.length === 0) return;
+    if (role !== 'leader' || detectedChanges.length === 0) return;
     await replica.linearize();
     const previouslyPublished = await this.#changes.listPublished();
     if (previouslyPublished === null) return;
     const published = [...previouslyPublished];
-    for (const change of detected) {
+    for (const change of detectedChanges) {
       if (published.some((other) => isSameChange(other, change))) continue;
       if (replica.control.proposeNotice(encodeChange(change), term) !== 'appended') return;
       const { last: index } = replica.status;

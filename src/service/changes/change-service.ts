@@ -31,11 +31,11 @@ export interface ChangeServiceOptions {
   readonly nodeContext: NodeContext;
   readonly events: Pick<Events, 'appliedIndex' | 'logTimeMs' | 'findIndexBefore'>;
   readonly throttle: QueryThrottle;
-  /** Returns the reads for a client with this visibility. */
+  /** Returns the read operations for a client with this visibility. */
   readonly createReads: (visibility: Visibility) => ChangeCountDeps & { readonly searches: Pick<Searches, 'page'> };
 }
 
-/** The latest result for one visibility, which is valid for one minute of the log. */
+/** The latest result for one visibility. It stays valid until the watcher has counted another minute. */
 interface CachedResult {
   response: ChangesResponse;
   refresh: Promise<void> | null;
@@ -46,7 +46,7 @@ const ongoingToleranceMinutes = 2;
 const maxChanges = 20;
 const maxCachedResults = 16;
 /** How long a request waits for a fresh result. */
-const timeoutMs = 1_500;
+const refreshTimeoutMs = 1_500;
 const pollIntervalMs = 20;
 const pendingResponse: ChangesResponse = { changes: [], looked: null, isReading: true, share: 1 };
 
@@ -57,13 +57,13 @@ export class ChangeService {
   readonly #options: ChangeServiceOptions;
   readonly #log: WatchedLog;
   readonly #watcher: ChangeWatcher;
-  readonly #cache: () => BoundedCache<string, CachedResult>;
+  readonly #getCache: () => BoundedCache<string, CachedResult>;
 
   constructor(options: ChangeServiceOptions) {
     this.#options = options;
     const { nodeContext, events, throttle } = options;
     const { clock, codec } = nodeContext.platform;
-    this.#cache = nodeContext.filteredLog.memoizeUntilDeletion(
+    this.#getCache = nodeContext.filteredLog.memoizeUntilDeletion(
       () => new BoundedCache<string, CachedResult>(maxCachedResults),
     );
     this.#log = {
@@ -95,11 +95,11 @@ export class ChangeService {
     const visibility = Visibility.forServices(services);
     const { clock } = this.#options.nodeContext.platform;
     // The watcher was idle, so the cached changes may have ended long ago.
-    if (this.#watcher.state === null) this.#cache().clear();
+    if (this.#watcher.state === null) this.#getCache().clear();
     this.#watcher.wake();
     const cached = this.#getCachedResult(visibility);
     const isDone = (): boolean => this.#isCurrent(cached);
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const deadlineMs = clock.monotonicMs() + refreshTimeoutMs;
     await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, {
       deadlineMs,
       pollIntervalMs,
@@ -118,15 +118,15 @@ export class ChangeService {
   async listPublished(): Promise<readonly DetectedChange[] | null> {
     const { state, isUpToDate } = this.#watcher;
     if (state === null || !isUpToDate) return null;
-    const notices = [...state.notices];
+    const changeEntries = [...state.changeEntries];
     const { appliedIndex } = this.#log;
     // The watcher may be some seconds behind.
     for (let { lastIndex } = state; lastIndex < appliedIndex;) {
       const entries = await this.#log.readAfter(lastIndex);
-      notices.push(...entries.filter(({ kind }) => kind === 'notice'));
+      changeEntries.push(...entries.filter(({ kind }) => kind === 'notice'));
       lastIndex = entries.at(-1)?.index ?? appliedIndex;
     }
-    return notices.map(decodeChange);
+    return changeEntries.map(decodeChange);
   }
 
   close(): Promise<void> {
@@ -134,13 +134,13 @@ export class ChangeService {
   }
 
   #getCachedResult(visibility: Visibility): CachedResult {
-    return this.#cache().getOrCreate(visibility.cacheKey, () => ({ response: pendingResponse, refresh: null }));
+    return this.#getCache().getOrCreate(visibility.cacheKey, () => ({ response: pendingResponse, refresh: null }));
   }
 
   /** Whether no further minute has been counted since the result was computed. */
-  #isCurrent({ response: { looked } }: CachedResult): boolean {
+  #isCurrent({ response: { looked: analyzedRange } }: CachedResult): boolean {
     const { state, isUpToDate } = this.#watcher;
-    return isUpToDate && looked?.toMs === (state?.endMinute ?? 0) * minuteMs;
+    return isUpToDate && analyzedRange?.toMs === (state?.endMinute ?? 0) * minuteMs;
   }
 
   async #refresh(cached: CachedResult, state: WatchState, visibility: Visibility): Promise<void> {
@@ -177,9 +177,9 @@ export class ChangeService {
     const toEpochMs = (minute: number): number => (scopeStart + minute) * minuteMs;
     const isOngoing = scopeStart + change.end >= scopeEnd - ongoingToleranceMinutes;
     const time = { fromNs: msToNs(toEpochMs(change.start)), toNs: msToNs(toEpochMs(change.end)) - 1n };
-    const { affected, all } = buildQueries(change);
+    const { affectedQuery, totalQuery } = buildQueries(change);
     const reads = this.#options.createReads(visibility);
-    const counts = await countChange({ affected, all, time }, reads);
+    const counts = await countChange({ affectedQuery, totalQuery, time }, reads);
     return {
       kind,
       service: operation.service,
@@ -188,15 +188,15 @@ export class ChangeService {
       attribute: attribute === null ? null : { key: attribute.key, value: attribute.value },
       sinceMs: [toEpochMs(changePointRange[0]), toEpochMs(changePointRange[1])],
       untilMs: isOngoing ? null : toEpochMs(change.end),
-      q: formatQuery({ traces: affected, lastMs: null }),
+      q: formatQuery({ traces: affectedQuery, lastMs: null }),
       time: { from: String(time.fromNs), to: String(time.toNs) },
-      qOf: formatQuery({ traces: all, lastMs: null }),
+      qOf: formatQuery({ traces: totalQuery, lastMs: null }),
       ...counts,
       usual: baseline,
       tookMs: durationMs,
       usualMs: baselineMs,
       alternatives: findAlternatives(group),
-      affects: await findAffectedRoots(affected, time, reads.searches),
+      affects: await findAffectedRoots(affectedQuery, time, reads.searches),
     };
   }
 }
@@ -209,12 +209,12 @@ const maxAffectedRoots = 3;
 
 /** Finds the external requests that a change affects: the roots of some matching traces, most frequent first. */
 async function findAffectedRoots(
-  affected: TraceCondition,
+  affectedQuery: TraceCondition,
   time: TimeRangeNs,
   searches: Pick<Searches, 'page'>,
 ): Promise<NonNullable<DetectedChange['affects']>> {
   const request = {
-    query: { traces: affected, lastMs: null },
+    query: { traces: affectedQuery, lastMs: null },
     time,
     limit: maxRootSampleTraces,
     after: null,
@@ -230,15 +230,15 @@ async function findAffectedRoots(
 
 interface ChangeQueries {
   /** The calls that the change describes: the failed ones, the slow ones, or all of them. */
-  readonly affected: TraceCondition;
-  /** The denominator: all calls of the operation, or the requests that made them. */
-  readonly all: TraceCondition;
+  readonly affectedQuery: TraceCondition;
+  /** The denominator: all calls of the operation or, for a change in call volume, the requests that made them. */
+  readonly totalQuery: TraceCondition;
 }
 
 const kinds = { server: 2, consumer: 5 } as const;
-const failedSpan: SpanCondition = { kind: 'status', value: 2 };
+const failedSpanCondition: SpanCondition = { kind: 'status', value: 2 };
 /** The same definition of a request as in the list of services. */
-const requestSpan: SpanCondition = {
+const requestSpanCondition: SpanCondition = {
   kind: 'or',
   of: [{ kind: 'span-kind', value: kinds.server }, { kind: 'span-kind', value: kinds.consumer }, { kind: 'root' }],
 };
@@ -246,33 +246,40 @@ const requestSpan: SpanCondition = {
 /** Builds the queries that find the calls of a change. */
 function buildQueries({ kind, operation, attribute }: CallChange): ChangeQueries {
   const { service } = operation;
-  const inService: SpanCondition = { kind: 'service', test: { kind: 'equals', text: service } };
+  const serviceCondition: SpanCondition = { kind: 'service', test: { kind: 'equals', text: service } };
   const attributeConditions: SpanCondition[] = attribute === null ? [] : [buildAttributeCondition(attribute)];
   // An outgoing call inherits the attributes of its request, which is a different span of the trace.
   const isOnRequest = attribute !== null && !attribute.isResourceAttribute && !operation.isRequest;
-  const calls = [
-    inService,
-    ...(operation.name === null ? [requestSpan] : buildOperationConditions(operation)),
+  const callConditions = [
+    serviceCondition,
+    ...(operation.name === null ? [requestSpanCondition] : buildOperationConditions(operation)),
     ...(isOnRequest ? [] : attributeConditions),
   ];
-  const query = (...extraConditions: readonly SpanCondition[]): TraceCondition => {
-    const spans: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [...calls, ...extraConditions] } };
+  const buildQuery = (...extraConditions: readonly SpanCondition[]): TraceCondition => {
+    const spans: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [...callConditions, ...extraConditions] } };
     if (!isOnRequest) return spans;
     return {
       kind: 'and',
-      of: [spans, { kind: 'some', spans: { kind: 'and', of: [inService, ...attributeConditions] } }],
+      of: [spans, { kind: 'some', spans: { kind: 'and', of: [serviceCondition, ...attributeConditions] } }],
     };
   };
   switch (kind) {
     case 'failed':
-      return { affected: query(failedSpan), all: query() };
+      return { affectedQuery: buildQuery(failedSpanCondition), totalQuery: buildQuery() };
     case 'slow':
       return {
-        affected: query({ kind: 'duration', compare: '>', ns: toRoundedNs(operation.baseline.slowThresholdMs) }),
-        all: query(),
+        affectedQuery: buildQuery({
+          kind: 'duration',
+          compare: '>',
+          ns: toRoundedNs(operation.baseline.slowThresholdMs),
+        }),
+        totalQuery: buildQuery(),
       };
     default:
-      return { affected: query(), all: { kind: 'some', spans: { kind: 'and', of: [inService, requestSpan] } } };
+      return {
+        affectedQuery: buildQuery(),
+        totalQuery: { kind: 'some', spans: { kind: 'and', of: [serviceCondition, requestSpanCondition] } },
+      };
   }
 }
 

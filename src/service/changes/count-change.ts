@@ -9,24 +9,24 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../searches.ts';
 import type { Statistics } from '../statistics.ts';
 
-/** The reads of one client, limited to the services that it may see. */
+/** The read operations of one client, limited to the services that it may see. */
 export interface ChangeCountDeps {
   readonly searches: Pick<Searches, 'histogram'>;
   readonly statistics: Pick<Statistics, 'histogram'>;
 }
 
 export interface ChangeCountRequest {
-  readonly affected: TraceCondition;
-  readonly all: TraceCondition;
+  readonly affectedQuery: TraceCondition;
+  readonly totalQuery: TraceCondition;
   readonly time: TimeRangeNs;
 }
 
 export async function countChange(
-  { affected, all, time }: ChangeCountRequest,
+  { affectedQuery, totalQuery, time }: ChangeCountRequest,
   deps: ChangeCountDeps,
 ): Promise<Pick<DetectedChange, 'spans' | 'of' | 'counted'>> {
-  const affectedCount = await countSpans(affected, time, deps);
-  const totalCount = await countSpans(all, time, deps);
+  const affectedCount = await countSpans(affectedQuery, time, deps);
+  const totalCount = await countSpans(totalQuery, time, deps);
   return {
     spans: affectedCount.spans,
     of: Math.max(affectedCount.spans, totalCount.spans),
@@ -57,8 +57,8 @@ async function countSpans(
   };
   if (hasOnlySpanConditions(query)) return countBySpanCondition(query);
   const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
-  const { counted, sample } = await searches.histogram(query, steps, null);
-  const spans = sumCounts(counted.counts);
+  const { histogram, sample } = await searches.histogram(query, steps, null);
+  const spans = sumCounts(histogram.counts);
   if (sample.isComplete) return { spans, counted: 'all' };
   // Ignoring the trace-level conditions gives an upper bound.
   const upperBound = await countBySpanCondition({ kind: 'some', spans: getPrimarySpanCondition(query) });

@@ -11,23 +11,24 @@ const maxSpansPerMinute = 60 * limits.watchedSpansPerSecond;
 export class FrameSampler {
   #minute = 0;
   /** The number of spans in the current minute so far, and in the previous minute. */
-  #spans = 0;
-  #previousSpans = 0;
+  #spanCount = 0;
+  #previousSpanCount = 0;
 
   /** Must be called for every block, in log order. */
   sample(
     { index, timeMs }: Pick<Entry, 'index' | 'timeMs'>,
-    block: { readonly spans: number; readonly frames: number },
+    block: { readonly spanCount: number; readonly frames: number },
   ): { readonly samplingFraction: number; readonly frames: readonly number[] } {
     const minute = Math.floor(timeMs / minuteMs);
     if (minute !== this.#minute) {
-      this.#previousSpans = minute === this.#minute + 1 ? this.#spans : 0;
-      this.#spans = 0;
+      this.#previousSpanCount = minute === this.#minute + 1 ? this.#spanCount : 0;
+      this.#spanCount = 0;
       this.#minute = minute;
     }
-    this.#spans += block.spans;
+    this.#spanCount += block.spanCount;
     let samplingFraction = 1;
-    while (samplingFraction * Math.max(this.#spans, this.#previousSpans) > maxSpansPerMinute) samplingFraction /= 2;
+    while (samplingFraction * Math.max(this.#spanCount, this.#previousSpanCount) > maxSpansPerMinute)
+      samplingFraction /= 2;
     const frames = Array.from({ length: block.frames }, (_, frame) => frame);
     return {
       samplingFraction,

@@ -87,9 +87,9 @@ export class PackedSpans {
     bytes.copy(chunk, start + recordLayout.name, nameOffset, nameOffset + nameLength);
     let offset = start + recordLayout.name + nameLength;
     for (const index of isCounted ? this.#selectedAttributes : []) {
-      const [from, to] = [attributes.start[index] as number, attributes.end[index] as number];
-      chunk[offset] = to - from;
-      offset += 1 + bytes.copy(chunk, offset + 1, from, to);
+      const [attributeStart, attributeEnd] = [attributes.start[index] as number, attributes.end[index] as number];
+      chunk[offset] = attributeEnd - attributeStart;
+      offset += 1 + bytes.copy(chunk, offset + 1, attributeStart, attributeEnd);
     }
     return (this.#firstChunkNumber + this.#chunks.length - 1) * chunkBytes + start;
   }
@@ -104,10 +104,14 @@ export class PackedSpans {
     this.#selectedAttributes.length = 0;
     let length = 0;
     for (let index = 0; index < (spanAttributeCount ?? attributes.length); index += 1) {
-      const [from, to] = [start[index] as number, end[index] as number];
-      if (!isShortAttribute(bytes, from, to) || (isOutgoingCall({ kind }) && !hasAddressKey(bytes, from))) continue;
+      const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
+      if (
+        !isShortAttribute(bytes, attributeStart, attributeEnd) ||
+        (isOutgoingCall({ kind }) && !hasAddressKey(bytes, attributeStart))
+      )
+        continue;
       this.#selectedAttributes.push(index);
-      length += 1 + to - from;
+      length += 1 + attributeEnd - attributeStart;
     }
     return length;
   }
@@ -144,9 +148,9 @@ export class PackedSpans {
   }
 
   /** `indexByKey` maps the result of `readSpanKey` to the index of each span in the trace. */
-  read(record: number, resource: WatchedResource, indexByKey: ReadonlyMap<string, number>): WatchedSpan {
-    const chunk = this.#getChunk(record);
-    const start = record % chunkBytes;
+  read(address: number, resource: WatchedResource, indexByKey: ReadonlyMap<string, number>): WatchedSpan {
+    const chunk = this.#getChunk(address);
+    const start = address % chunkBytes;
     const kind = chunk.readInt32LE(start + recordLayout.kind);
     const flags = chunk.readInt32LE(start + recordLayout.flags);
     const attributesOffset = start + recordLayout.name + chunk.readInt32LE(start + recordLayout.nameLength);
@@ -164,27 +168,31 @@ export class PackedSpans {
       durationMs: chunk.readDoubleLE(start + recordLayout.duration),
       hasFailed: (flags & hasFailedFlag) !== 0,
       attributes: isOutgoingCall({ kind }) ? noAttributes : attributes,
-      parent: this.#findParent(record, { kind, isRoot: (flags & isRootFlag) !== 0 }, indexByKey),
+      parent: this.#findParent(address, { kind, isRoot: (flags & isRootFlag) !== 0 }, indexByKey),
     };
   }
 
   #findParent(
-    record: number,
+    address: number,
     { kind, isRoot }: { readonly kind: number; readonly isRoot: boolean },
     indexByKey: ReadonlyMap<string, number>,
   ): number {
-    const clientSide = isIncomingCall({ kind })
-      ? indexByKey.get(makeSpanKey(this.#readId(record, recordLayout.id), false))
+    const clientSpanIndex = isIncomingCall({ kind })
+      ? indexByKey.get(makeSpanKey(this.#readId(address, recordLayout.id), false))
       : undefined;
-    if (clientSide !== undefined) return clientSide;
+    if (clientSpanIndex !== undefined) return clientSpanIndex;
     if (isRoot) return noParent;
-    const parent = this.#readId(record, recordLayout.parent);
-    return indexByKey.get(makeSpanKey(parent, true)) ?? indexByKey.get(makeSpanKey(parent, false)) ?? unknownParent;
+    const parentId = this.#readId(address, recordLayout.parent);
+    return indexByKey.get(makeSpanKey(parentId, true)) ?? indexByKey.get(makeSpanKey(parentId, false)) ?? unknownParent;
   }
 
   /** Releases the chunks that lie entirely before `address`. */
   releaseBefore(address: number): void {
-    for (const first = Math.floor(address / chunkBytes); this.#firstChunkNumber < first; this.#firstChunkNumber += 1) {
+    for (
+      const firstRetainedChunk = Math.floor(address / chunkBytes);
+      this.#firstChunkNumber < firstRetainedChunk;
+      this.#firstChunkNumber += 1
+    ) {
       const chunk = this.#chunks.shift() as Buffer;
       this.#bytes -= chunk.length;
       const hasRoom = this.#bytes + this.#freeChunks.length * chunkBytes < maxBytes;
@@ -197,9 +205,9 @@ function decodeAttributes(bytes: Buffer, start: number, end: number): ReadonlyMa
   if (start === end) return noAttributes;
   const attributes = new Map<string, string>();
   for (let offset = start; offset < end;) {
-    const from = offset + 1;
-    offset = from + (bytes[offset] as number);
-    addShortAttribute(attributes, bytes, from, offset);
+    const attributeStart = offset + 1;
+    offset = attributeStart + (bytes[offset] as number);
+    addShortAttribute(attributes, bytes, attributeStart, offset);
   }
   return attributes;
 }
@@ -214,11 +222,11 @@ function hasAddressKey(bytes: Uint8Array, start: number): boolean {
 
 /** Returns the attribute that best names the target of a call. */
 function findAddress(kind: number, attributes: ReadonlyMap<string, string>): Attribute | null {
-  let best: Attribute | null = null;
+  let bestAddress: Attribute | null = null;
   let bestRank = Infinity;
   for (const [key, value] of attributes) {
     const rank = rankAddress(kind, key, value) ?? Infinity;
-    if (rank < bestRank) [best, bestRank] = [{ key, value }, rank];
+    if (rank < bestRank) [bestAddress, bestRank] = [{ key, value }, rank];
   }
-  return best;
+  return bestAddress;
 }

@@ -55,12 +55,12 @@ export class RequestKeySelector {
 
   /** Returns the attributes of a request that have a selected key. */
   getAttributes(attributes: ReadonlyMap<string, string>): readonly CallAttribute[] {
-    const values: CallAttribute[] = [];
+    const selectedAttributes: CallAttribute[] = [];
     for (const key of this.#selectedKeys) {
       const value = attributes.get(key);
-      if (value !== undefined) values.push(this.#interned.get(key)?.get(value) ?? this.#intern(key, value));
+      if (value !== undefined) selectedAttributes.push(this.#interned.get(key)?.get(value) ?? this.#intern(key, value));
     }
-    return values;
+    return selectedAttributes;
   }
 
   #intern(key: string, value: string): CallAttribute {

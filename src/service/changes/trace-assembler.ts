@@ -17,8 +17,8 @@ const maxBufferedSpans = 20_000;
 
 interface PendingTrace {
   readonly firstSeenMs: number;
-  /** Record addresses in `PackedSpans`. */
-  readonly records: number[];
+  /** The addresses of the trace's spans in `PackedSpans`. */
+  readonly recordAddresses: number[];
   readonly resources: WatchedResource[];
 }
 
@@ -32,14 +32,14 @@ export class TraceAssembler {
   add(span: StoredSpan, nowMs: number): void {
     const { traceIdOffset } = span.fields;
     const id = span.bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
-    const record = this.#packed.add(span);
+    const address = this.#packed.add(span);
     const resource = this.#resources.intern(span.scope);
     let trace = this.#traces.get(id);
     if (trace === undefined) {
-      trace = { firstSeenMs: nowMs, records: [], resources: [] };
+      trace = { firstSeenMs: nowMs, recordAddresses: [], resources: [] };
       this.#traces.set(id, trace);
     }
-    trace.records.push(record);
+    trace.recordAddresses.push(address);
     trace.resources.push(resource);
     this.#spanCount += 1;
   }
@@ -51,25 +51,25 @@ export class TraceAssembler {
       const hasRoom = this.#spanCount <= maxBufferedSpans && !this.#packed.isFull;
       if (nowMs - trace.firstSeenMs < assemblyWaitMs && hasRoom) return;
       this.#traces.delete(id);
-      this.#spanCount -= trace.records.length;
+      this.#spanCount -= trace.recordAddresses.length;
       const spans = this.#read(trace);
       const [oldest] = this.#traces.values();
-      this.#packed.releaseBefore(oldest?.records[0] ?? this.#packed.endAddress);
+      this.#packed.releaseBefore(oldest?.recordAddresses[0] ?? this.#packed.endAddress);
       yield spans;
     }
   }
 
-  #read({ records, resources }: PendingTrace): WatchedSpan[] {
+  #read({ recordAddresses, resources }: PendingTrace): WatchedSpan[] {
     const indexByKey = new Map<string, number>();
     const uniqueIndexes: number[] = [];
-    for (const [index, record] of records.entries()) {
-      const key = this.#packed.readSpanKey(record);
+    for (const [index, address] of recordAddresses.entries()) {
+      const key = this.#packed.readSpanKey(address);
       // Skip a resent span.
       if (indexByKey.has(key)) continue;
       indexByKey.set(key, uniqueIndexes.push(index) - 1);
     }
     return uniqueIndexes.map((index) =>
-      this.#packed.read(records[index] as number, resources[index] as WatchedResource, indexByKey),
+      this.#packed.read(recordAddresses[index] as number, resources[index] as WatchedResource, indexByKey),
     );
   }
 }

@@ -25,7 +25,7 @@ export interface WatchedLog {
   readonly logTimeMs: number;
   /** Returns an index before all entries at or after this time. */
   readonly findIndexBefore: (timeMs: number) => Promise<LogIndex>;
-  /** Counts from before the newest deletion may include deleted traces. */
+  /** The log index of the newest deletion. Counts from before that deletion may include deleted traces. */
   readonly lastDeletionIndex: LogIndex;
   /**
    * Returns a batch of the entries after an index, which is empty if there are none yet. Rejects if they have expired.
@@ -59,8 +59,8 @@ export class WatchState {
   readonly lastDeletionIndex: LogIndex;
   /** The last entry read. */
   lastIndex: LogIndex;
-  /** The change events published in the last three hours. */
-  notices: readonly Entry[] = [];
+  /** The log entries of the changes that were published in the last three hours. */
+  changeEntries: readonly Entry[] = [];
   /** The lowest sampling fraction in each minute that was sampled. */
   readonly #samplingFractions = new Map<number, number>();
   readonly #sampler = new FrameSampler();
@@ -89,11 +89,14 @@ export class WatchState {
     this.timeMs = timeMs;
     this.lastIndex = entry.index;
     if (entry.kind === 'notice')
-      this.notices = [...this.notices.filter((old) => old.timeMs > timeMs - retainedMinutes * minuteMs), entry];
+      this.changeEntries = [
+        ...this.changeEntries.filter((earlierEntry) => earlierEntry.timeMs > timeMs - retainedMinutes * minuteMs),
+        entry,
+      ];
     if (entry.kind === 'block') {
       const block = new BlockReader(entry.payload, codec);
       const { samplingFraction, frames } = this.#sampler.sample(entry, {
-        spans: block.header.spanCount,
+        spanCount: block.header.spanCount,
         frames: block.frameCount,
       });
       this.#recordSamplingFraction(Math.floor(timeMs / minuteMs), samplingFraction);
@@ -108,8 +111,8 @@ export class WatchState {
   #recordSamplingFraction(minute: number, samplingFraction: number): void {
     if (samplingFraction < (this.#samplingFractions.get(minute) ?? 1))
       this.#samplingFractions.set(minute, samplingFraction);
-    for (const old of this.#samplingFractions.keys())
-      if (old <= minute - retainedMinutes) this.#samplingFractions.delete(old);
+    for (const sampledMinute of this.#samplingFractions.keys())
+      if (sampledMinute <= minute - retainedMinutes) this.#samplingFractions.delete(sampledMinute);
   }
 }
 

@@ -55,7 +55,8 @@ export interface Deletion {
 export interface NodeDeletionStatus {
   readonly id: NodeId;
   /**
-   * `clean`: the traces have been purged from the node's files. `away`: the node is disconnected and still has them.
+   * `clean`: the traces have been purged from the node's files. `cleaning`: the purge is in progress. `away`: the node
+   * is disconnected and still has the traces.
    */
   readonly state: 'clean' | 'cleaning' | 'away';
   /** When the purge finished, by the node's wall clock. Null if unknown. */
@@ -65,7 +66,7 @@ export interface NodeDeletionStatus {
 type UnlinkedRecord = Omit<TombstoneRecord, 'previous' | 'deletion'>;
 
 const pollIntervalMs = 20;
-const busy: TombstoneResult = { outcome: 'busy' };
+const busyResult: TombstoneResult = { outcome: 'busy' };
 
 export class Deletions {
   readonly #node: RaftNode;
@@ -91,9 +92,9 @@ export class Deletions {
    * been deleted.
    */
   deleteTraces(command: DeletionCommand): Promise<number> {
-    const deleted = this.#queueTail.then(() => this.#deleteTraces(command));
-    this.#queueTail = deleted.catch(() => undefined);
-    return deleted;
+    const deletionPromise = this.#queueTail.then(() => this.#deleteTraces(command));
+    this.#queueTail = deletionPromise.catch(() => undefined);
+    return deletionPromise;
   }
 
   async #deleteTraces(command: DeletionCommand): Promise<number> {
@@ -107,23 +108,23 @@ export class Deletions {
       throw new QuorateError('bad-request', 'a deletion needs the ids of traces, with 16 bytes each');
     const atMs = Math.max(0, Math.round(this.#node.context.platform.clock.nowMs()));
     for (;;) {
-      const last = await this.#appendAll(splitIntoParts(command, atMs), await this.#awaitIdle());
+      const lastPart = await this.#appendAll(splitIntoParts(command, atMs), await this.#awaitIdle());
       // Another deletion came first. An incomplete deletion has no effect, so it is safe to restart.
-      if (last === null) continue;
-      await this.#awaitPropagation(last);
-      return last.deletion;
+      if (lastPart === null) continue;
+      await this.#awaitPropagation(lastPart);
+      return lastPart.deletion;
     }
   }
 
   /** Resolves with the last part, or with null if another deletion came first. */
-  async #appendAll(records: Iterable<UnlinkedRecord>, newest: TombstonePart | null): Promise<TombstonePart | null> {
-    const deletion = (newest?.deletion ?? 0) + 1;
-    let last = newest;
+  async #appendAll(records: Iterable<UnlinkedRecord>, newestPart: TombstonePart | null): Promise<TombstonePart | null> {
+    const deletion = (newestPart?.deletion ?? 0) + 1;
+    let lastPart = newestPart;
     for (const record of records) {
-      last = await this.#append({ ...record, deletion, previous: toChainLink(last) });
-      if (last === null) return null;
+      lastPart = await this.#append({ ...record, deletion, previous: toChainLink(lastPart) });
+      if (lastPart === null) return null;
     }
-    return last;
+    return lastPart;
   }
 
   /**
@@ -132,23 +133,23 @@ export class Deletions {
    */
   async #awaitIdle(): Promise<TombstonePart | null> {
     const { clock } = this.#node.context.platform;
-    let newest = (await this.#readCommittedParts()).at(-1);
+    let newestPart = (await this.#readCommittedParts()).at(-1);
     let deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
-    while (newest?.isLast === false && clock.monotonicMs() < deadlineMs) {
+    while (newestPart?.isLast === false && clock.monotonicMs() < deadlineMs) {
       await new Sleeper(clock).sleep(pollIntervalMs);
-      const current = (await this.#readCommittedParts()).at(-1);
-      if (current !== newest) deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
-      newest = current;
+      const currentPart = (await this.#readCommittedParts()).at(-1);
+      if (currentPart !== newestPart) deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
+      newestPart = currentPart;
     }
-    return newest ?? null;
+    return newestPart ?? null;
   }
 
   /** Returns all tombstone entries that were committed before this call. */
   async #readCommittedParts(): Promise<readonly TombstonePart[]> {
     const { replica, metadata } = this.#node.requireGroup();
     await replica.linearize();
-    const { erased } = metadata.current;
-    return erased === undefined ? [] : this.#node.context.tombstoneJournal.loadUpTo(erased);
+    const { erased: newestTombstone } = metadata.current;
+    return newestTombstone === undefined ? [] : this.#node.context.tombstoneJournal.loadUpTo(newestTombstone);
   }
 
   /**
@@ -164,15 +165,16 @@ export class Deletions {
         executeLocally: () => this.#proposeAsLeader(payload),
         createMessage: (requestId) => ({ kind: 'erase-traces', requestId, payload }),
         channel: 'bulk',
-        noLeaderResult: busy,
-        timeoutResult: busy,
+        noLeaderResult: busyResult,
+        timeoutResult: busyResult,
       });
       if (result.outcome === 'refused') throw new QuorateError(result.code, result.sentence);
       // Regardless of the response, only the log determines whether the part was appended.
       const parts = await this.#readCommittedParts().catch((error: unknown) => toError(error));
       if (!(parts instanceof Error)) {
-        const next = parts.find(({ previous }) => previous.index === record.previous.index);
-        if (next !== undefined) return next.deletion === record.deletion && isSameRecord(next, record) ? next : null;
+        const nextPart = parts.find(({ previous }) => previous.index === record.previous.index);
+        if (nextPart !== undefined)
+          return nextPart.deletion === record.deletion && isSameRecord(nextPart, record) ? nextPart : null;
       }
       if (clock.monotonicMs() >= deadlineMs)
         throw new QuorateError(
@@ -186,15 +188,16 @@ export class Deletions {
   /** Proposes a part, or returns `busy` if this node is not the leader. */
   #proposeAsLeader(payload: Uint8Array): TombstoneResult {
     const { group, context } = this.#node;
-    if (group?.replica.status.role !== 'leader') return busy;
+    if (group?.replica.status.role !== 'leader') return busyResult;
     const { deletion, traceIds, isLast, ticket } = decodeTombstoneRecord(payload);
     const [holds, earlierParts] = [this.#getHolds(group), isLast ? this.#getEarlierParts(group, deletion) : []];
-    if (holds === null || earlierParts === null) return busy;
+    if (holds === null || earlierParts === null) return busyResult;
     // A hold may have been placed on a trace of an earlier part in the meantime.
-    const held = findHolds([...earlierParts, traceIds], holds);
-    if (held.length > 0) return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(held) };
+    const blockingHolds = findHolds([...earlierParts, traceIds], holds);
+    if (blockingHolds.length > 0)
+      return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(blockingHolds) };
     const result = group.replica.control.proposeTombstone(payload);
-    if (result !== 'appended') return busy;
+    if (result !== 'appended') return busyResult;
     context.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
     return { outcome: 'begun' };
   }
@@ -202,9 +205,9 @@ export class Deletions {
   /** Returns the trace IDs of the earlier parts of a deletion, or null while this node is still loading them. */
   #getEarlierParts({ metadata }: LogGroup, deletion: number): readonly Uint8Array[] | null {
     const { tombstoneJournal } = this.#node.context;
-    const { erased } = metadata.current;
-    if (erased !== undefined && !tombstoneJournal.hasLoaded(erased)) {
-      void tombstoneJournal.loadUpTo(erased).catch(() => undefined);
+    const { erased: newestTombstone } = metadata.current;
+    if (newestTombstone !== undefined && !tombstoneJournal.hasLoaded(newestTombstone)) {
+      void tombstoneJournal.loadUpTo(newestTombstone).catch(() => undefined);
       return null;
     }
     return tombstoneJournal.entries.filter((part) => part.deletion === deletion).map(({ traceIds }) => traceIds);
@@ -212,7 +215,7 @@ export class Deletions {
 
   /**
    * Returns the current holds, or null while this node is still loading them. `proposeTombstone` waits for pending
-   * changes to them.
+   * changes to the holds.
    */
   #getHolds(group: LogGroup): readonly Hold[] | null {
     const { journal, log } = this.#node.context;
@@ -289,9 +292,10 @@ const isSameRecord = (a: UnlinkedRecord, b: UnlinkedRecord): boolean =>
   a.ticket === b.ticket &&
   Buffer.compare(a.traceIds, b.traceIds) === 0;
 
-function formatHeldMessage(held: readonly Hold[]): string {
-  const examples = held.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
-  const suffix = held.length > examples.length ? `, and ${held.length - examples.length} others are held` : '';
+function formatHeldMessage(blockingHolds: readonly Hold[]): string {
+  const examples = blockingHolds.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
+  const suffix =
+    blockingHolds.length > examples.length ? `, and ${blockingHolds.length - examples.length} others are held` : '';
   return `nothing was deleted: ${examples.join(', ')}${suffix}. Use \`quorate trace release\` first, or leave them out`;
 }
 
@@ -310,11 +314,11 @@ function* splitIntoParts(
 /** Returns the holds that cover traces in these parts. */
 function findHolds(parts: readonly Uint8Array[], holds: readonly Hold[]): readonly Hold[] {
   if (holds.length === 0) return [];
-  const held = toTraceSet(Buffer.from(holds.map(({ traceId }) => traceId).join(''), 'hex'));
+  const heldTraces = toTraceSet(Buffer.from(holds.map(({ traceId }) => traceId).join(''), 'hex'));
   const heldIds = new Set<string>();
   for (const traceIds of parts)
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (held.has(traceIds, offset))
+      if (heldTraces.has(traceIds, offset))
         heldIds.add(Buffer.from(traceIds.subarray(offset, offset + traceIdBytes)).toString('hex'));
   return holds.filter(({ traceId }) => heldIds.has(traceId));
 }
@@ -328,12 +332,12 @@ function sortTraceIds(traceIds: Uint8Array): Uint8Array {
 
 /** Omits abandoned deletions, which lack their last part. */
 function listCompletedDeletions(parts: readonly TombstonePart[]): Deletion[] {
-  const traces = new Map<number, number>();
+  const traceCounts = new Map<number, number>();
   const deletions: Deletion[] = [];
   for (const { deletion, traceIds, isLast, index, spans, ticket, by, atMs } of parts) {
-    const sum = (traces.get(deletion) ?? 0) + traceIds.length / traceIdBytes;
-    traces.set(deletion, sum);
-    if (isLast) deletions.push({ deletion, index, traces: sum, spans, ticket, by, atMs });
+    const traceCount = (traceCounts.get(deletion) ?? 0) + traceIds.length / traceIdBytes;
+    traceCounts.set(deletion, traceCount);
+    if (isLast) deletions.push({ deletion, index, traces: traceCount, spans, ticket, by, atMs });
   }
   return deletions;
 }

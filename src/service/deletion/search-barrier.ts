@@ -28,17 +28,17 @@ export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier>
   if (group.localWrites.modeEpoch === 0) return { isStale: !isCurrent, undrainedMembers: [] };
 
   const voters = group.replica.configuration.configuration.voters.map(toNodeId);
-  let pending = voters.map((id) => ({ id, hasDrained: watchDrain(node, group, id) }));
+  let pendingMembers = voters.map((id) => ({ id, hasDrained: createDrainCheck(node, group, id) }));
   const isDone = (): boolean => {
-    pending = pending.filter(({ hasDrained }) => !hasDrained());
+    pendingMembers = pendingMembers.filter(({ hasDrained }) => !hasDrained());
     const canDrain = ({ id }: { readonly id: NodeId }): boolean =>
       id === toNodeId(node.context.self) || node.context.peers.get(id)?.connected === true;
-    return !isCurrent || !pending.some(canDrain);
+    return !isCurrent || !pendingMembers.some(canDrain);
   };
   await waitUntil(clock, isDone, { deadlineMs: clock.monotonicMs() + limits.readDeadlineMs, pollIntervalMs });
   // The blocks that the members have replicated are committed, but this node may not have applied them yet.
   const isStale = !isCurrent || !(await catchUp(group));
-  return { isStale, undrainedMembers: pending.map(({ id }) => id) };
+  return { isStale, undrainedMembers: pendingMembers.map(({ id }) => id) };
 }
 
 /** Applies all committed entries. Returns false if that is impossible in mode ap, where reads need no leader. */
@@ -53,23 +53,27 @@ async function catchUp({ replica, localWrites }: LogGroup): Promise<boolean> {
 }
 
 /** Returns a predicate to poll: whether the member has replicated all spans that it acknowledged before this call. */
-function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean {
+function createDrainCheck(node: RaftNode, group: LogGroup, id: NodeId): () => boolean {
   const { peers, self, platform } = node.context;
   const { localWrites } = group;
   const startMs = platform.clock.monotonicMs();
-  const elapsedMs = (): number => platform.clock.monotonicMs() - startMs;
+  const getElapsedMs = (): number => platform.clock.monotonicMs() - startMs;
   let lastReport = peers.get(id)?.report ?? null;
-  /** When the previous report arrived, since the start. A report that arrives later was created after that. */
+  /**
+   * The arrival time of the previous status report, relative to `startMs`. Any later report was created after this
+   * time.
+   */
   let previousReportMs: number | null = null;
   return () => {
     if (localWrites.appliedMode === 'cp') return !group.undrainedMembers.includes(id);
-    if (id === toNodeId(self)) return localWrites.isOpen && isOnlyRecent(localWrites.unreplicated, elapsedMs());
+    if (id === toNodeId(self))
+      return localWrites.isOpen && hasOnlyRecentSpans(localWrites.unreplicated, getElapsedMs());
     const report = peers.get(id)?.report ?? null;
     if (report === null || report === lastReport) return false;
     const createdAfterMs = previousReportMs;
-    [lastReport, previousReportMs] = [report, elapsedMs()];
+    [lastReport, previousReportMs] = [report, getElapsedMs()];
     // The first report may have been in flight at the start. A node reports epoch 0 until it has opened its local log.
-    return createdAfterMs !== null && report.modeEpoch > 0 && isOnlyRecent(report.uncopied, createdAfterMs);
+    return createdAfterMs !== null && report.modeEpoch > 0 && hasOnlyRecentSpans(report.uncopied, createdAfterMs);
   };
 }
 
@@ -77,5 +81,5 @@ function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean 
  * A busy node always has some unreplicated spans, so it is enough that all are younger than `ageMs`. An age of 0 means
  * unknown.
  */
-const isOnlyRecent = (backlog: UnreplicatedSpans, ageMs: number): boolean =>
+const hasOnlyRecentSpans = (backlog: UnreplicatedSpans, ageMs: number): boolean =>
   backlog.blocks === 0 || (backlog.ageMs > 0 && backlog.ageMs < ageMs);

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import type { Query } from '../../query/language/query.ts';
 import { MatchingSpanCollector } from '../../query/search/matching-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { Searches, SearchRequest } from '../searches.ts';
+import type { Searches, SearchPageRequest } from '../searches.ts';
 
 export interface DeletionCriteria {
   readonly query: Query;
@@ -43,40 +43,49 @@ export async function* findTracesToDelete(
   signal: AbortSignal,
 ): AsyncGenerator<DeletionCandidates & SkippedData, void, void> {
   const needsArchive = async (): Promise<boolean> => (await searches.estimateArchiveSearch(time)).files > 0;
-  let includesArchive = await needsArchive();
-  let after: string | null = null;
+  let shouldSearchArchive = await needsArchive();
+  let pageToken: string | null = null;
   let skippedFiles: readonly FileFault[] = [];
   for (;;) {
     signal.throwIfAborted();
-    const matching = new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
-    const page: SearchRequest = {
+    const matchCollector = new MatchingSpanCollector(query.traces, {
+      order: 'newest',
+      maxSpansPerTrace: 0,
+      columns: [],
+    });
+    const pageRequest: SearchPageRequest = {
       query,
       time,
       limit: tracesPerPage,
-      after,
-      visit: matching.visit,
+      after: pageToken,
+      visit: matchCollector.visit,
       ...getSearchBudget(null),
     };
-    const { traces, end } = await searches.page(includesArchive ? { ...page, ...getSearchBudget(signal) } : page, null);
-    if (!includesArchive && (await needsArchive())) {
+    const { traces, end } = await searches.page(
+      shouldSearchArchive ? { ...pageRequest, ...getSearchBudget(signal) } : pageRequest,
+      null,
+    );
+    if (!shouldSearchArchive && (await needsArchive())) {
       // Traces may have expired from the log before this page reached them, so repeat it with the archive.
-      includesArchive = true;
+      shouldSearchArchive = true;
       continue;
     }
     skippedFiles = deduplicateFaults([...skippedFiles, ...(end.skippedFiles ?? [])]);
     yield {
       traceIds: traces.map(({ traceId }) => traceId),
       spans: traces.reduce((sum, { spans }) => sum + spans, 0),
-      matching: traces.reduce((sum, { traceId }) => sum + matching.take(traceId).matches, 0),
+      matching: traces.reduce((sum, { traceId }) => sum + matchCollector.take(traceId).matches, 0),
       searchedToNs: end.searchedToNs,
       skippedFiles,
       hasExpired: end.hasExpired,
     };
-    after = end.next;
-    if (after === null) return;
+    pageToken = end.next;
+    if (pageToken === null) return;
   }
 }
 
-/** `archive` is null if only the log is searched. */
-const getSearchBudget = (archive: AbortSignal | null): Pick<SearchRequest, 'archive' | 'workMs'> =>
-  archive === null ? { workMs: limits.searchStreamMs } : { archive, workMs: limits.archiveSearchMs / 2 };
+/** `archiveSignal` is null if only the log is searched. */
+const getSearchBudget = (archiveSignal: AbortSignal | null): Pick<SearchPageRequest, 'archive' | 'workMs'> =>
+  archiveSignal === null
+    ? { workMs: limits.searchStreamMs }
+    : { archive: archiveSignal, workMs: limits.archiveSearchMs / 2 };

@@ -67,7 +67,7 @@ test('samples the same frames on every node when the span rate exceeds the limit
   const samples = Array.from({ length: 1_200 }, (_, index) => {
     const entry = { index: asIndex(index + 1), timeMs: (startMinute + Math.floor(index / 400)) * 60_000 };
     // This amounts to 4,000 spans per second.
-    const [first, second] = samplers.map((sampler) => sampler.sample(entry, { spans: 600, frames: 4 }));
+    const [first, second] = samplers.map((sampler) => sampler.sample(entry, { spanCount: 600, frames: 4 }));
     expect(second).toEqual(first);
     return first;
   });

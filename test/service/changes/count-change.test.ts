@@ -34,13 +34,18 @@ test.each([
   ['in several requests', 20.5 * minuteMs, [44, 24, 4, 44, 24, 4]],
 ])('counts the whole range %s', async (_, coveredMs, steps) => {
   const requestedSteps: number[] = [];
-  const result = await countChange({ affected, all, time }, createBusyNode(coveredMs, requestedSteps));
+  const result = await countChange(
+    { affectedQuery: affected, totalQuery: all, time },
+    createBusyNode(coveredMs, requestedSteps),
+  );
   expect(result).toEqual({ spans: 60 * minutes, of: 60 * minutes, counted: 'all' });
   expect(requestedSteps).toEqual(steps);
 });
 
 test('returns a partial count if a retry makes no progress', async () => {
-  expect(await countChange({ affected, all, time }, createBusyNode(minuteMs / 2, []))).toMatchObject({
+  expect(
+    await countChange({ affectedQuery: affected, totalQuery: all, time }, createBusyNode(minuteMs / 2, [])),
+  ).toMatchObject({
     spans: 30,
     of: 30,
   });

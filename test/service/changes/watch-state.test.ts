@@ -69,7 +69,7 @@ test('counts both sides of a call that share a span ID, as in Zipkin, and ignore
     2,
   ).counter;
   const calls = [...table.operations.values()].filter(({ name }) => name !== null);
-  expect(calls.map(({ service, kind, calls: count }) => `${service} ${kind} ${count}`).toSorted()).toEqual([
+  expect(calls.map(({ service, kind, callCount: count }) => `${service} ${kind} ${count}`).toSorted()).toEqual([
     ...['desk 2 1', 'desk 3 1', 'shop 2 1', 'shop 3 1'],
   ]);
   expect([...callees]).toEqual([['desk', new Set(['shop'])]]);

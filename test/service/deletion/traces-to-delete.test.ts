@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { Searches, SearchRequest } from '../../../src/service/searches.ts';
+import type { Searches, SearchPageRequest } from '../../../src/service/searches.ts';
 import { findTracesToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
 
 const freshness = { applied: asIndex(9), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
@@ -16,7 +16,7 @@ const condition = { query: parseQuery('user.id=4711'), time: { fromNs: 0n, toNs:
  * returns.
  */
 function mockSearches(traces: readonly string[], files: readonly number[] = []) {
-  const requests: Pick<SearchRequest, 'after' | 'archive'>[] = [];
+  const requests: Pick<SearchPageRequest, 'after' | 'archive'>[] = [];
   const remainingEstimates = [...files];
   const searches: Pick<Searches, 'page' | 'estimateArchiveSearch'> = {
     estimateArchiveSearch: async () => ({ hasArchive: true, files: remainingEstimates.shift() ?? 0, bytes: 0 }),
