@@ -89,7 +89,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     codec,
     executor,
     cells: () => cells.all,
-    lookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
+    getLookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new AuditLog({ clock, logger });
   const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, warnings });
@@ -155,7 +155,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
         const headers = getUpstreamCredentials(principal, token);
         const client = {
           headers,
-          allowsPartial: false,
+          isPartialAllowed: false,
           missingCells: new Set<string>(),
           hasSentHeaders: false,
           signal,

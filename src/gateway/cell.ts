@@ -24,7 +24,7 @@ export interface CellRequest extends MemberRequest {
    * Sends the request to the leader if it is ready. Only the leader has the followers' progress, and responses from a
    * single member are consistent with each other.
    */
-  readonly prefersLeader?: boolean;
+  readonly shouldPreferLeader?: boolean;
   /** Aborts the request, for example when its client disconnects. */
   readonly signal?: AbortSignal;
 }
@@ -47,7 +47,9 @@ const shouldTryAnotherMember = ({ status, headers }: MemberResponse): boolean =>
 export class Cell {
   readonly name: string;
   state: CellState;
-  /** The cell's share of the traces, relative to other cells, when spans are routed by trace ID. */
+  /**
+   * The cell's relative weight when spans are routed by trace ID. A cell receives traces in proportion to its weight.
+   */
   weight: number;
   readonly #options: CellOptions;
   readonly #retryBudget = new RetryBudget();
@@ -68,19 +70,19 @@ export class Cell {
   }
 
   /** Number of requests whose response has not finished. */
-  get inFlight(): number {
-    return this.members.reduce((sum, { inFlight }) => sum + inFlight, 0);
+  get inFlightCount(): number {
+    return this.members.reduce((sum, { inFlightCount }) => sum + inFlightCount, 0);
   }
 
   /** The members that may receive requests, regardless of their current health. */
   get members(): readonly Member[] {
-    const all = [...this.#members.values()];
+    const allMembers = [...this.#members.values()];
     // A member can have two addresses: the configured one, and the one that it advertises. Prefer the latter.
     const isDiscovered = ({ url, status }: Member): boolean => !this.#options.urls.includes(url) && status !== null;
     const discoveredIds = new Set(
-      all.filter((member) => isDiscovered(member) && !member.isDown).map(({ status }) => status?.id),
+      allMembers.filter((member) => isDiscovered(member) && !member.isDown).map(({ status }) => status?.id),
     );
-    return all.filter((member) =>
+    return allMembers.filter((member) =>
       this.#options.urls.includes(member.url) ? !discoveredIds.has(member.status?.id) : member.hasResponded,
     );
   }
@@ -96,8 +98,8 @@ export class Cell {
   }
 
   /** Whether the cell is writable, and some member accepts spans. */
-  get acceptsSpans(): boolean {
-    return this.state === 'write' && this.members.some((member) => member.acceptsSpans);
+  get canAcceptSpans(): boolean {
+    return this.state === 'write' && this.members.some((member) => member.canAcceptSpans);
   }
 
   /** Whether --archive-keep has per-service rules on any member. True until a member has reported its settings. */
@@ -111,20 +113,21 @@ export class Cell {
    */
   async request(request: CellRequest): Promise<MemberResponse> {
     const { clock } = this.#options;
-    const { kind, signal = null, prefersLeader = false } = request;
+    const { kind, signal = null, shouldPreferLeader = false } = request;
     const startedMs = clock.monotonicMs();
     this.#retryBudget.recordRequest();
-    const leader = prefersLeader && this.members.find(({ isReady, status }) => isReady && status?.role === 'leader');
-    const first = leader || this.#pickMember(kind, null);
-    if (first === null) throw this.#createUnavailableError();
-    const response = await this.#trySend(first, request);
+    const leader =
+      shouldPreferLeader && this.members.find(({ isReady, status }) => isReady && status?.role === 'leader');
+    const firstMember = leader || this.#pickMember(kind, null);
+    if (firstMember === null) throw this.#createUnavailableError();
+    const response = await this.#trySend(firstMember, request);
     if (response !== null && !shouldTryAnotherMember(response)) return response;
     // A member that took this long to return 503 was waiting for a quorum. The next one would wait as long, and the
     // client would time out.
     const isTooLateToRetry = clock.monotonicMs() - startedMs > limits.writeDeadlineMs / 2;
-    const second = kind === 'change' || isTooLateToRetry ? null : this.#pickMember(kind, first);
-    if (second !== null && this.#retryBudget.tryAcquire()) {
-      const retryResponse = await this.#trySend(second, request);
+    const secondMember = kind === 'change' || isTooLateToRetry ? null : this.#pickMember(kind, firstMember);
+    if (secondMember !== null && this.#retryBudget.tryAcquire()) {
+      const retryResponse = await this.#trySend(secondMember, request);
       if (retryResponse !== null) {
         response?.body.resume();
         return retryResponse;
@@ -153,9 +156,9 @@ export class Cell {
    * fails, the others have most of its spans.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
-    const ready = this.members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
-    if (!ready.some(({ status }) => status?.mode === 'ap')) return [this];
-    return ready.map((member) => ({
+    const readyMembers = this.members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
+    if (!readyMembers.some(({ status }) => status?.mode === 'ap')) return [this];
+    return readyMembers.map((member) => ({
       name: `${this.name}/${member.status?.id}`,
       request: async (request) => {
         const response = await this.#trySend(member, request);
@@ -166,15 +169,15 @@ export class Cell {
 
   /** Opens a WebSocket to a member; see `Member.openSocket`. Rejects with `unavailable` if no member responds. */
   async openSocket(request: MemberRequest): Promise<SocketResponse> {
-    for (let tried: Member | null = null, attempts = 0; attempts < 2; attempts += 1) {
-      const member = this.#pickMember('read', tried);
+    for (let triedMember: Member | null = null, attempts = 0; attempts < 2; attempts += 1) {
+      const member = this.#pickMember('read', triedMember);
       if (member === null) break;
       const response = await member.openSocket(request).catch((error: unknown) => {
         if (error instanceof QuorateError) throw error;
         return null;
       });
       if (response !== null) return response;
-      tried = member;
+      triedMember = member;
     }
     throw this.#createUnavailableError();
   }
@@ -187,25 +190,25 @@ export class Cell {
    * Picks the less busy of two random members. If no member is eligible, any may be picked, because it may have
    * recovered.
    */
-  #pickMember(kind: CellRequest['kind'], tried: Member | null): Member | null {
-    const untried = this.members.filter((member) => member !== tried);
-    const eligible = untried.filter((member) => (kind === 'export' ? member.acceptsSpans : member.isReady));
+  #pickMember(kind: CellRequest['kind'], triedMember: Member | null): Member | null {
+    const untried = this.members.filter((member) => member !== triedMember);
+    const eligible = untried.filter((member) => (kind === 'export' ? member.canAcceptSpans : member.isReady));
     // A member that was recently not ready is more likely to succeed than an unreachable one.
     const reachable = untried.filter(({ isDown }) => !isDown);
     const candidates = [eligible, reachable].find(({ length }) => length > 0) ?? untried;
-    const draw = (): Member | undefined => candidates[this.#options.random.below(Math.max(1, candidates.length))];
-    const [a, b] = [draw(), draw()];
+    const pickRandom = (): Member | undefined => candidates[this.#options.random.below(Math.max(1, candidates.length))];
+    const [a, b] = [pickRandom(), pickRandom()];
     if (a === undefined || b === undefined) return null;
-    return b.inFlight < a.inFlight ? b : a;
+    return b.inFlightCount < a.inFlightCount ? b : a;
   }
 
   #addMember(url: string): void {
     const member = new Member(url, {
       ...this.#options,
       isConfigured: this.#options.urls.includes(url),
-      hasHealthyPeer: (probed) => this.members.some((peer) => peer !== probed && !peer.isDown),
-      onStatus: (updated) => {
-        this.#syncMembership(updated);
+      hasHealthyPeer: (probedMember) => this.members.some((peer) => peer !== probedMember && !peer.isDown),
+      onStatus: (updatedMember) => {
+        this.#syncMembership(updatedMember);
         this.#updateRetentionRules();
       },
     });
@@ -216,7 +219,7 @@ export class Cell {
   /** Adds and removes members according to the membership that a ready member reports. */
   #syncMembership({ status }: Member): void {
     if (status?.ready !== true) return;
-    const urls = new Set(status.members.flatMap(({ http }) => (http === null ? [] : [http])));
+    const urls = new Set(status.members.flatMap(({ http: httpUrl }) => (httpUrl === null ? [] : [httpUrl])));
     for (const url of urls) if (!this.#members.has(url)) this.#addMember(url);
     for (const [url, member] of this.#members) {
       if (urls.has(url) || this.#options.urls.includes(url)) continue;
@@ -227,13 +230,13 @@ export class Cell {
 
   /** Keeps the previous value if no member reports the rules, for example while all of them restart. */
   #updateRetentionRules(): void {
-    const reports = this.members.flatMap(({ status }) => {
+    const reportedFlags = this.members.flatMap(({ status }) => {
       const rules = status?.archive?.settings?.keep;
       if (rules !== undefined) return [rules.some(({ service }) => service !== '*')];
       // A node without --archive cannot report the rules of an archive that other members write.
       return status?.ready === true && status.archive?.holdsBack !== true ? [false] : [];
     });
-    if (reports.length > 0) this.#mayHaveServiceRetention = reports.includes(true);
+    if (reportedFlags.length > 0) this.#mayHaveServiceRetention = reportedFlags.includes(true);
   }
 
   #createUnavailableError(): QuorateError {

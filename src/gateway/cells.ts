@@ -27,7 +27,7 @@ export class Cells {
   readonly #options: Omit<CellOptions, keyof CellConfig>;
   #cells: ReadonlyMap<string, Cell> = new Map();
   #writable: readonly Cell[] = [];
-  #gone: readonly string[] = [];
+  #goneNames: readonly string[] = [];
 
   constructor(configs: readonly CellConfig[], options: Omit<CellOptions, keyof CellConfig>) {
     this.#options = options;
@@ -37,8 +37,8 @@ export class Cells {
   /** Applies a new list of cells. Requests in progress finish on the cells where they started. */
   reconfigure(configs: readonly CellConfig[]): void {
     const previousCells = this.#cells;
-    const active = configs.filter(({ state }) => state !== 'gone');
-    const cells = active.map((config): [string, Cell] => {
+    const activeConfigs = configs.filter(({ state }) => state !== 'gone');
+    const cells = activeConfigs.map((config): [string, Cell] => {
       const existing = previousCells.get(config.name);
       if (existing === undefined || String(existing.urls) !== String(config.urls))
         return [config.name, new Cell({ ...this.#options, ...config })];
@@ -48,7 +48,7 @@ export class Cells {
     });
     this.#cells = new Map(cells);
     this.#writable = this.all.filter(({ state }) => state === 'write');
-    this.#gone = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
+    this.#goneNames = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
     for (const cell of previousCells.values()) if (!this.all.includes(cell)) void cell.close();
   }
 
@@ -63,15 +63,15 @@ export class Cells {
   }
 
   /** Names of the cells in the state `gone`. They are never contacted, but may still have data. */
-  get gone(): readonly string[] {
-    return this.#gone;
+  get goneNames(): readonly string[] {
+    return this.#goneNames;
   }
 
   /** Sends an export. Resolves and rejects as `Cell.request` does. */
   async request(request: CellRequest): Promise<MemberResponse> {
     const firstCell = this.#pickCell(null);
-    const others = this.all.filter((cell) => cell !== firstCell && cell.state === 'write');
-    if (others.length === 0) return firstCell.request(request);
+    const otherCells = this.all.filter((cell) => cell !== firstCell && cell.state === 'write');
+    if (otherCells.length === 0) return firstCell.request(request);
     const primary = tryRequest(firstCell, request);
     const earlyResult = await Promise.race([primary, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
     if (earlyResult !== undefined && isFinal(earlyResult)) return unwrapAttempt(earlyResult);
@@ -82,8 +82,8 @@ export class Cells {
       headers: { ...request.headers, [failoverHeader]: '1' },
     });
     const winner = await Promise.race([
-      primary.then(keepIfFinal),
-      hedge.then(keepIfFinal),
+      primary.then(resolveIfFinal),
+      hedge.then(resolveIfFinal),
       Promise.all([primary, hedge]),
     ]);
     if (!Array.isArray(winner)) return unwrapAttempt(winner);
@@ -103,13 +103,13 @@ export class Cells {
    * Picks the less busy of two random cells that accept spans. If none does, any writable cell may be picked, because
    * it may have recovered.
    */
-  #pickCell(tried: Cell | null): Cell {
-    const untried = this.all.filter((cell) => cell !== tried && cell.state === 'write');
-    const eligible = untried.filter((cell) => cell.acceptsSpans);
+  #pickCell(triedCell: Cell | null): Cell {
+    const untried = this.all.filter((cell) => cell !== triedCell && cell.state === 'write');
+    const eligible = untried.filter((cell) => cell.canAcceptSpans);
     const candidates = eligible.length > 0 ? eligible : untried;
-    const draw = (): Cell => candidates[this.#options.random.below(candidates.length)] as Cell;
-    const [a, b] = [draw(), draw()];
-    return b.inFlight < a.inFlight ? b : a;
+    const pickRandom = (): Cell => candidates[this.#options.random.below(candidates.length)] as Cell;
+    const [a, b] = [pickRandom(), pickRandom()];
+    return b.inFlightCount < a.inFlightCount ? b : a;
   }
 }
 
@@ -128,8 +128,8 @@ async function tryRequest(cell: Cell, request: CellRequest): Promise<Attempt> {
 const isFinal = ({ response }: Attempt): boolean =>
   response !== null && (!retryableStatuses.has(response.status) || response.headers[busyHeader] === 'client');
 
-/** Never resolves for a failed attempt, so that it loses a race. */
-const keepIfFinal = (result: Attempt): Attempt | Promise<never> =>
+/** Never resolves for a failed attempt, so that the attempt cannot win `Promise.race`. */
+const resolveIfFinal = (result: Attempt): Attempt | Promise<never> =>
   isFinal(result) ? result : new Promise<never>(() => undefined);
 
 function unwrapAttempt({ response, error }: Attempt): MemberResponse {

@@ -14,9 +14,9 @@ import { badRequest, QuorateError } from '../common/errors.ts';
 export function createGatewayAuthorizer(authorizer: Authorizer, userResolver: UserResolver | null = null): Authorizer {
   return {
     authorize: (request, role) => {
-      const { [gatewayHeader]: fromGateway } = request.headers;
+      const { [gatewayHeader]: gatewayHeaderValue } = request.headers;
       // A gateway that is listed among its own members would forward requests to itself forever.
-      if (fromGateway !== undefined)
+      if (gatewayHeaderValue !== undefined)
         throw badRequest(
           'this is a gateway, and a gateway names it as a member: give --members the addresses of nodes',
         );

@@ -4,7 +4,7 @@
  * blocks: a node would have to validate such blocks, which takes as long as building them.
  *
  * As with group commit on a node, exports accumulate while the previous batch is in flight, and then wait briefly for
- * the clients that were just acknowledged. A lone client never waits.
+ * the next exports of the clients that were just acknowledged. A lone client never waits.
  *
  * An export is batched only if a node would accept all of it, so a response that concerns one client reaches only that
  * client. If a member does not accept a batch in full, for example because its limits are lower, each export is resent
@@ -32,20 +32,20 @@ interface QueuedExport {
 /** One instance serves clients with the same credentials, because a node checks permissions and limits per request. */
 export class ExportBatcher {
   readonly #options: ExportBatcherOptions;
-  readonly #senders: BatchDelayEstimator;
+  readonly #delayEstimator: BatchDelayEstimator;
   #queue: QueuedExport[] = [];
   #queuedBytes = 0;
   /** The latest time at which the queue is flushed. */
   #flushDeadlineMs = 0;
   /** Number of batches that await a response. */
-  #inFlight = 0;
+  #inFlightBatches = 0;
   /** Until this time, exports are sent without batching. */
   #disabledUntilMs = -Infinity;
   #cancelTimer = (): void => undefined;
 
   constructor(options: ExportBatcherOptions) {
     this.#options = options;
-    this.#senders = new BatchDelayEstimator(options.clock);
+    this.#delayEstimator = new BatchDelayEstimator(options.clock);
   }
 
   /** Settles as `send` would for this export alone. */
@@ -57,7 +57,7 @@ export class ExportBatcher {
       if (this.#queue.length === 0) this.#flushDeadlineMs = clock.monotonicMs() + limits.joinMsMax;
       this.#queue.push({ request, resolve });
       this.#queuedBytes += request.length;
-      this.#senders.recordArrival();
+      this.#delayEstimator.recordArrival();
       this.#scheduleFlush();
     });
   }
@@ -66,7 +66,7 @@ export class ExportBatcher {
     if (this.#queue.length === 0) return;
     const { clock } = this.#options;
     const remainingMs = this.#flushDeadlineMs - clock.monotonicMs();
-    const waitMs = this.#inFlight > 0 ? remainingMs : Math.min(remainingMs, this.#senders.waitMs);
+    const waitMs = this.#inFlightBatches > 0 ? remainingMs : Math.min(remainingMs, this.#delayEstimator.waitMs);
     this.#cancelTimer();
     if (waitMs <= 0 || this.#queuedBytes >= limits.joinedBytesTarget) void this.#flush();
     else this.#cancelTimer = clock.after(waitMs, () => void this.#flush());
@@ -76,15 +76,15 @@ export class ExportBatcher {
     const batch = this.#queue;
     this.#queue = [];
     this.#queuedBytes = 0;
-    this.#inFlight += 1;
+    this.#inFlightBatches += 1;
     const { clock, send } = this.#options;
     const requests = batch.map(({ request }) => request);
     const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests));
     const appliesToAll = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
     if (!appliesToAll) this.#disabledUntilMs = clock.monotonicMs() + limits.apartMs;
     for (const { request, resolve } of batch) resolve(appliesToAll ? response : send(request));
-    this.#inFlight -= 1;
-    this.#senders.recordAcknowledged(batch.length);
+    this.#inFlightBatches -= 1;
+    this.#delayEstimator.recordAcknowledged(batch.length);
     this.#scheduleFlush();
   }
 }

@@ -44,8 +44,8 @@ export class ExportSender {
   /** Resolves with the acknowledgement of a member. */
   async write(request: Uint8Array, { authorization }: ExportingClient): Promise<Acknowledgement> {
     const { cells, clock, router, resendDetector } = this.#options;
-    const tracked = resendDetector?.record(request);
-    const isResend = tracked?.isResend === true;
+    const trackedExport = resendDetector?.record(request);
+    const isResend = trackedExport?.isResend === true;
     if (router?.isRequired === true) {
       const acknowledgement = await router.write(request, (part, cell, isFailover) =>
         this.#getBatcher(cell, authorization, isResend || isFailover).write(part),
@@ -58,7 +58,7 @@ export class ExportSender {
     } catch (error) {
       // The export was rejected before it could be hedged, so no cell has stored it.
       const isOverloaded = error instanceof QuorateError && error.code === 'overloaded';
-      if (isOverloaded && clock.monotonicMs() - startedMs < limits.cellPatienceMs) tracked?.untrack();
+      if (isOverloaded && clock.monotonicMs() - startedMs < limits.cellPatienceMs) trackedExport?.untrack();
       throw error;
     }
   }
@@ -88,7 +88,7 @@ export class ExportSender {
     const { clock, token } = this.#options;
     const controller = new AbortController();
     // A member responds within the write deadline. The margin allows for network delay.
-    const cancel = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () =>
+    const cancelTimeout = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () =>
       controller.abort(createTimeoutError()),
     );
     // The client's read scope is irrelevant for an export.
@@ -119,8 +119,9 @@ export class ExportSender {
       if (mode !== 'ap' && mode !== 'cp') throw createNotANodeError();
       return { mode, ...readExportResponse(body) };
     } finally {
-      cancel();
-      // A slower cell may still be receiving the same export. One acknowledgement is enough.
+      cancelTimeout();
+      // Abort any hedged request, because a slower cell may still be receiving the same export. One acknowledgement is
+      // enough.
       controller.abort();
     }
   }

@@ -15,10 +15,10 @@ export async function localRoutes(
   // when to retry.
   serveHealthProbes(server, () => {
     const ready = cells.all.some((cell) => cell.isReachable);
-    const waiting = ready
+    const notReadyReason = ready
       ? null
       : 'no member answers this gateway: check that the members run, and the addresses that the gateway has';
-    return { ready, waiting };
+    return { ready, waiting: notReadyReason };
   });
 
   serveMetrics(server, options, 'gateway', () => registerCellMetrics(cells, options));
@@ -26,25 +26,25 @@ export async function localRoutes(
 }
 
 function registerCellMetrics(cells: Cells, { metrics }: Pick<ServerOptions, 'metrics'>): void {
-  /** A member that has left the cluster keeps its last value. */
-  const collectByMember = (read: (member: Cell['members'][number]) => number) => {
-    const last: Record<string, number> = {};
+  /** Returns a function that collects one value per member. A member that has left the cluster keeps its last value. */
+  const createMemberCollector = (getValue: (member: Cell['members'][number]) => number) => {
+    const lastValues: Record<string, number> = {};
     return () => {
-      for (const member of cells.all.flatMap(({ members }) => members)) last[member.url] = read(member);
-      return last;
+      for (const member of cells.all.flatMap(({ members }) => members)) lastValues[member.url] = getValue(member);
+      return lastValues;
     };
   };
   metrics.registerLabeledGauge(
     'member',
     'quorate_gateway_member_answers',
     '1 while the member answers this gateway, 0 while requests go only to the others.',
-    collectByMember(({ isDown }) => (isDown ? 0 : 1)),
+    createMemberCollector(({ isDown }) => (isDown ? 0 : 1)),
   );
   metrics.registerLabeledGauge(
     'member',
     'quorate_gateway_requests_in_flight',
     'Requests that this gateway has sent to the member, and whose answer has not ended.',
-    collectByMember(({ inFlight }) => inFlight),
+    createMemberCollector(({ inFlightCount }) => inFlightCount),
   );
   metrics.registerCounter(
     'quorate_gateway_second_tries_total',

@@ -86,7 +86,7 @@ export class Member {
   /** The latest status. Null before the first probe, or if the gateway is not authorized to read it. */
   status: MemberStatus | null = null;
   /** Number of requests whose response has not finished. */
-  inFlight = 0;
+  inFlightCount = 0;
   readonly #options: MemberOptions;
   #pools: Pools;
   /** Number of open event streams and WebSockets. */
@@ -103,7 +103,7 @@ export class Member {
   constructor(url: string, options: MemberOptions) {
     this.url = url;
     this.#options = options;
-    this.#pools = this.#connect();
+    this.#pools = this.#createPools();
   }
 
   get hasResponded(): boolean {
@@ -120,7 +120,7 @@ export class Member {
   }
 
   /** A member with a full disk accepts no spans, but still serves lookups. */
-  get acceptsSpans(): boolean {
+  get canAcceptSpans(): boolean {
     return this.isReady && (this.status?.disk?.level ?? 'ample') === 'ample';
   }
 
@@ -131,31 +131,37 @@ export class Member {
   async send(request: MemberRequest, signal: AbortSignal | null): Promise<MemberResponse> {
     const { method, path, headers, body } = request;
     const release = isStreaming(request) ? this.#acquireStreamSlot() : () => undefined;
-    const cancel = this.#options.clock.after(limits.memberSilenceMs, () => this.probeSoon());
-    this.inFlight += 1;
+    const cancelTimer = this.#options.clock.after(limits.memberSilenceMs, () => this.probeSoon());
+    this.inFlightCount += 1;
     try {
       const pool = isStreaming(request) ? this.#pools.streams : this.#pools.requests;
-      const pending = pool.request({ method, path, headers: { ...headers, [gatewayHeader]: '1' }, body, signal });
-      const response = await raceWithAbort(pending, signal);
+      const pendingResponse = pool.request({
+        method,
+        path,
+        headers: { ...headers, [gatewayHeader]: '1' },
+        body,
+        signal,
+      });
+      const response = await raceWithAbort(pendingResponse, signal);
       response.body.once('close', () => {
-        this.inFlight -= 1;
+        this.inFlightCount -= 1;
         release();
       });
       // Without a handler, an error on an unread body would crash the process. A reader of the body still receives the
       // error.
       response.body.on('error', () => undefined);
       if (response.statusCode === 503 && response.headers[busyHeader] === undefined) this.probeSoon();
-      // The request came here because all members are down. Probe now, or requests would keep going to the members that
-      // are still down until this one's backoff ends.
+      // This member is marked as down but has responded; it was picked because all members are down. Probe it now, or
+      // requests would keep going to the members that are really down until its backoff ends.
       else if (this.#isDown && response.statusCode < 500) this.probe();
       return { status: response.statusCode, headers: response.headers, body: response.body };
     } catch (error) {
-      this.inFlight -= 1;
+      this.inFlightCount -= 1;
       release();
       if (signal?.aborted !== true) this.probeSoon();
       throw error;
     } finally {
-      cancel();
+      cancelTimer();
     }
   }
 
@@ -177,7 +183,7 @@ export class Member {
   async openSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
     const { promise, resolve, reject } = Promise.withResolvers<SocketResponse>();
     const release = this.#acquireStreamSlot();
-    let responseHead = { status: 0, headers: {} };
+    let statusAndHeaders = { status: 0, headers: {} };
     const body: Buffer[] = [];
     let bytes = 0;
     this.#pools.streams.dispatch(
@@ -188,7 +194,7 @@ export class Member {
           socket.once('close', release);
           resolve({ status, headers: responseHeaders, socket, body });
         },
-        onResponseStart: (_, status, responseHeaders) => void (responseHead = { status, headers: responseHeaders }),
+        onResponseStart: (_, status, responseHeaders) => void (statusAndHeaders = { status, headers: responseHeaders }),
         onResponseData: (controller, chunk) => {
           bytes += chunk.length;
           if (bytes > limits.socketRefusalBytesMax) controller.abort(new Error('this is no answer to a WebSocket'));
@@ -196,7 +202,7 @@ export class Member {
         },
         onResponseEnd: () => {
           release();
-          resolve({ ...responseHead, socket: null, body });
+          resolve({ ...statusAndHeaders, socket: null, body });
         },
         onResponseError: (_, error) => {
           release();
@@ -221,22 +227,22 @@ export class Member {
     if (this.#isProbing || this.#isClosed) return;
     this.#isProbing = true;
     this.#lastProbeMs = this.#options.clock.monotonicMs();
-    void this.#fetchStatus().then((delayMs) => {
+    void this.#runProbe().then((delayMs) => {
       this.#isProbing = false;
       this.#scheduleProbe(delayMs);
     });
   }
 
-  #scheduleProbe(ms: number): void {
+  #scheduleProbe(delayMs: number): void {
     this.#cancelProbe();
-    if (!this.#isClosed) this.#cancelProbe = this.#options.clock.after(ms, () => this.probe());
+    if (!this.#isClosed) this.#cancelProbe = this.#options.clock.after(delayMs, () => this.probe());
   }
 
   /** Runs one probe. Resolves with the delay until the next. */
-  async #fetchStatus(): Promise<number> {
+  async #runProbe(): Promise<number> {
     const { access, clock, logger, onStatus } = this.#options;
     const controller = new AbortController();
-    const cancel = clock.after(limits.memberAnswerMs, () => controller.abort(new Error('no answer in time')));
+    const cancelTimer = clock.after(limits.memberAnswerMs, () => controller.abort(new Error('no answer in time')));
     const authorization = access.token === null ? {} : { authorization: `Bearer ${access.token}` };
     try {
       const { statusCode, body } = await this.#pools.probes.request({
@@ -263,11 +269,11 @@ export class Member {
     } catch (error) {
       // Fail the pending requests now, so that they are retried on another member. If this is the only member, it may
       // just be busy, so wait for a second failed probe.
-      if (this.#isDown || this.#options.hasHealthyPeer(this)) this.#disconnect(toError(error));
+      if (this.#isDown || this.#options.hasHealthyPeer(this)) this.#resetPools(toError(error));
       if (!this.#isDown) this.#markDown(toError(error));
       return this.#probeBackoff.next();
     } finally {
-      cancel();
+      cancelTimer();
     }
   }
 
@@ -282,18 +288,22 @@ export class Member {
       );
   }
 
-  #disconnect(error: Error): void {
+  #resetPools(error: Error): void {
     if (this.#isClosed) return;
     for (const pool of Object.values(this.#pools)) void pool.destroy(error);
-    this.#pools = this.#connect();
+    this.#pools = this.#createPools();
   }
 
-  #connect(): Pools {
+  #createPools(): Pools {
     const { ca, certificate } = this.#options.access;
-    const connect = { timeout: limits.memberAnswerMs, ...(ca === null ? {} : { ca: [ca].flat() }), ...certificate };
+    const connectOptions = {
+      timeout: limits.memberAnswerMs,
+      ...(ca === null ? {} : { ca: [ca].flat() }),
+      ...certificate,
+    };
     // Disable undici's timeouts, because the gateway enforces its own.
     const createPool = (connections: number): Pool =>
-      new Pool(this.url, { connections, headersTimeout: 0, bodyTimeout: 0, connect });
+      new Pool(this.url, { connections, headersTimeout: 0, bodyTimeout: 0, connect: connectOptions });
     return {
       requests: createPool(limits.memberConnectionsMax),
       streams: createPool(limits.memberStreamsMax),
@@ -315,19 +325,19 @@ const isStreaming = ({ method, path, headers }: MemberRequest): boolean =>
 
 /** Rejects as soon as `signal` is aborted, which undici does not do while a request is waiting for a connection. */
 async function raceWithAbort<Result extends { readonly body: Readable }>(
-  pending: Promise<Result>,
+  pendingResponse: Promise<Result>,
   signal: AbortSignal | null,
 ): Promise<Result> {
-  if (signal === null) return pending;
+  if (signal === null) return pendingResponse;
   const aborted = Promise.withResolvers<never>();
   const abort = (): void => {
     aborted.reject(signal.reason);
-    pending.then(({ body }) => body.on('error', () => undefined).destroy()).catch(() => undefined);
+    pendingResponse.then(({ body }) => body.on('error', () => undefined).destroy()).catch(() => undefined);
   };
   if (signal.aborted) abort();
   signal.addEventListener('abort', abort, { once: true });
   try {
-    return await Promise.race([pending, aborted.promise]);
+    return await Promise.race([pendingResponse, aborted.promise]);
   } finally {
     signal.removeEventListener('abort', abort);
   }

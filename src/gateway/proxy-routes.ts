@@ -47,7 +47,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
   server.addHook('preClose', async () => {
     for (const stream of streams) stream.destroy();
   });
-  const track = (stream: Duplex | Readable): void => {
+  const trackStream = (stream: Duplex | Readable): void => {
     streams.add(stream);
     stream.once('close', () => streams.delete(stream));
   };
@@ -57,15 +57,15 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
   );
   const handler = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | void> => {
     const { raw, method, body, url, routeOptions } = request;
-    const overridden = options.overrides?.(request, reply) ?? null;
-    if (overridden !== null) return reply.send(await overridden);
+    const overrideResponse = options.overrides?.(request, reply) ?? null;
+    if (overrideResponse !== null) return reply.send(await overrideResponse);
     const headers = { ...stripHeaders(request.headers), ...getUpstreamCredentials(request.principal, options.token) };
     if (isUpgrade(raw)) {
       const upgradeRequest = { method, path: url, headers, body: null };
       const { status, socket, body: errorBody, ...response } = await getSocketCell().openSocket(upgradeRequest);
       if (socket === null)
         return reply.code(status).headers(stripHeaders(response.headers)).send(Buffer.concat(errorBody));
-      track(socket);
+      trackStream(socket);
       return proxyWebSocket(reply, socket, response.headers);
     }
     const response = await forward({
@@ -75,9 +75,9 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       headers,
       body: body === undefined ? null : body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body)),
       signal: createDisconnectSignal(reply),
-      prefersLeader: isClusterRoute(routeOptions.config.declaration),
+      shouldPreferLeader: isClusterRoute(routeOptions.config.declaration),
     });
-    track(response.body);
+    trackStream(response.body);
     const { vary, ...otherHeaders } = response.headers;
     // Append, because the gateway may have set this header too.
     if (vary !== undefined) reply.raw.appendHeader('vary', vary);

@@ -20,13 +20,13 @@ export function createCellSelector<Cell extends WeightedCell>(cells: readonly Ce
     .map((cell) => ({ cell, weight: cell.weight, seed: crc32(Buffer.from(cell.name)) }));
   return (trace) => {
     let selected = cells[0] as Cell;
-    let highest = 0;
+    let highestScore = 0;
     for (const { cell, weight, seed } of candidates) {
-      const uniform = (mix32(mix32(seed) ^ trace) + 0.5) / 2 ** 32;
-      const score = -weight / Math.log(uniform);
-      if (score <= highest) continue;
+      const uniformSample = (mix32(mix32(seed) ^ trace) + 0.5) / 2 ** 32;
+      const score = -weight / Math.log(uniformSample);
+      if (score <= highestScore) continue;
       selected = cell;
-      highest = score;
+      highestScore = score;
     }
     return selected;
   };

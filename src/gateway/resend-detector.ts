@@ -1,6 +1,6 @@
 /**
- * Detects exports that a client resends. Another cell may have stored the first copy, so the next cell must be informed
- * that these spans may be counted twice. Digests are kept in two generations, which rotate after ten minutes or
+ * Detects exports that a client resends. Another cell may have stored the first copy, so the resent export is flagged
+ * as one whose spans may be counted twice. Digests are kept in two generations, which rotate after ten minutes or
  * `recentExportsMax` exports. Only exports sent through this gateway are detected.
  */
 import { limits } from '../common/limits.ts';

@@ -38,7 +38,7 @@ export class SignalProxy {
   readonly #urls: ReadonlyMap<string, string>;
   readonly #extraHeaders: ReadonlyMap<string, HeaderMap>;
   /** Number of requests whose response has not finished. */
-  #inFlight = 0;
+  #inFlightCount = 0;
 
   constructor({ metrics, logs, headers }: SignalTargets) {
     this.#extraHeaders = new Map(Object.entries(headers ?? {}));
@@ -69,12 +69,12 @@ export class SignalProxy {
           const { status, headers, body } = response;
           if (!isSuccess(response))
             return await reply.code(toClientStatus(status)).headers(pickForwardedHeaders(headers)).send(body);
-          const type = raw.headers['content-type'] ?? getContentType('protobuf');
+          const contentType = raw.headers['content-type'] ?? getContentType('protobuf');
           // Some exporters treat only 200 as success, while some endpoints return 204 or plain text.
-          if (hasContentType(response, type))
+          if (hasContentType(response, contentType))
             return await reply.code(200).headers(pickForwardedHeaders(headers)).send(body);
           body.resume();
-          const encoding = detectEncoding(type);
+          const encoding = detectEncoding(contentType);
           return await reply.type(getContentType(encoding)).send(encodeExportResponse(encoding, fullSuccess));
         } catch (error) {
           discardBody(raw, limits.requestBytesMax);
@@ -108,12 +108,12 @@ export class SignalProxy {
   async #send(signal: string, headers: Readonly<Record<string, string>>, body: Readable): Promise<MemberResponse> {
     const baseUrl = this.#urls.get(signal) ?? '';
     const { origin, pathname } = new URL(baseUrl);
-    if (this.#inFlight >= limits.otherSignalsMax)
+    if (this.#inFlightCount >= limits.otherSignalsMax)
       throw new QuorateError(
         'overloaded',
         `${baseUrl} is too slow for the ${signal} that come in: send them again later`,
       );
-    this.#inFlight += 1;
+    this.#inFlightCount += 1;
     try {
       const path = `${pathname.replace(/\/$/, '')}/v1/${signal}`;
       const response = await this.#agent.request({
@@ -123,10 +123,10 @@ export class SignalProxy {
         headers: { ...headers, ...this.#extraHeaders.get(signal) },
         body,
       });
-      response.body.once('close', () => (this.#inFlight -= 1));
+      response.body.once('close', () => (this.#inFlightCount -= 1));
       return { status: response.statusCode, headers: response.headers, body: response.body };
     } catch {
-      this.#inFlight -= 1;
+      this.#inFlightCount -= 1;
       throw new QuorateError(
         'unavailable',
         `${baseUrl} does not answer, where this gateway sends ${signal}: send them again later, and check --${signal}-to`,
@@ -139,13 +139,14 @@ export class SignalProxy {
   }
 }
 
-const detectEncoding = (type = ''): OtlpEncoding => (type.startsWith(getContentType('json')) ? 'json' : 'protobuf');
+const detectEncoding = (contentType = ''): OtlpEncoding =>
+  contentType.startsWith(getContentType('json')) ? 'json' : 'protobuf';
 const fullSuccess = { rejectedSpans: 0, message: '' };
 const isSuccess = ({ status }: MemberResponse): boolean => status >= 200 && status < 300;
 /** Whether the response is a 200 with the content type that the exporter expects. */
-const hasContentType = ({ status, headers }: MemberResponse, type: string): boolean =>
-  status === 200 && (headers['content-type'] ?? type).split(';')[0] === type.split(';')[0];
-/** Maps 408 and 429 to 503, because many exporters drop data after the former but retry after the latter. */
+const hasContentType = ({ status, headers }: MemberResponse, contentType: string): boolean =>
+  status === 200 && (headers['content-type'] ?? contentType).split(';')[0] === contentType.split(';')[0];
+/** Maps 408 and 429 to 503, because many exporters drop their data after 408 or 429, but retry after 503. */
 const toClientStatus = (status: number): number => (isTransientStatus(status) && status < 500 ? 503 : status);
 
 const pickForwardedHeaders = (headers: MemberResponse['headers']): Record<string, string> =>

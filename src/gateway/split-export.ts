@@ -25,24 +25,24 @@ export function* extractSpans(
 ): Generator<void, Uint8Array, void> {
   const { start, end } = walked.spans;
   const resources = groupRows(walked, rows);
-  const part = Buffer.allocUnsafe(
+  const output = Buffer.allocUnsafe(
     resources.reduce((sum, { size }) => sum + bytesFieldSize(resourceSpansField, size), 0),
   );
   let offset = 0;
-  let written = 0;
+  let writtenSpans = 0;
   for (const resource of resources) {
-    offset = putBytes(part, putFieldHeader(part, offset, resourceSpansField, resource.size), resource.fields);
+    offset = putBytes(output, putFieldHeader(output, offset, resourceSpansField, resource.size), resource.fields);
     for (const scope of resource.children) {
-      offset = putBytes(part, putFieldHeader(part, offset, childField, scope.size), scope.fields);
+      offset = putBytes(output, putFieldHeader(output, offset, childField, scope.size), scope.fields);
       for (const row of scope.children) {
         const span = request.subarray(start[row], end[row]);
-        offset = putBytes(part, putFieldHeader(part, offset, childField, span.length), span);
-        written += 1;
-        if (written % spansPerYield === 0) yield;
+        offset = putBytes(output, putFieldHeader(output, offset, childField, span.length), span);
+        writtenSpans += 1;
+        if (writtenSpans % spansPerYield === 0) yield;
       }
     }
   }
-  return part;
+  return output;
 }
 
 function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): Message<Message<number>>[] {

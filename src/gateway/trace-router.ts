@@ -1,9 +1,9 @@
 /**
- * Routes spans to cells by trace ID. A cell applies per-service --archive-keep rules only to its own spans, so a trace is kept whole only
- * if one cell has all of it.
+ * Routes spans to cells by trace ID. A cell applies per-service --archive-keep rules only to its own spans, so a trace
+ * is retained in full only if one cell has all of it.
  *
- * Availability comes first: if the owner of a trace is down, full or slow, its spans fail over to the next cell in the trace's rendezvous
- * order, and are counted. An export is acknowledged only after all its parts are.
+ * Availability comes first: if the owner of a trace is down, full or slow, its spans fail over to the next cell in the
+ * trace's rendezvous order, and a metric counts them. An export is acknowledged only after all its parts are.
  */
 import type { Acknowledgement } from '../api/otlp/ingest-pipeline.ts';
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
@@ -20,7 +20,7 @@ import type { Cell } from './cell.ts';
 import { createCellSelector } from './rendezvous-hash.ts';
 import { extractSpans } from './split-export.ts';
 
-export type RoutedCell = Pick<Cell, 'name' | 'weight' | 'acceptsSpans' | 'mayHaveServiceRetention' | 'request'>;
+export type RoutedCell = Pick<Cell, 'name' | 'weight' | 'canAcceptSpans' | 'mayHaveServiceRetention' | 'request'>;
 
 /** Sends an export to one cell. `isFailover` is true if another cell may have stored these spans. */
 export type SendPart = (part: Uint8Array, cell: RoutedCell, isFailover: boolean) => Promise<Acknowledgement>;
@@ -53,8 +53,8 @@ export class TraceRouter {
   constructor(options: TraceRouterOptions) {
     const { cells, metrics } = options;
     this.#options = options;
-    // Nodes enforce their own limits. These two only bound the memory used for parsing, and no node accepts larger
-    // spans.
+    // Nodes enforce their own limits. The limit on spans per request only bounds the memory used for parsing, and no
+    // node accepts spans above the size limit.
     const { spansPerRequestMax } = options.limits;
     this.#spanLimits = { ...noSpanLimits, spanBytesMax: limits.spanBytesMax, spansPerRequestMax };
     metrics.registerGauge(
@@ -81,51 +81,51 @@ export class TraceRouter {
    * get the error from any node.
    */
   async write(request: Uint8Array, send: SendPart): Promise<Acknowledgement | null> {
-    const walked = await this.#run(request, walkExport(request, this.#spanLimits)).catch((error: unknown) => {
+    const walked = await this.#runJob(request, walkExport(request, this.#spanLimits)).catch((error: unknown) => {
       if (error instanceof WireError) return null;
       throw error;
     });
     if (walked === null || walked.spanCount === 0) return null;
     const delivery = { request, walked, send, cells: this.#options.cells.writable };
     const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
-    const owners = await this.#run(request, assignRows(delivery, rows, delivery.cells));
-    const stored = await mergeAcknowledgements(
-      [...owners].map(([owner, cellRows]) => this.#deliver(delivery, owner, cellRows)),
+    const rowsByOwner = await this.#runJob(request, assignRows(delivery, rows, delivery.cells));
+    const acknowledgement = await mergeAcknowledgements(
+      [...rowsByOwner].map(([owner, cellRows]) => this.#deliver(delivery, owner, cellRows)),
     );
     const { count, firstMessage, countsByReason } = walked.rejected;
-    if (firstMessage === null) return stored;
+    if (firstMessage === null) return acknowledgement;
     this.#options.metrics.countSpans(0, countsByReason);
-    return { ...stored, rejectedSpans: stored.rejectedSpans + count, message: firstMessage };
+    return { ...acknowledgement, rejectedSpans: acknowledgement.rejectedSpans + count, message: firstMessage };
   }
 
   async #deliver(delivery: Delivery, owner: RoutedCell, rows: readonly number[]): Promise<Acknowledgement> {
-    const others = delivery.cells.filter((cell) => cell !== owner);
-    const findAvailable = (): readonly RoutedCell[] => others.filter((cell) => cell.acceptsSpans);
+    const otherCells = delivery.cells.filter((cell) => cell !== owner);
+    const findAvailableCells = (): readonly RoutedCell[] => otherCells.filter((cell) => cell.canAcceptSpans);
     const failOver = async (cells: readonly RoutedCell[], isFailover: boolean): Promise<Acknowledgement> => {
       this.#failoverSpans.set(owner.name, (this.#failoverSpans.get(owner.name) ?? 0) + rows.length);
-      const parts = await this.#run(delivery.request, assignRows(delivery, rows, cells));
+      const parts = await this.#runJob(delivery.request, assignRows(delivery, rows, cells));
       return mergeAcknowledgements(
         [...parts].map(([cell, cellRows]) => this.#send(delivery, cell, cellRows, isFailover)),
       );
     };
-    if (!owner.acceptsSpans && findAvailable().length > 0) return failOver(findAvailable(), false);
+    if (!owner.canAcceptSpans && findAvailableCells().length > 0) return failOver(findAvailableCells(), false);
 
-    const first = this.#send(delivery, owner, rows, false);
-    if (others.length === 0) return first;
-    const hedgeDelay = new Sleeper(this.#options.clock);
+    const ownerAttempt = this.#send(delivery, owner, rows, false);
+    if (otherCells.length === 0) return ownerAttempt;
+    const hedgeTimer = new Sleeper(this.#options.clock);
     try {
-      const acknowledgement = await Promise.race([first, hedgeDelay.sleep(limits.cellPatienceMs)]);
+      const acknowledgement = await Promise.race([ownerAttempt, hedgeTimer.sleep(limits.cellPatienceMs)]);
       if (acknowledgement !== undefined) return acknowledgement;
     } catch (error) {
       // A rate-limited client gets no second quota in another cell.
       if (!isRetryable(error) || error.client !== null) throw error;
     } finally {
-      hedgeDelay.wake();
+      hedgeTimer.wake();
     }
     // The first request is not canceled: if a slow owner stores the spans after all, the trace stays complete in that
     // cell.
-    const second = failOver(findAvailable().length > 0 ? findAvailable() : others, true);
-    return Promise.any([first, second]).catch(() => second);
+    const failoverAttempt = failOver(findAvailableCells().length > 0 ? findAvailableCells() : otherCells, true);
+    return Promise.any([ownerAttempt, failoverAttempt]).catch(() => failoverAttempt);
   }
 
   async #send(
@@ -135,7 +135,11 @@ export class TraceRouter {
     isFailover: boolean,
   ): Promise<Acknowledgement> {
     if (rows.length === walked.spanCount && walked.rejected.count === 0) return send(request, cell, isFailover);
-    const acknowledgement = await send(await this.#run(request, extractSpans(request, walked, rows)), cell, isFailover);
+    const acknowledgement = await send(
+      await this.#runJob(request, extractSpans(request, walked, rows)),
+      cell,
+      isFailover,
+    );
     // The node numbers spans within its part, so translate that to their position in the client's export.
     const message = acknowledgement.message.replace(
       /^span (\d+):/,
@@ -144,12 +148,12 @@ export class TraceRouter {
     return { ...acknowledgement, message };
   }
 
-  async #run<Result>(request: Uint8Array, job: Iterator<void, Result, void>): Promise<Result> {
+  async #runJob<Result>(request: Uint8Array, job: Iterator<void, Result, void>): Promise<Result> {
     return request.length < limits.smallBytes ? runSync(job) : this.#options.executor.run(job);
   }
 }
 
-/** Groups the rows by the cell that ranks highest for their trace. */
+/** Groups the rows (span indexes in the export) by the cell that ranks highest for their trace. */
 function* assignRows(
   { request, walked }: Delivery,
   rows: readonly number[],

@@ -25,11 +25,11 @@ export const isTransientStatus = (status: number): boolean => transientStatuses.
  * retryable.
  */
 export function toNodeError({ status, headers }: Omit<MemberResponse, 'body'>, body: Uint8Array): QuorateError {
-  const busy = headers[busyHeader];
+  const busyReason = headers[busyHeader];
   return new QuorateError(
-    busy === undefined ? (codesByStatus[status] ?? 'unavailable') : 'overloaded',
+    busyReason === undefined ? (codesByStatus[status] ?? 'unavailable') : 'overloaded',
     parseErrorMessage(body) || `the export was answered with ${status}`,
-    { retryAfterSeconds: parseRetryAfter(headers), client: busy === 'client' ? 'the client' : null },
+    { retryAfterSeconds: parseRetryAfter(headers), client: busyReason === 'client' ? 'the client' : null },
   );
 }
 
@@ -51,8 +51,8 @@ const parseRetryAfter = ({ 'retry-after': value }: MemberResponse['headers']): n
   /^\d+$/.test(value ?? '') ? Number(value) : null;
 
 /** Nodes return a google.rpc.Status. Other endpoints may return plain text. */
-function parseErrorMessage(body: Uint8Array, type = ''): string {
-  if (type.startsWith('text/plain')) return Buffer.from(body).toString('utf8', 0, maxMessageBytes).trim();
+function parseErrorMessage(body: Uint8Array, contentType = ''): string {
+  if (contentType.startsWith('text/plain')) return Buffer.from(body).toString('utf8', 0, maxMessageBytes).trim();
   try {
     return readRpcStatus(body).message;
   } catch (error) {

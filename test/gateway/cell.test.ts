@@ -204,7 +204,14 @@ test('sends requests that prefer the leader to the leader', async () => {
     cell.members.some(({ status }) => status?.role === 'leader'),
   );
   for (let n = 0; n < 20; n += 1) {
-    const request = { kind: 'read', method: 'GET', path: '/', headers: {}, body: null, prefersLeader: true } as const;
+    const request = {
+      kind: 'read',
+      method: 'GET',
+      path: '/',
+      headers: {},
+      body: null,
+      shouldPreferLeader: true,
+    } as const;
     (await cell.request(request)).body.resume();
   }
   expect(getRequestCounts()).toEqual([0, 20, 0]);
@@ -238,7 +245,7 @@ test('limits the number of event streams, which do not use the connections of ot
   expect(open.length).toBeLessThanOrEqual(capacity);
   expect(await send('export')).toBe('200 ok');
   for (const body of open) body.on('error', () => undefined).destroy();
-  await eventually('the streams to close', async () => cell.inFlight === 0);
+  await eventually('the streams to close', async () => cell.inFlightCount === 0);
   (await openStream()).body.on('error', () => undefined).destroy();
 });
 

@@ -25,7 +25,7 @@ export interface AdminRequest {
 }
 
 export interface CellResult<Value> {
-  readonly cell: AdminCell;
+  readonly cell: AdminCellClient;
   readonly value: Value;
 }
 
@@ -41,21 +41,21 @@ export interface CellOutcomes<Value> {
 
 type Credentials = Readonly<Record<string, string>>;
 
-export class AdminCell {
+export class AdminCellClient {
   readonly name: string;
-  readonly acceptsExports: boolean;
+  readonly isWritable: boolean;
   readonly #cell: CellDirectory['all'][number];
   readonly #credentials: Credentials;
 
   constructor(cell: CellDirectory['all'][number], credentials: Credentials) {
     this.name = cell.name;
-    this.acceptsExports = cell.state === 'write';
+    this.isWritable = cell.state === 'write';
     this.#cell = cell;
     this.#credentials = credentials;
   }
 
   /** Resolves with the body of a 200 response, or rejects with the error of the cell. */
-  async open({ method, path, body, accept = 'application/json', signal }: AdminRequest): Promise<Readable> {
+  async requestStream({ method, path, body, accept = 'application/json', signal }: AdminRequest): Promise<Readable> {
     const isBinary = body instanceof Uint8Array;
     const contentType = isBinary ? 'application/octet-stream' : 'application/json';
     const response = await this.#cell.request({
@@ -65,7 +65,7 @@ export class AdminCell {
       headers: { ...this.#credentials, accept, ...(body !== undefined && { 'content-type': contentType }) },
       body: body === undefined ? null : isBinary ? body : Buffer.from(JSON.stringify(body)),
       // A 0.6.0 node ignores `consistency` on these routes, and a follower may lag.
-      prefersLeader: method === undefined,
+      shouldPreferLeader: method === undefined,
       ...(signal !== undefined && { signal }),
     });
     if (response.status === 200) return response.body;
@@ -74,25 +74,25 @@ export class AdminCell {
   }
 
   async json<Body>(request: AdminRequest): Promise<Body> {
-    return (await json(await this.open(request))) as Body;
+    return (await json(await this.requestStream(request))) as Body;
   }
 }
 
 /** The cells at the time of one client request. Reloading the cells file does not affect it. */
 export class CellAdmin {
-  readonly cells: readonly AdminCell[];
+  readonly cells: readonly AdminCellClient[];
   /** One failure for each cell in the state `gone`. */
   readonly gone: readonly CellFailure[];
 
   constructor({ all, gone }: CellDirectory, credentials: Credentials) {
-    this.cells = all.map((cell) => new AdminCell(cell, credentials));
+    this.cells = all.map((cell) => new AdminCellClient(cell, credentials));
     this.gone = gone.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
   }
 
   /** Runs `operation` on the cells concurrently, and waits for all of them. */
-  async settle<Value>(
-    operation: (cell: AdminCell) => Promise<Value>,
-    cells: readonly AdminCell[] = this.cells,
+  async runOnCells<Value>(
+    operation: (cell: AdminCellClient) => Promise<Value>,
+    cells: readonly AdminCellClient[] = this.cells,
   ): Promise<CellOutcomes<Value>> {
     const outcomes = await Promise.all(
       cells.map((cell) =>
@@ -108,13 +108,13 @@ export class CellAdmin {
     };
   }
 
-  /** Like `settle`, but rejects if any cell fails. */
-  async require<Value>(
-    summary: string,
-    operation: (cell: AdminCell) => Promise<Value>,
+  /** Like `runOnCells`, but rejects with `errorSummary` if any cell fails. */
+  async runOnAllOrThrow<Value>(
+    errorSummary: string,
+    operation: (cell: AdminCellClient) => Promise<Value>,
   ): Promise<readonly CellResult<Value>[]> {
-    const { results, failures } = await this.settle(operation);
-    if (failures.length > 0) throw createCellsError(summary, failures);
+    const { results, failures } = await this.runOnCells(operation);
+    if (failures.length > 0) throw createCellsError(errorSummary, failures);
     return results;
   }
 }
@@ -126,14 +126,14 @@ export const createOldVersionError = (limitation: string): QuorateError =>
   new QuorateError('conflict', `it runs an older version of Quorate, which ${limitation}: upgrade it`);
 
 /** An error without a code comes from the connection or from a truncated response. */
-export function toCellFailure({ name }: Pick<AdminCell, 'name'>, thrown: unknown): CellFailure {
+export function toCellFailure({ name }: Pick<AdminCellClient, 'name'>, thrown: unknown): CellFailure {
   const error = thrown instanceof QuorateError ? thrown : new QuorateError('unavailable', toError(thrown).message);
   return { cell: name, error };
 }
 
 /** `failures` must not be empty. `details` are added to the response, for example the results of the other cells. */
 export function createCellsError(
-  summary: string,
+  errorSummary: string,
   failures: readonly CellFailure[],
   details: Readonly<Record<string, unknown>> = {},
 ): QuorateError {
@@ -141,7 +141,7 @@ export function createCellsError(
   const reasons = [...Map.groupBy(cells, ({ message }) => message)].map(
     ([message, group]) => `${formatCells(group.map(({ cell }) => cell))}: ${message}`,
   );
-  return new QuorateError(selectCode(cells.map(({ code }) => code)), `${summary} (${reasons.join('; ')})`, {
+  return new QuorateError(selectErrorCode(cells.map(({ code }) => code)), `${errorSummary} (${reasons.join('; ')})`, {
     details: { ...details, cells },
   });
 }
@@ -150,7 +150,7 @@ export function createCellsError(
  * Client errors take precedence, because the client must fix those first. Otherwise a retry is worthwhile if any cell
  * may recover.
  */
-function selectCode(codes: readonly ErrorCode[]): ErrorCode {
+function selectErrorCode(codes: readonly ErrorCode[]): ErrorCode {
   const clientError = codes.find(
     (code) => code === 'unauthenticated' || code === 'forbidden' || code === 'bad-request',
   );

@@ -27,49 +27,54 @@ export class DeletionPlan {
   readonly #holds: readonly FederatedHold[];
   readonly #heldIds: ReadonlySet<string>;
   /** Newest first. */
-  readonly #unfinished: readonly UnfinishedDeletion[];
+  readonly #unfinishedDeletions: readonly UnfinishedDeletion[];
 
   private constructor(holds: readonly FederatedHold[], unfinished: readonly UnfinishedDeletion[]) {
     this.#holds = holds;
     this.#heldIds = new Set(holds.map(({ traceId }) => traceId));
-    this.#unfinished = unfinished;
+    this.#unfinishedDeletions = unfinished;
   }
 
   /** Rejects if any cell fails, because that cell could have a hold on any trace. */
   static async load(admin: CellAdmin, executor: Pick<Executor, 'run'>): Promise<DeletionPlan> {
-    const states = await admin.require(
+    const states = await admin.runOnAllOrThrow(
       'nothing was deleted, because not every cell could be checked for holds',
       async (cell) => {
         const { holds } = await fetchHolds(cell);
         const path = '/api/v1/deletions/traces?consistency=linearizable';
-        const list = await buffer(await cell.open({ path, accept: 'application/octet-stream' }));
+        const list = await buffer(await cell.requestStream({ path, accept: 'application/octet-stream' }));
         return { holds, deletions: decodeDeletions(list, 'the list of deletions') };
       },
     );
-    const lists = new Map(states.map(({ cell, value }) => [cell.name, value.deletions]));
-    return new DeletionPlan(mergeHolds(states), await executor.run(findUnfinishedDeletions(lists)));
-  }
-
-  /** `matches` contains the IDs of the traces that the condition currently matches. */
-  describeUnfinished(matches: ReadonlySet<string>): Pick<DeletionPreview, 'unfinished'> {
-    const [latest] = this.#unfinished;
-    if (latest === undefined) return {};
-    const traces = new Set(this.#unfinished.flatMap(({ traceIds }) => traceIds)).size;
-    const cells = [...new Set(this.#unfinished.flatMap(({ missing }) => [...missing.keys()]))];
-    return { unfinished: { traces, cells, confirm: matches.union(new Set(latest.traceIds)).size } };
+    const deletionsByCell = new Map(states.map(({ cell, value }) => [cell.name, value.deletions]));
+    return new DeletionPlan(mergeHolds(states), await executor.run(findUnfinishedDeletions(deletionsByCell)));
   }
 
   /**
-   * Returns one gap for each cell that still has held spans of traces that other cells have deleted. The deleted spans
-   * may have been the matching ones.
+   * Summarizes the unfinished deletions for a preview. `matchingTraceIds` are the traces that the condition currently
+   * matches.
    */
-  findHeldRemainders(): DeletionGap[] {
-    const remainders = this.#unfinished.flatMap(({ missing }) =>
+  describeUnfinished(matchingTraceIds: ReadonlySet<string>): Pick<DeletionPreview, 'unfinished'> {
+    const [latestDeletion] = this.#unfinishedDeletions;
+    if (latestDeletion === undefined) return {};
+    const traceCount = new Set(this.#unfinishedDeletions.flatMap(({ traceIds }) => traceIds)).size;
+    const cells = [...new Set(this.#unfinishedDeletions.flatMap(({ missing }) => [...missing.keys()]))];
+    return {
+      unfinished: { traces: traceCount, cells, confirm: matchingTraceIds.union(new Set(latestDeletion.traceIds)).size },
+    };
+  }
+
+  /**
+   * Returns one gap for each cell that still has held spans of traces that other cells have deleted. The condition may
+   * no longer find those traces, because the spans that matched it may be the deleted ones.
+   */
+  findGapsCausedByHolds(): DeletionGap[] {
+    const heldTraces = this.#unfinishedDeletions.flatMap(({ missing }) =>
       [...missing].flatMap(([cell, traceIds]) =>
         traceIds.filter((traceId) => this.#heldIds.has(traceId)).map((traceId) => ({ cell, traceId })),
       ),
     );
-    return [...Map.groupBy(remainders, ({ cell }) => cell)].map(([cell, group]) => {
+    return [...Map.groupBy(heldTraces, ({ cell }) => cell)].map(([cell, group]) => {
       const holds = this.#selectHolds(new Set(group.map(({ traceId }) => traceId)));
       const message = `An earlier deletion cannot be completed: ${formatHolds(holds)}. The first deletion after the release completes it.`;
       return { ...createGap('cell', [cell], message), cell };
@@ -81,20 +86,24 @@ export class DeletionPlan {
    * resumes that deletion, and is widened to all its traces. Throws `conflict` if a trace is held.
    */
   resolveRequest(requested: CellDeletionRequest): CellDeletionRequest {
-    const [latest] = this.#unfinished;
+    const [latestDeletion] = this.#unfinishedDeletions;
     const isEmpty = requested.traceIds.length === 0;
-    if (isEmpty && latest === undefined) throw badRequest('the body must be trace IDs of 16 bytes each');
+    if (isEmpty && latestDeletion === undefined) throw badRequest('the body must be trace IDs of 16 bytes each');
     const request =
-      latest !== undefined && this.#isResumedBy(requested, latest)
-        ? { traceIds: parseTraceIds(latest.traceIds), spans: latest.spans, ticket: requested.ticket ?? latest.ticket }
+      latestDeletion !== undefined && this.#isResumedBy(requested, latestDeletion)
+        ? {
+            traceIds: parseTraceIds(latestDeletion.traceIds),
+            spans: latestDeletion.spans,
+            ticket: requested.ticket ?? latestDeletion.ticket,
+          }
         : requested;
     if (this.#holds.length === 0) return request;
     const traces = toTraceSet(request.traceIds);
-    const held = this.#holds.filter(({ traceId }) => traces.has(Buffer.from(traceId, 'hex')));
-    if (held.length === 0) return request;
+    const blockingHolds = this.#holds.filter(({ traceId }) => traces.has(Buffer.from(traceId, 'hex')));
+    if (blockingHolds.length === 0) return request;
     throw new QuorateError(
       'conflict',
-      `nothing was deleted: ${formatHolds(held)}. Use \`quorate trace release\` first, or narrow the condition`,
+      `nothing was deleted: ${formatHolds(blockingHolds)}. Use \`quorate trace release\` first, or narrow the condition`,
     );
   }
 
@@ -106,14 +115,14 @@ export class DeletionPlan {
   }
 
   /**
-   * Returns the requests that bring a cell up to date with the others, excluding held traces and those in `next`.
-   * Deletions are batched, because a new cell lacks every past deletion.
+   * Returns the requests that bring a cell up to date with the others, excluding held traces and those in
+   * `nextRequest`. Deletions are batched, because a new cell lacks every past deletion.
    */
-  listCatchUpRequests(cell: string, next: CellDeletionRequest): CellDeletionRequest[] {
-    if (!this.#unfinished.some(({ missing }) => missing.has(cell))) return [];
-    const nextIds = new Set(formatTraceIds(next.traceIds));
+  listCatchUpRequests(cell: string, nextRequest: CellDeletionRequest): CellDeletionRequest[] {
+    if (!this.#unfinishedDeletions.some(({ missing }) => missing.has(cell))) return [];
+    const nextIds = new Set(formatTraceIds(nextRequest.traceIds));
     const batches: { traceIds: string[]; spans: number; ticket: string | null }[] = [];
-    for (const { missing, spans, ticket } of this.#unfinished) {
+    for (const { missing, spans, ticket } of this.#unfinishedDeletions) {
       const traceIds = (missing.get(cell) ?? []).filter((id) => !this.#heldIds.has(id) && !nextIds.has(id));
       if (traceIds.length === 0) continue;
       const batch = batches.at(-1);
@@ -136,8 +145,11 @@ export class DeletionPlan {
 const parseTraceIds = (traceIds: readonly string[]): Uint8Array => Buffer.from(traceIds.join(''), 'hex');
 
 function formatHolds(holds: readonly FederatedHold[]): string {
-  const listed = holds
+  const descriptions = holds
     .slice(0, maxListedHolds)
     .map(({ traceId, ticket, cells }) => `${traceId} is held for ${JSON.stringify(ticket)} in ${formatCells(cells)}`);
-  return [...listed, ...(holds.length > listed.length ? [`and ${holds.length - listed.length} more`] : [])].join('; ');
+  return [
+    ...descriptions,
+    ...(holds.length > descriptions.length ? [`and ${holds.length - descriptions.length} more`] : []),
+  ].join('; ');
 }

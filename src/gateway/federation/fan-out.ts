@@ -34,7 +34,7 @@ export interface ClientContext {
   /** The client's credentials, which each cell checks. */
   readonly headers: Readonly<Record<string, string>>;
   /** Whether the response may omit unavailable cells. */
-  readonly allowsPartial: boolean;
+  readonly isPartialAllowed: boolean;
   /** The names of the cells that were omitted. */
   readonly missingCells: Set<string>;
   /** Once the response headers have listed the missing cells, no further cell may be omitted. */
@@ -88,11 +88,11 @@ export class CellFanOut {
   readonly #client: ClientContext | undefined;
   readonly #modes = new Set<Mode>();
   readonly #consistencies = new Set<Consistency>();
-  readonly #unsettled = new Set<NodeId>();
-  /** The `largeLookups` permit, or null if there has been no large response yet. */
+  readonly #undrainedMembers = new Set<NodeId>();
+  /** The permit of `largeLookupSemaphore`, or null if there has been no large response yet. */
   #permit: Promise<() => void> | null = null;
   /** Number of requests whose response has not been read yet. */
-  #pending = 0;
+  #pendingRequestCount = 0;
   #isReleased = false;
 
   /** If `consistency` is null, each cell uses the default for its mode. */
@@ -102,25 +102,25 @@ export class CellFanOut {
     this.#client = options.client ?? clientStorage.getStore();
     // Some routes use a stale read to refetch what a search just found on the same node. Through a gateway, a different
     // node may respond, and it must not lag.
-    this.#consistency = consistency === 'stale' && !this.#allowsPartial ? null : consistency;
+    this.#consistency = consistency === 'stale' && !this.#isPartialAllowed ? null : consistency;
   }
 
   /** Runs `query` with a new fan-out, and releases it afterward. */
   static async run<Result>(
     options: FanOutOptions,
     consistency: Consistency | null,
-    query: (cells: CellFanOut) => Promise<Result>,
+    query: (fanOut: CellFanOut) => Promise<Result>,
   ): Promise<Result> {
-    const cells = new CellFanOut(options, consistency);
+    const fanOut = new CellFanOut(options, consistency);
     try {
-      return await query(cells);
+      return await query(fanOut);
     } finally {
-      cells.release();
+      fanOut.release();
     }
   }
 
-  get #allowsPartial(): boolean {
-    return this.#client?.allowsPartial === true && !this.#client.hasSentHeaders;
+  get #isPartialAllowed(): boolean {
+    return this.#client?.isPartialAllowed === true && !this.#client.hasSentHeaders;
   }
 
   get names(): string[] {
@@ -134,7 +134,7 @@ export class CellFanOut {
       applied: asIndex(0),
       mode: this.#modes.has('ap') ? 'ap' : 'cp',
       consistency: this.#consistencies.has('stale') ? 'stale' : 'linearizable',
-      undrainedMembers: [...this.#unsettled],
+      undrainedMembers: [...this.#undrainedMembers],
     };
   }
 
@@ -183,13 +183,13 @@ export class CellFanOut {
    * arbitrary error if there is no response.
    */
   async open(
-    name: string,
+    cellName: string,
     path: string,
     parameters: CellParameters,
     { accept = 'application/json', signal = this.#client?.signal }: OpenOptions = {},
   ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
-    const cell = this.#cells.find((target) => target.name === name);
-    if (cell === undefined) throw new QuorateError('unavailable', `there is no cell ${name} any more`);
+    const cell = this.#cells.find((target) => target.name === cellName);
+    if (cell === undefined) throw new QuorateError('unavailable', `there is no cell ${cellName} any more`);
     const { status, headers, body } = await cell.request({
       kind: 'read',
       method: 'GET',
@@ -198,7 +198,7 @@ export class CellFanOut {
       body: null,
       ...(signal === undefined ? {} : { signal }),
     });
-    if (status !== 200) throw parseCellError(name, status, await text(body));
+    if (status !== 200) throw parseCellError(cellName, status, await text(body));
     this.#recordFreshness(headers);
     return { headers, body };
   }
@@ -208,19 +208,19 @@ export class CellFanOut {
    * Otherwise rejects with the cell's error, or with `unavailable` if it does not respond.
    */
   async fetchOne(
-    name: string,
+    cellName: string,
     path: string,
     parameters: CellParameters,
     accept = 'application/json',
   ): Promise<CellResponse | null> {
     const client = this.#client;
-    if (client?.missingCells.has(name) === true) return null;
-    if (this.#pending === 0) this.#isReleased = false;
-    this.#pending += 1;
+    if (client?.missingCells.has(cellName) === true) return null;
+    if (this.#pendingRequestCount === 0) this.#isReleased = false;
+    this.#pendingRequestCount += 1;
     try {
-      const { headers, body } = await this.open(name, path, parameters, { accept });
+      const { headers, body } = await this.open(cellName, path, parameters, { accept });
       if (Number(headers['content-length'] ?? 0) > limits.largeLookupBytes) await this.#acquirePermit(body);
-      return { cell: name, headers, body: await buffer(body) };
+      return { cell: cellName, headers, body: await buffer(body) };
     } catch (thrown) {
       client?.signal.throwIfAborted();
       const error = toError(thrown);
@@ -228,12 +228,12 @@ export class CellFanOut {
       if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
       // The cell is up, and its error names the faulty files.
       if (listSkippedFiles(error).length > 0) throw error;
-      if (client === undefined || !this.#allowsPartial || client.missingCells.size === this.#cells.length - 1)
-        throw createCellUnavailableError(name, error);
-      client.missingCells.add(name);
+      if (client === undefined || !this.#isPartialAllowed || client.missingCells.size === this.#cells.length - 1)
+        throw createCellUnavailableError(cellName, error);
+      client.missingCells.add(cellName);
       return null;
     } finally {
-      this.#pending -= 1;
+      this.#pendingRequestCount -= 1;
       this.#releasePermitIfIdle();
     }
   }
@@ -258,7 +258,7 @@ export class CellFanOut {
 
   /** After an error, responses from other cells can still arrive and acquire the permit, so wait for all of them. */
   #releasePermitIfIdle(): void {
-    if (!this.#isReleased || this.#pending > 0) return;
+    if (!this.#isReleased || this.#pendingRequestCount > 0) return;
     void this.#permit?.then(
       (release) => release(),
       () => undefined,
@@ -269,10 +269,11 @@ export class CellFanOut {
   #recordFreshness(headers: IncomingHttpHeaders): void {
     const mode = headers['quorate-mode'];
     const consistency = headers['quorate-consistency'];
-    const unsettled = headers['quorate-unsettled'];
+    const undrainedHeader = headers['quorate-unsettled'];
     if (mode === 'ap' || mode === 'cp') this.#modes.add(mode);
     if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
-    if (typeof unsettled === 'string') for (const id of unsettled.split(', ')) this.#unsettled.add(asNodeId(id));
+    if (typeof undrainedHeader === 'string')
+      for (const id of undrainedHeader.split(', ')) this.#undrainedMembers.add(asNodeId(id));
   }
 }
 

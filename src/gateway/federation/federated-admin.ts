@@ -41,7 +41,7 @@ export function createAdminOverrides(cells: CellDirectory, token: string | null,
   return (request, reply) => {
     const { principal, query, routeOptions } = request;
     const route = routeOptions.config.declaration;
-    // The cells check this only if they run with `--auth` themselves.
+    // Check the client's service scope here, because the cells do so only if they run with `--auth` themselves.
     checkServiceScope(principal, route?.requiresAllServices);
     const handler = route && handlers.get(route);
     if (handler === undefined || Object.hasOwn(query as object, 'cell')) return null;

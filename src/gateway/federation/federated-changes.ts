@@ -13,16 +13,16 @@ import { FederatedReads, type FederationOptions } from './federated-reads.ts';
 
 export const createFederatedChanges = (options: FederationOptions): QueryService['changes'] => ({
   read: async (services) => {
-    const responses = await CellFanOut.run(options, null, (cells) =>
-      cells.fetchJson<ChangesResponse>('/api/v1/changes', {}),
+    const responses = await CellFanOut.run(options, null, (fanOut) =>
+      fanOut.fetchJson<ChangesResponse>('/api/v1/changes', {}),
     );
     const reads = new FederatedReads(options, services);
     const changes: DetectedChange[] = [];
     for (const change of deduplicateChanges(responses.flatMap((response) => response.changes))) {
       const [affectedQuery, totalQuery] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
-      const time = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
+      const timeRange = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
       // Recount across all cells, because the others can have matching spans too.
-      changes.push({ ...change, ...(await countChange({ affectedQuery, totalQuery, time }, reads)) });
+      changes.push({ ...change, ...(await countChange({ affectedQuery, totalQuery, time: timeRange }, reads)) });
     }
     const scannedRanges = responses.flatMap((response) => response.looked ?? []);
     return {
@@ -42,8 +42,8 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
 
 /** Of several reports of the same change, keeps the one with the most spans. */
 function deduplicateChanges(changes: readonly DetectedChange[]): DetectedChange[] {
-  const unique: DetectedChange[] = [];
+  const uniqueChanges: DetectedChange[] = [];
   for (const change of changes.toSorted((a, b) => b.spans - a.spans))
-    if (!unique.some((existing) => isSameChange(existing, change))) unique.push(change);
-  return unique.toSorted(compareOngoingFirst);
+    if (!uniqueChanges.some((existing) => isSameChange(existing, change))) uniqueChanges.push(change);
+  return uniqueChanges.toSorted(compareOngoingFirst);
 }

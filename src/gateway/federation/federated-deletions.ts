@@ -30,7 +30,7 @@ import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import {
-  type AdminCell,
+  type AdminCellClient,
   CellAdmin,
   type CellDirectory,
   createCellsError,
@@ -52,7 +52,7 @@ const path = '/api/v1/deletions';
 const formatNs = (ns: bigint): string => String(ns).padStart(17, '0');
 
 export function createFederatedDeletions({ cells, clock, executor, token }: FederatedDeletionOptions): DeletionBackend {
-  const connect = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
+  const createAdmin = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
 
   return {
     async *find({ query, time }, client, signal) {
@@ -60,44 +60,44 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
         throw badRequest(
           'this gateway has several clusters, and each would judge this condition by its own spans: use one that a single span can meet, such as user.id=4711',
         );
-      const admin = connect(client);
+      const admin = createAdmin(client);
       const plan = await DeletionPlan.load(admin, executor);
-      const where = formatQuery({ traces: query.traces, lastMs: null });
-      const body = { where, from: formatNs(time.fromNs), to: formatNs(time.toNs) };
+      const conditionText = formatQuery({ traces: query.traces, lastMs: null });
+      const body = { where: conditionText, from: formatNs(time.fromNs), to: formatNs(time.toNs) };
       const foundIds = new Set<string>();
-      const unreplicated = new Set<string>();
-      const isById = /^trace:[\da-f]{32}$/.test(where);
-      const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findHeldRemainders())];
-      const createPart = (added: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
-        ...added,
+      const unreplicatedNodes = new Set<string>();
+      const isById = /^trace:[\da-f]{32}$/.test(conditionText);
+      const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
+      const createChunk = (increment: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
+        ...increment,
         searchedToNs: null,
-        uncopied: [...unreplicated],
+        uncopied: [...unreplicatedNodes],
         gaps: [...gaps],
       });
-      let previous = { spans: 0, matching: 0 };
+      let previousTotals = { spans: 0, matching: 0 };
       for await (const { cell, line } of searchCells(admin, body, signal)) {
-        for (const id of line.uncopied) unreplicated.add(`${cell}/${id}`);
+        for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
         if ('traceIds' in line) {
           const traceIds = line.traceIds.filter((id) => !foundIds.has(id));
           for (const id of traceIds) foundIds.add(id);
-          yield createPart({
+          yield createChunk({
             traceIds,
-            spans: line.spans - previous.spans,
-            matching: line.matching - previous.matching,
+            spans: line.spans - previousTotals.spans,
+            matching: line.matching - previousTotals.matching,
           });
-          previous = line;
+          previousTotals = line;
         } else {
           gaps.push(...readCellGaps(cell, line));
-          previous = { spans: 0, matching: 0 };
+          previousTotals = { spans: 0, matching: 0 };
         }
       }
-      yield { ...createPart({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinished(foundIds) };
+      yield { ...createChunk({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinished(foundIds) };
     },
 
-    async deleteTraces(requested, client) {
-      const admin = connect(client);
+    async deleteTraces(clientRequest, client) {
+      const admin = createAdmin(client);
       const plan = await DeletionPlan.load(admin, executor);
-      const request = plan.resolveRequest(requested);
+      const request = plan.resolveRequest(clientRequest);
       const results: DeletionResult[] = [];
       // One cell at a time: if one reports a hold that was placed after the check, the remaining cells keep their spans.
       for (const cell of admin.cells) {
@@ -109,10 +109,11 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
           throw createPartialError(admin.cells.slice(0, results.length), cell, error);
         }
       }
-      const [first] = results;
-      if (first === undefined) throw new QuorateError('unavailable', 'this gateway has no cells now: retry later');
+      const [firstResult] = results;
+      if (firstResult === undefined)
+        throw new QuorateError('unavailable', 'this gateway has no cells now: retry later');
       return {
-        ...first,
+        ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
         gaps: [...listGoneGaps(admin), ...results.flatMap(readGaps)],
@@ -120,7 +121,7 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
     },
 
     async list(client) {
-      const lists = await connect(client).require('the list of deletions is incomplete', (cell) =>
+      const lists = await createAdmin(client).runOnAllOrThrow('the list of deletions is incomplete', (cell) =>
         cell.json<{ readonly deletions: readonly Deletion[] }>({ path }),
       );
       return lists
@@ -136,13 +137,13 @@ async function* searchCells(
   body: object,
   signal: AbortSignal,
 ): AsyncGenerator<{ readonly cell: string; readonly line: DeletionPreviewChunk | DeletionPreview }, void, void> {
-  const summary = 'nothing was deleted, because the search failed';
+  const errorSummary = 'nothing was deleted, because the search failed';
   // Start all searches first: once the response to the client is streaming, it can no longer report why a cell failed.
-  const { results, failures } = await admin.settle((cell) =>
-    cell.open({ method: 'POST', path: `${path}/found`, accept: 'application/x-ndjson', body, signal }),
+  const { results, failures } = await admin.runOnCells((cell) =>
+    cell.requestStream({ method: 'POST', path: `${path}/found`, accept: 'application/x-ndjson', body, signal }),
   );
   try {
-    if (failures.length > 0) throw createCellsError(summary, failures);
+    if (failures.length > 0) throw createCellsError(errorSummary, failures);
     for (const { cell, value } of results) {
       try {
         let isComplete = false;
@@ -152,7 +153,7 @@ async function* searchCells(
         }
         if (!isComplete) throw new Error('the response was truncated');
       } catch (error) {
-        throw createCellsError(summary, [toCellFailure(cell, error)]);
+        throw createCellsError(errorSummary, [toCellFailure(cell, error)]);
       }
     }
   } finally {
@@ -162,7 +163,7 @@ async function* searchCells(
 
 /** Retries until the write deadline, so that a leader election does not leave the deletion unfinished. */
 async function deleteInCell(
-  cell: AdminCell,
+  cell: AdminCellClient,
   { traceIds, spans, ticket }: CellDeletionRequest,
   clock: Clock,
 ): Promise<DeletionResult> {
@@ -179,13 +180,17 @@ async function deleteInCell(
   }
 }
 
-function createPartialError(done: readonly AdminCell[], failed: AdminCell, error: unknown): QuorateError {
-  const deletedIn = done.map(({ name }) => name);
-  const summary =
-    done.length === 0
+function createPartialError(
+  completedCells: readonly AdminCellClient[],
+  failedCell: AdminCellClient,
+  error: unknown,
+): QuorateError {
+  const deletedIn = completedCells.map(({ name }) => name);
+  const errorSummary =
+    completedCells.length === 0
       ? 'no cell has confirmed the deletion'
       : `the traces were deleted only in ${formatCells(deletedIn)}: resolve the cause, then repeat the same request to complete the deletion`;
-  return createCellsError(summary, [toCellFailure(failed, error)], { deletedIn });
+  return createCellsError(errorSummary, [toCellFailure(failedCell, error)], { deletedIn });
 }
 
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
@@ -209,14 +214,14 @@ const qualifyWithCell = (cell: string, deletion: Deletion): Deletion => ({
 });
 
 function mergePurgeProgress(deletions: readonly Deletion[]): ArchivePurgeStatus | null {
-  const archives = deletions.flatMap(({ cell, archive }) => (archive === null ? [] : [{ ...archive, cell }]));
-  if (archives.length === 0) return null;
-  const times = archives.map(({ sinceMs }) => sinceMs);
-  const failures = archives.flatMap(({ cell, failure }) => (failure === null ? [] : [`cell ${cell}: ${failure}`]));
+  const purgeStatuses = deletions.flatMap(({ cell, archive }) => (archive === null ? [] : [{ ...archive, cell }]));
+  if (purgeStatuses.length === 0) return null;
+  const completionTimesMs = purgeStatuses.map(({ sinceMs }) => sinceMs);
+  const failures = purgeStatuses.flatMap(({ cell, failure }) => (failure === null ? [] : [`cell ${cell}: ${failure}`]));
   return {
-    files: archives.reduce((sum, { files }) => sum + files, 0),
-    left: archives.reduce((sum, { left }) => sum + left, 0),
-    sinceMs: times.every((time) => time !== null) ? Math.max(...times) : null,
+    files: purgeStatuses.reduce((sum, { files }) => sum + files, 0),
+    left: purgeStatuses.reduce((sum, { left: remainingFiles }) => sum + remainingFiles, 0),
+    sinceMs: completionTimesMs.every((time) => time !== null) ? Math.max(...completionTimesMs) : null,
     failure: failures.length === 0 ? null : failures.join('; '),
   };
 }

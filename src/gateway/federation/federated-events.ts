@@ -1,7 +1,7 @@
 /**
  * Merges the event streams of all cells in arrival order, preserving each cell's log order. While a cell is
- * unavailable, events from the others continue, and its own follow once it is back. This works because each event ID
- * encodes the listener's position in every cell.
+ * unavailable, events from the others continue, and its events are delivered once it recovers. This works because each
+ * event ID encodes the listener's position in every cell.
  */
 import { isUpgrade } from '../../api/http/web-sockets.ts';
 import { eventBatchContentType, buildNextPath } from '../../api/query/event-routes.ts';
@@ -61,55 +61,65 @@ export async function federatedEventRoutes(
   server: FastifyInstance,
   options: Omit<FederationOptions, 'searchSemaphore'>,
 ): Promise<void> {
-  const stopping = new AbortController();
-  server.addHook('preClose', async () => stopping.abort());
+  const shutdown = new AbortController();
+  server.addHook('preClose', async () => shutdown.abort());
   const serve = createRouter(server, options.clock);
 
-  serve(routes.followEvents, async ({ query: { errors, service, timeout: timeoutMs }, request }, reply) => {
-    const cells = new CellFanOut(options, null);
-    const subscription = {
-      path: '/api/v1/events',
-      parameters: { service, errors: errors ? 'true' : null },
-      signal: AbortSignal.any([createDisconnectSignal(reply), stopping.signal]),
-      transform: async (json: string) => json,
-    };
-    if (acceptsEventStream(request) || isUpgrade(request.raw)) return follow(request, reply, cells, subscription);
-    const { events, cursors } = await pollEvents(cells, await resolveCursors(request, cells), subscription, timeoutMs);
-    if (stopping.signal.aborted) void reply.headers(connectionCloseHeader);
-    void reply
-      .type(eventBatchContentType)
-      .header('link', `<${buildNextPath(formatCursors(cursors), request.query)}>; rel="next"`);
-    return reply.send(`[${events.join(',\n')}]`);
-  });
+  serve(
+    routes.followEvents,
+    async ({ query: { errors: isErrorsOnly, service, timeout: timeoutMs }, request }, reply) => {
+      const fanOut = new CellFanOut(options, null);
+      const subscription = {
+        path: '/api/v1/events',
+        parameters: { service, errors: isErrorsOnly ? 'true' : null },
+        signal: AbortSignal.any([createDisconnectSignal(reply), shutdown.signal]),
+        transform: async (json: string) => json,
+      };
+      if (acceptsEventStream(request) || isUpgrade(request.raw))
+        return streamEvents(request, reply, fanOut, subscription);
+      const { events, cursors } = await pollEvents(
+        fanOut,
+        await resolveCursors(request, fanOut),
+        subscription,
+        timeoutMs,
+      );
+      if (shutdown.signal.aborted) void reply.headers(connectionCloseHeader);
+      void reply
+        .type(eventBatchContentType)
+        .header('link', `<${buildNextPath(formatCursors(cursors), request.query)}>; rel="next"`);
+      return reply.send(`[${events.join(',\n')}]`);
+    },
+  );
 
   serve(routes.tailTraces, async ({ query, request }, reply) => {
     const { traces } = query.q;
-    const cells = new CellFanOut(options, null);
+    const fanOut = new CellFanOut(options, null);
     // The spans that make a trace match can arrive in different cells.
-    const spans = hasOnlySpanConditions(traces)
+    const spanCondition = hasOnlySpanConditions(traces)
       ? getPrimarySpanCondition(traces)
       : getPrimarySpanCondition({ kind: 'and', of: [] });
-    return follow(request, reply, cells, {
+    return streamEvents(request, reply, fanOut, {
       path: '/api/v1/tail',
-      parameters: { q: formatQuery({ traces: { kind: 'some', spans }, lastMs: null }) },
-      signal: AbortSignal.any([createDisconnectSignal(reply), stopping.signal]),
-      transform: createTailTransform(traces, cells, options),
+      parameters: { q: formatQuery({ traces: { kind: 'some', spans: spanCondition }, lastMs: null }) },
+      signal: AbortSignal.any([createDisconnectSignal(reply), shutdown.signal]),
+      transform: createTailTransform(traces, fanOut, options),
     });
   });
 
-  async function follow(
+  async function streamEvents(
     request: FastifyRequest,
     reply: FastifyReply,
-    cells: CellFanOut,
+    fanOut: CellFanOut,
     subscription: Subscription,
   ): Promise<FastifyReply | void> {
-    const cursors = new Map(await resolveCursors(request, cells));
+    const cursors = new Map(await resolveCursors(request, fanOut));
     // A cell rejects an invalid or expired cursor immediately. An unavailable cell is retried later.
-    const streams = await Promise.all(cells.names.map((cell) => tryOpenStream(cell, cells, cursors, subscription)));
-    const unavailable = streams.find((stream) => stream instanceof QuorateError);
-    if (unavailable !== undefined && streams.every((stream) => stream instanceof QuorateError)) throw unavailable;
+    const streams = await Promise.all(fanOut.names.map((cell) => tryOpenStream(cell, fanOut, cursors, subscription)));
+    const unavailableError = streams.find((stream) => stream instanceof QuorateError);
+    if (unavailableError !== undefined && streams.every((stream) => stream instanceof QuorateError))
+      throw unavailableError;
     const sources = streams.map((stream, i) =>
-      followCell(cells.names[i] as string, stream instanceof QuorateError ? null : stream, cursors),
+      followCell(fanOut.names[i] as string, stream instanceof QuorateError ? null : stream, cursors),
     );
     const updates = toUpdates(mergeStreams(sources), cursors, subscription.transform);
     if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => updates);
@@ -121,7 +131,7 @@ export async function federatedEventRoutes(
       startCursors: EventCursors,
     ): AsyncGenerator<CellEvent, void, void> {
       let cursor = startCursors.get(cell) ?? '0';
-      for (let body = stream; ; body = await openStream(cell, cells, cursor, subscription).catch(throwIfPermanent)) {
+      for (let body = stream; ; body = await openStream(cell, fanOut, cursor, subscription).catch(throwIfPermanent)) {
         try {
           if (body !== null)
             for await (const { id, data } of readServerSentEvents(
@@ -141,10 +151,10 @@ export async function federatedEventRoutes(
   }
 }
 
-async function resolveCursors(request: FastifyRequest, cells: CellFanOut): Promise<EventCursors> {
-  const cursors = parseCursors(getEventCursor(request), cells.names);
+async function resolveCursors(request: FastifyRequest, fanOut: CellFanOut): Promise<EventCursors> {
+  const cursors = parseCursors(getEventCursor(request), fanOut.names);
   if (cursors !== null) return cursors;
-  const responses = await cells.fetchAll('/api/v1/events', () => ({}));
+  const responses = await fanOut.fetchAll('/api/v1/events', () => ({}));
   return new Map(responses.map(({ cell, headers }) => [cell, parseNextCursor(headers)]));
 }
 
@@ -154,12 +164,13 @@ const parseNextCursor = (headers: IncomingHttpHeaders): string =>
 
 const openStream = async (
   cell: string,
-  cells: CellFanOut,
-  after: string,
+  fanOut: CellFanOut,
+  cursor: string,
   subscription: Subscription,
 ): Promise<Readable> => {
   const { path, parameters, signal } = subscription;
-  return (await cells.open(cell, path, { ...parameters, after }, { accept: eventStreamContentType, signal })).body;
+  return (await fanOut.open(cell, path, { ...parameters, after: cursor }, { accept: eventStreamContentType, signal }))
+    .body;
 };
 
 /**
@@ -168,12 +179,12 @@ const openStream = async (
  */
 async function tryOpenStream(
   cell: string,
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   cursors: EventCursors,
   subscription: Subscription,
 ): Promise<Readable | QuorateError> {
   try {
-    return await openStream(cell, cells, cursors.get(cell) ?? '0', subscription);
+    return await openStream(cell, fanOut, cursors.get(cell) ?? '0', subscription);
   } catch (error) {
     subscription.signal.throwIfAborted();
     try {
@@ -198,7 +209,7 @@ interface EventBatch {
 
 /** Returns the next events of all cells. If there are none, long-polls for the first one. */
 async function pollEvents(
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   cursors: EventCursors,
   subscription: Subscription,
   timeoutMs: number,
@@ -208,7 +219,7 @@ async function pollEvents(
   const nextCursors = new Map(cursors);
   const pollCell = async (cell: string, timeout: string): Promise<string[]> => {
     const parameters = { ...subscription.parameters, after: cursors.get(cell) ?? '0', timeout };
-    const { headers, body } = await cells
+    const { headers, body } = await fanOut
       .open(cell, subscription.path, parameters, { signal })
       .catch((error: unknown) => {
         throw translateExpiredError(error, cell, cursors);
@@ -217,13 +228,13 @@ async function pollEvents(
     nextCursors.set(cell, parseNextCursor(headers));
     return events;
   };
-  const events = (await Promise.all(cells.names.map((cell) => pollCell(cell, '0ms')))).flat();
+  const events = (await Promise.all(fanOut.names.map((cell) => pollCell(cell, '0ms')))).flat();
   if (events.length > 0 || timeoutMs === 0) return { events, cursors: nextCursors };
   const longPollCell = async function* (cell: string): AsyncGenerator<string[], void, void> {
     yield await pollCell(cell, `${timeoutMs}ms`);
   };
   try {
-    for await (const batch of mergeStreams(cells.names.map(longPollCell)))
+    for await (const batch of mergeStreams(fanOut.names.map(longPollCell)))
       if (batch.length > 0) return { events: batch, cursors: new Map(nextCursors) };
     return { events, cursors: nextCursors };
   } finally {
@@ -254,22 +265,22 @@ interface TailMessage {
 /** Checks each trace that a cell reports against its spans from all cells. The cells apply the client's permissions. */
 function createTailTransform(
   condition: TraceCondition,
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   { executor }: Pick<FederationOptions, 'executor'>,
 ): Subscription['transform'] {
-  const checker = new TraceMatcher(ensureRanked(condition), allTime);
+  const matcher = new TraceMatcher(ensureRanked(condition), allTime);
   return async (json) => {
     const { traces, skipped, truncated } = JSON.parse(json) as TailMessage;
     const matches: object[] = [];
     for (const { traceId } of traces) {
       const id = Buffer.from(traceId, 'hex');
       try {
-        const { slices } = await readAllPages(cells, id, new Map());
-        await executor.run(checker.evaluate(await executor.run(extractFromMessages(slices, id, Visibility.all))));
+        const { slices } = await readAllPages(fanOut, id, new Map());
+        await executor.run(matcher.evaluate(await executor.run(extractFromMessages(slices, id, Visibility.all))));
       } finally {
-        cells.release();
+        fanOut.release();
       }
-      if (checker.rank !== null) matches.push(toTraceOverview(checker.summarize(traceId)));
+      if (matcher.rank !== null) matches.push(toTraceOverview(matcher.summarize(traceId)));
     }
     if (matches.length === 0 && skipped === 0 && truncated === undefined) return null;
     return JSON.stringify({ traces: matches, skipped, ...(truncated === undefined ? {} : { truncated }) });
@@ -280,15 +291,15 @@ function createTailTransform(
 async function* mergeStreams<Value>(
   sources: readonly AsyncGenerator<Value, void, void>[],
 ): AsyncGenerator<Value, void, void> {
-  const next = async (source: AsyncGenerator<Value, void, void>) => ({ source, step: await source.next() });
-  const pending = new Map(sources.map((source) => [source, next(source)]));
+  const readNext = async (source: AsyncGenerator<Value, void, void>) => ({ source, step: await source.next() });
+  const pending = new Map(sources.map((source) => [source, readNext(source)]));
   try {
     while (pending.size > 0) {
-      const { source, step } = await Promise.race(pending.values());
-      if (step.done === true) pending.delete(source);
+      const { source, step: result } = await Promise.race(pending.values());
+      if (result.done === true) pending.delete(source);
       else {
-        pending.set(source, next(source));
-        yield step.value;
+        pending.set(source, readNext(source));
+        yield result.value;
       }
     }
   } finally {
@@ -304,12 +315,12 @@ async function* mergeStreams<Value>(
  */
 type EventCursors = ReadonlyMap<string, string>;
 
-/** Returns null if the listener wants only new events. Throws `bad-request`. */
-function parseCursors(after: string | string[] | undefined, cells: readonly string[]): EventCursors | null {
-  if (after === undefined || after === '') return null;
-  const cursors = new Map(cells.map((cell) => [cell, '0']));
-  if (after === '0') return cursors;
-  for (const part of typeof after === 'string' ? after.split(',') : ['']) {
+/** Returns null if there is no cursor, in which case only new events are delivered. Throws `bad-request`. */
+function parseCursors(cursor: string | string[] | undefined, cellNames: readonly string[]): EventCursors | null {
+  if (cursor === undefined || cursor === '') return null;
+  const cursors = new Map(cellNames.map((cell) => [cell, '0']));
+  if (cursor === '0') return cursors;
+  for (const part of typeof cursor === 'string' ? cursor.split(',') : ['']) {
     const [, cell, id] = /^([\w.-]{1,63}):([\w-]{1,40})$/.exec(part) ?? [];
     if (cell === undefined || id === undefined)
       throw badRequest(

@@ -6,7 +6,7 @@ import type { Hold } from '../../api/admin/hold-routes.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import {
-  type AdminCell,
+  type AdminCellClient,
   type CellAdmin,
   type CellFailure,
   type CellResult,
@@ -27,14 +27,14 @@ interface HoldList<Item = Hold> {
 const path = '/api/v1/cluster/holds';
 
 /** Includes every hold that the cell committed before the call. */
-export const fetchHolds = (cell: AdminCell): Promise<HoldList> =>
+export const fetchHolds = (cell: AdminCellClient): Promise<HoldList> =>
   cell.json({ path: `${path}?consistency=linearizable` });
 
 export async function listHolds(admin: CellAdmin): Promise<HoldList<FederatedHold>> {
-  const { results, failures } = await admin.settle(fetchHolds);
+  const { results, failures } = await admin.runOnCells(fetchHolds);
   const holds = mergeHolds(results);
-  const missed = [...failures, ...admin.gone];
-  if (missed.length > 0) throw createCellsError('the list of holds is incomplete', missed, { holds });
+  const allFailures = [...failures, ...admin.gone];
+  if (allFailures.length > 0) throw createCellsError('the list of holds is incomplete', allFailures, { holds });
   return { holds };
 }
 
@@ -42,10 +42,10 @@ export async function placeHold(
   admin: CellAdmin,
   body: Pick<Hold, 'traceId' | 'ticket'>,
 ): Promise<HoldList<FederatedHold>> {
-  const first = await admin.settle((cell) => cell.json<HoldList>({ method: 'POST', path, body }));
-  if (first.results.length === 0) {
-    const missed = [...first.failures.filter((failure) => !hasNoSpans(failure)), ...admin.gone];
-    if (missed.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, missed);
+  const firstRound = await admin.runOnCells((cell) => cell.json<HoldList>({ method: 'POST', path, body }));
+  if (firstRound.results.length === 0) {
+    const allFailures = [...firstRound.failures.filter((failure) => !hasNoSpans(failure)), ...admin.gone];
+    if (allFailures.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, allFailures);
     throw new QuorateError(
       'not-found',
       `no cell stores a span of trace ${body.traceId}: check the trace ID; the trace may also have expired`,
@@ -53,34 +53,34 @@ export async function placeHold(
   }
 
   // The trace exists, so the cells that did not find it can hold it without a lookup.
-  const withoutTrace = first.failures.filter(
+  const lookupFailures = firstRound.failures.filter(
     (failure) => hasNoSpans(failure) || listSkippedFiles(failure.error).length > 0,
   );
-  const retried = admin.cells.filter(({ name }) => withoutTrace.some(({ cell }) => cell === name));
-  const second = await admin.settle((cell) => holdWithoutSpans(cell, body), retried);
+  const retriedCells = admin.cells.filter(({ name }) => lookupFailures.some(({ cell }) => cell === name));
+  const secondRound = await admin.runOnCells((cell) => holdWithoutSpans(cell, body), retriedCells);
   // A cell that has no span of the trace and accepts no exports has nothing to protect.
   const isUnaffected = (name: string): boolean =>
-    withoutTrace.some((failure) => failure.cell === name && hasNoSpans(failure)) &&
-    retried.some((cell) => cell.name === name && !cell.acceptsExports);
-  const failed = [
-    ...first.failures.filter((failure) => !withoutTrace.includes(failure)),
-    ...second.failures.filter(({ cell }) => !isUnaffected(cell)),
+    lookupFailures.some((failure) => failure.cell === name && hasNoSpans(failure)) &&
+    retriedCells.some((cell) => cell.name === name && !cell.isWritable);
+  const remainingFailures = [
+    ...firstRound.failures.filter((failure) => !lookupFailures.includes(failure)),
+    ...secondRound.failures.filter(({ cell }) => !isUnaffected(cell)),
   ];
   const results = admin.cells.flatMap((cell) =>
-    [...first.results, ...second.results].filter((result) => result.cell === cell),
+    [...firstRound.results, ...secondRound.results].filter((result) => result.cell === cell),
   );
   const holds = mergeHolds(results);
-  const missed = [...failed, ...admin.gone];
-  if (missed.length === 0) return { holds };
+  const allFailures = [...remainingFailures, ...admin.gone];
+  if (allFailures.length === 0) return { holds };
   const heldIn = formatCells(results.map(({ cell }) => cell.name));
-  throw createCellsError(`trace ${body.traceId} is held only in ${heldIn}`, missed, { holds });
+  throw createCellsError(`trace ${body.traceId} is held only in ${heldIn}`, allFailures, { holds });
 }
 
 /** A cell without an archive rejects every hold, and reports separately whether it has the trace. */
 const hasNoSpans = ({ error }: CellFailure): boolean =>
   error.code === 'not-found' || error.details['isStored'] === false;
 
-async function holdWithoutSpans(cell: AdminCell, body: object): Promise<HoldList> {
+async function holdWithoutSpans(cell: AdminCellClient, body: object): Promise<HoldList> {
   try {
     return await cell.json({ method: 'POST', path: `${path}?allowMissing=true`, body });
   } catch (error) {
@@ -96,22 +96,22 @@ export async function releaseHold(
   ticket: string | null,
 ): Promise<HoldList<FederatedHold>> {
   // Each cell might have a different single hold, so the ticket is resolved against all of them.
-  const lists = await admin.require('no hold was released', fetchHolds);
+  const lists = await admin.runOnAllOrThrow('no hold was released', fetchHolds);
   const holds = mergeHolds(lists).filter((hold) => hold.traceId === traceId);
   if (holds.length === 0 && admin.gone.length > 0) throw createCellsError('no hold was released', admin.gone);
-  const released = selectHold(holds, traceId, ticket);
+  const releasedHold = selectHold(holds, traceId, ticket);
   const request = {
     method: 'DELETE',
-    path: `${path}/${traceId}?ticket=${encodeURIComponent(released.ticket)}`,
+    path: `${path}/${traceId}?ticket=${encodeURIComponent(releasedHold.ticket)}`,
   } as const;
-  const { results, failures } = await admin.settle(
+  const { results, failures } = await admin.runOnCells(
     (cell) => cell.json<HoldList>(request),
-    admin.cells.filter(({ name }) => released.cells.includes(name)),
+    admin.cells.filter(({ name }) => releasedHold.cells.includes(name)),
   );
-  const missed = [...failures, ...admin.gone];
-  if (missed.length === 0) return { holds: holds.filter((hold) => hold !== released) };
+  const allFailures = [...failures, ...admin.gone];
+  if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== releasedHold) };
   const releasedIn = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));
-  throw createCellsError(`the hold was released in ${releasedIn}, and may remain in others`, missed);
+  throw createCellsError(`the hold was released in ${releasedIn}, and may remain in others`, allFailures);
 }
 
 function selectHold(holds: readonly FederatedHold[], traceId: string, ticket: string | null): FederatedHold {

@@ -6,8 +6,8 @@ import type { FastifyInstance } from 'fastify';
 import { federatedRoutes, type FederatedRoutesOptions } from './federated-routes.ts';
 
 /**
- * A Fastify route constraint. While it is satisfied, a constrained route takes precedence over the proxy route with the
- * same path.
+ * The name of a Fastify route constraint that is satisfied while a lookup has several targets. A constrained route then
+ * takes precedence over the proxy route with the same path.
  */
 const constraintName = 'holders';
 const multipleTargets = 'several';
@@ -22,7 +22,7 @@ export async function federatedLookupRoutes(server: FastifyInstance, options: Fe
         set: (value, handler) => void handlers.set(value, handler),
       };
     },
-    deriveConstraint: () => (options.lookupTargets().length > 1 ? multipleTargets : undefined),
+    deriveConstraint: () => (options.getLookupTargets().length > 1 ? multipleTargets : undefined),
   });
   server.addHook('onRoute', (route) => {
     // All routes other than trace lookups are proxied in both modes.

@@ -35,10 +35,10 @@ export async function federatedMetricRoutes(
         ...toRangeParameters(metricRequest),
         counts: metrics.findIndex((candidate) => candidate.metric === metric),
       };
-      return CellFanOut.run(options, null, async (cells) => {
+      return CellFanOut.run(options, null, async (fanOut) => {
         const fetchCounts = async (isByMinute: boolean): Promise<CellCounts[]> => {
           const parameters = { ...baseParameters, minutes: isByMinute ? 1 : 0 };
-          const responses = await cells.fetchAll(routeOptions.url ?? '', () => parameters, cellCountsContentType);
+          const responses = await fanOut.fetchAll(routeOptions.url ?? '', () => parameters, cellCountsContentType);
           return responses.map(parseCounts);
         };
         const hasSubMinuteGrid = !isSameGrid(getGrid(false), getGrid(true));
@@ -53,7 +53,7 @@ export async function federatedMetricRoutes(
         const wholeFromNs = mergeProgress(responses.map((response) => response.wholeFromNs));
         const isSample = responses.some((response) => response.isSample);
         const repeated = responses.reduce((sum, response) => sum + (response.repeated ?? 0), 0);
-        return { ...cells.freshness, series, searchedToNs, wholeFromNs, isByMinute, isSample, repeated };
+        return { ...fanOut.freshness, series, searchedToNs, wholeFromNs, isByMinute, isSample, repeated };
       });
     };
   };

@@ -5,7 +5,7 @@
 import type { FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
-import { locateFaults } from './trace-pages.ts';
+import { addCellToFaults } from './trace-pages.ts';
 
 interface FederatedCheckpoint {
   /** One line per cell, without a final newline. */
@@ -32,13 +32,13 @@ interface FederatedProof extends Proof {
 const isNotFound = ({ error }: CellFailure): boolean => error.code === 'not-found';
 
 export async function createCheckpoint(admin: CellAdmin): Promise<FederatedCheckpoint> {
-  const { results, failures } = await admin.settle((cell) =>
+  const { results, failures } = await admin.runOnCells((cell) =>
     cell.json<Pick<FederatedCheckpoint, 'checkpoint'>>({ path: '/api/v1/cluster/checkpoint' }),
   );
   const checkpoint = results.map(({ value }) => value.checkpoint).join('\n');
-  const missed = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
   // The lines of the other cells are valid, and an auditor should not lose them.
-  if (missed.length > 0) throw createCellsError('the checkpoint is incomplete', missed, { checkpoint });
+  if (allFailures.length > 0) throw createCellsError('the checkpoint is incomplete', allFailures, { checkpoint });
   if (results.length === 0)
     throw new QuorateError(
       'not-found',
@@ -48,11 +48,11 @@ export async function createCheckpoint(admin: CellAdmin): Promise<FederatedCheck
 }
 
 export async function proveTrace(admin: CellAdmin, traceId: string, signal: AbortSignal): Promise<FederatedProof> {
-  const { results, failures } = await admin.settle((cell) =>
+  const { results, failures } = await admin.runOnCells((cell) =>
     cell.json<Proof>({ path: `/api/v1/cluster/proofs/${traceId}`, signal }),
   );
-  const missed = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
-  if (missed.length > 0) throw createCellsError(`a proof of trace ${traceId} could omit spans`, missed);
+  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  if (allFailures.length > 0) throw createCellsError(`a proof of trace ${traceId} could omit spans`, allFailures);
   if (results.length === 0)
     throw new QuorateError(
       'not-found',
@@ -64,13 +64,15 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
     unproven,
     provableFromMs,
   }));
-  const skippedFiles = results.flatMap(({ cell, value }) => locateFaults(cell.name, value.skippedFiles ?? []));
-  const pending = cells.filter(({ unproven }) => unproven > 0);
-  const times = (pending.length > 0 ? pending : cells).map(({ provableFromMs }) => provableFromMs);
+  const skippedFiles = results.flatMap(({ cell, value }) => addCellToFaults(cell.name, value.skippedFiles ?? []));
+  const cellsWithUnprovenSpans = cells.filter(({ unproven }) => unproven > 0);
+  const provableTimesMs = (cellsWithUnprovenSpans.length > 0 ? cellsWithUnprovenSpans : cells).map(
+    ({ provableFromMs }) => provableFromMs,
+  );
   return {
     proof: proofs.length === 0 ? null : proofs.join(''),
-    unproven: pending.reduce((sum, { unproven }) => sum + unproven, 0),
-    provableFromMs: times.every((time) => time !== null) ? Math.max(...times) : null,
+    unproven: cellsWithUnprovenSpans.reduce((sum, { unproven }) => sum + unproven, 0),
+    provableFromMs: provableTimesMs.every((time) => time !== null) ? Math.max(...provableTimesMs) : null,
     ...(skippedFiles.length > 0 && { skippedFiles }),
     cells,
   };

@@ -22,12 +22,12 @@ import { type PageCursors, readTracePage } from './trace-pages.ts';
 export interface FederationOptions extends FederatedSearchOptions {
   readonly names: CalleeResolver;
   /** The targets to query for a trace lookup; see `Cell.lookupTargets`. */
-  readonly lookupTargets: () => readonly ReadTarget[];
+  readonly getLookupTargets: () => readonly ReadTarget[];
 }
 
 /** Adds the semaphores and the cache that all reads of a gateway share. */
 export function createFederationOptions(
-  options: Omit<FederationOptions, 'searchSemaphore' | 'largeLookups' | 'names'>,
+  options: Omit<FederationOptions, 'searchSemaphore' | 'largeLookupSemaphore' | 'calleeResolver'>,
 ): FederationOptions {
   const { clock } = options;
   const timeoutMessage = 'too many searches are running on this gateway: retry later, or ask another one';
@@ -59,16 +59,16 @@ export class FederatedReads implements TraceReads {
     consistency: Consistency | null,
     { after = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
-    const cells = new CellFanOut({ ...this.#options, cells: this.#options.lookupTargets }, consistency);
-    const release = (): void => cells.release();
+    const fanOut = new CellFanOut({ ...this.#options, cells: this.#options.getLookupTargets }, consistency);
+    const release = (): void => fanOut.release();
     try {
-      const { slices, next, ...gaps } = await readTracePage(cells, traceId, decodePageCursors(after));
+      const { slices, next, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(after));
       const trace = await this.#options.executor.run(mergeTrace(slices, traceId, this.#visibility.allowsScope));
       const isUnknown = trace.length === 0 && after === null && next.size === 0;
       return {
-        ...cells.freshness,
+        ...fanOut.freshness,
         trace: isUnknown ? null : trace,
-        next: next.size === 0 ? null : encodePageEnd(next, (after?.index ?? 0) + 1),
+        next: next.size === 0 ? null : encodePageCursors(next, (after?.index ?? 0) + 1),
         base: asIndex(0),
         ...gaps,
         release,
@@ -80,10 +80,13 @@ export class FederatedReads implements TraceReads {
   }
 }
 
-/** Stores the cells' cursors in `origin`, where a node would identify its log, and the page number in `index`. */
-const encodePageEnd = (next: PageCursors, page: number): PageCursor => ({
+/**
+ * Packs the cells' cursors into a node's `PageCursor`: `origin`, which would identify the node's log, holds the
+ * cursors, and `index` holds the page number.
+ */
+const encodePageCursors = (next: PageCursors, pageNumber: number): PageCursor => ({
   origin: Buffer.from(JSON.stringify([...next])).toString('base64url'),
-  index: asIndex(page),
+  index: asIndex(pageNumber),
 });
 
 function decodePageCursors(after: PageCursor | null): PageCursors | null {

@@ -47,18 +47,18 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
     const client = clients.get(request);
     if (client === undefined) return;
     client.hasSentHeaders = true;
-    const partial = [reply.getHeader('quorate-partial') ?? [], ...client.missingCells].flat();
-    if (partial.length > 0) void reply.header('quorate-partial', partial.join(', '));
+    const partialReasons = [reply.getHeader('quorate-partial') ?? [], ...client.missingCells].flat();
+    if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
   });
-  const routes = { ...options, store, prices: createFederatedPrices(options) };
-  await registerReadRoutes(server, routes);
-  await server.register(federatedEventRoutes, routes);
-  await server.register(tempoTraceRoutes, { ...routes, prefix: '/tempo' });
+  const routeOptions = { ...options, store, prices: createFederatedPrices(options) };
+  await registerReadRoutes(server, routeOptions);
+  await server.register(federatedEventRoutes, routeOptions);
+  await server.register(tempoTraceRoutes, { ...routeOptions, prefix: '/tempo' });
   await server.register(
     async (tempo) => {
       tempo.setErrorHandler(createErrorHandler(options.logger, (message) => message));
-      await tempo.register(tempoTagRoutes, routes);
-      await tempo.register(federatedMetricRoutes, routes);
+      await tempo.register(tempoTagRoutes, routeOptions);
+      await tempo.register(federatedMetricRoutes, routeOptions);
     },
     { prefix: '/tempo' },
   );
@@ -72,7 +72,7 @@ function createClientContext(
   const { consistency, archive } = query as { readonly consistency?: unknown; readonly archive?: unknown };
   return {
     headers,
-    allowsPartial: consistency === 'stale',
+    isPartialAllowed: consistency === 'stale',
     missingCells: new Set(),
     hasSentHeaders: false,
     signal: archive === 'true' ? createCancelSignal(reply) : createDisconnectSignal(reply),
@@ -84,8 +84,8 @@ const createFederatedPrices = (options: FanOutOptions): PriceList => ({
   // Each cell computes the cost of its own calls.
   computeCost: () => null,
   getPrices: (models) =>
-    CellFanOut.run(options, null, async (cells) => {
-      const responses = await cells.fetchJson<PricesResponse>('/api/v1/prices', { model: models });
+    CellFanOut.run(options, null, async (fanOut) => {
+      const responses = await fanOut.fetchJson<PricesResponse>('/api/v1/prices', { model: models });
       const byModel = new Map(responses.flatMap(({ prices }) => prices).map((price) => [price.model, price]));
       return { prices: [...byModel.values()] };
     }),

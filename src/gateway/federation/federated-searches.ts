@@ -52,7 +52,7 @@ import {
   formatNsParameter,
 } from './fan-out.ts';
 import { computeFederatedUsage } from './federated-usage.ts';
-import { locateFaults, readAllPages } from './trace-pages.ts';
+import { addCellToFaults, readAllPages } from './trace-pages.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
@@ -99,46 +99,49 @@ export class FederatedSearches implements NodeSearches {
   }
 
   async page(request: SearchPageRequest, consistency: Consistency | null): ReturnType<NodeSearches['page']> {
-    const cells = new CellFanOut(this.#options, consistency);
-    const results = this.#search(request, cells);
+    const fanOut = new CellFanOut(this.#options, consistency);
+    const results = this.#search(request, fanOut);
     const traces: RankedSummary[] = [];
     for (;;) {
-      const step = await results.next();
-      if (step.done === true) return { traces, end: step.value, ...cells.freshness };
-      traces.push(step.value);
+      const result = await results.next();
+      if (result.done === true) return { traces, end: result.value, ...fanOut.freshness };
+      traces.push(result.value);
     }
   }
 
   async stream(request: SearchPageRequest, consistency: Consistency | null): ReturnType<NodeSearches['stream']> {
-    const cells = new CellFanOut(this.#options, consistency);
-    const results = this.#search(request, cells);
-    return { results: prependResult(await results.next(), results), ...cells.freshness };
+    const fanOut = new CellFanOut(this.#options, consistency);
+    const results = this.#search(request, fanOut);
+    return { results: prependResult(await results.next(), results), ...fanOut.freshness };
   }
 
   async estimateArchiveSearch({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const parameters = { from: formatNsParameter(fromNs), to: formatNsParameter(toNs) };
-    const responses = await CellFanOut.run(this.#options, null, (cells) =>
+    const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
       Promise.all(
-        cells.names.map((cell) =>
-          cells.fetchOne(cell, '/api/v1/traces/archived', parameters).catch((error: unknown) => {
+        fanOut.names.map((cell) =>
+          fanOut.fetchOne(cell, '/api/v1/traces/archived', parameters).catch((error: unknown) => {
             if (!isArchiveUnsupported(error)) throw error;
             return null;
           }),
         ),
       ),
     );
-    const coverages = responses.flatMap((response) =>
+    const estimates = responses.flatMap((response) =>
       response === null ? [] : [JSON.parse(response.body.toString()) as ArchiveScanEstimate],
     );
     return {
-      hasArchive: coverages.some(({ hasArchive }) => hasArchive),
-      files: coverages.reduce((sum, { files }) => sum + files, 0),
-      bytes: coverages.reduce((sum, { bytes }) => sum + bytes, 0),
+      hasArchive: estimates.some(({ hasArchive }) => hasArchive),
+      files: estimates.reduce((sum, { files }) => sum + files, 0),
+      bytes: estimates.reduce((sum, { bytes }) => sum + bytes, 0),
     };
   }
 
-  differences(compared: TraceComparisonRequest, consistency: Consistency | null): Promise<TraceComparison & Freshness> {
-    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(compared, options));
+  differences(
+    comparisonRequest: TraceComparisonRequest,
+    consistency: Consistency | null,
+  ): Promise<TraceComparison & Freshness> {
+    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(comparisonRequest, options));
   }
 
   histogram(
@@ -174,42 +177,42 @@ export class FederatedSearches implements NodeSearches {
     run: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
     const { clock, searchSemaphore } = this.#options;
-    const cells = new CellFanOut(this.#options, consistency);
+    const fanOut = new CellFanOut(this.#options, consistency);
     const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     // Each trace costs a request to every cell, so a node's time budget would often yield an empty sample.
     const budgetMs = Math.max(workMs, limits.searchStreamMs);
     try {
       const results = await run(
-        this.#createSearchOptions(cells, budgetMs, {
+        this.#createSearchOptions(fanOut, budgetMs, {
           snapshot: new Map(),
           hasExpired: false,
           archived: null,
           skippedFiles: new Map(),
         }),
       );
-      return { ...results, ...cells.freshness };
+      return { ...results, ...fanOut.freshness };
     } finally {
-      cells.release();
+      fanOut.release();
       release();
     }
   }
 
-  async *#search(request: SearchPageRequest, cells: CellFanOut): TraceStream {
+  async *#search(request: SearchPageRequest, fanOut: CellFanOut): TraceStream {
     const { clock, searchSemaphore } = this.#options;
-    const after = decodeFederatedToken(request);
+    const continuation = decodeFederatedToken(request);
     const state: SearchState = {
-      snapshot: after?.snapshot ?? new Map<string, LogIndex>(),
+      snapshot: continuation?.snapshot ?? new Map<string, LogIndex>(),
       hasExpired: false,
       archived: request.archive === undefined ? null : new Set(),
       skippedFiles: new Map(),
     };
-    const time = after?.time ?? request.time;
+    const time = continuation?.time ?? request.time;
     const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     try {
       const results = search(
-        { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
+        { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
         {
-          ...this.#createSearchOptions(cells, request.workMs, state, isMonotoneCondition(request.query.traces)),
+          ...this.#createSearchOptions(fanOut, request.workMs, state, isMonotoneCondition(request.query.traces)),
           ...(request.visit === undefined ? {} : { visit: request.visit }),
         },
       );
@@ -220,13 +223,18 @@ export class FederatedSearches implements NodeSearches {
       const token = encodePageToken(request.query, { upTo: asIndex(0), time, position: next });
       return { ...end, next: encodeFederatedToken(token, state.snapshot), hasExpired: false };
     } finally {
-      cells.release();
+      fanOut.release();
       release();
     }
   }
 
-  /** `acceptsPartial` is true if the query may be evaluated on a trace with unreadable spans. */
-  #createSearchOptions(cells: CellFanOut, workMs: number, state: SearchState, acceptsPartial = false): SearchOptions {
+  /** `isPartialTraceAllowed` is true if the query may be evaluated on a trace with unreadable spans. */
+  #createSearchOptions(
+    fanOut: CellFanOut,
+    workMs: number,
+    state: SearchState,
+    isPartialTraceAllowed = false,
+  ): SearchOptions {
     const { clock, codec, executor } = this.#options;
     const toDeadlineMs = (ms: number): number => clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
     const view = createReadView({
@@ -237,11 +245,13 @@ export class FederatedSearches implements NodeSearches {
       logs: [],
       deadlineMs: toDeadlineMs(workMs),
       remote: {
-        finders: cells.names.map((cell) => (spans, time) => findCandidatesInCell(cell, { spans, time }, cells, state)),
+        finders: fanOut.names.map(
+          (cell) => (spans, time) => findCandidatesInCell(cell, { spans, time }, fanOut, state),
+        ),
         read: async (traceId) => {
-          const { slices, skippedFiles } = await readAllPages(cells, traceId, state.snapshot, state.archived !== null);
+          const { slices, skippedFiles } = await readAllPages(fanOut, traceId, state.snapshot, state.archived !== null);
           for (const fault of skippedFiles) state.skippedFiles.set(fault.name, fault);
-          return skippedFiles.length === 0 || acceptsPartial ? slices : [];
+          return skippedFiles.length === 0 || isPartialTraceAllowed ? slices : [];
         },
       },
     });
@@ -252,7 +262,7 @@ export class FederatedSearches implements NodeSearches {
 async function* findCandidatesInCell(
   cell: string,
   { spans, time }: { readonly spans: SpanCondition; readonly time: TimeRangeNs },
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   state: SearchState,
 ): AsyncGenerator<TraceIdPage, void, void> {
   const { fromNs, toNs } = time;
@@ -264,7 +274,7 @@ async function* findCandidatesInCell(
   };
   let after: string | null = null;
   for (let limit = firstPageSize; ; limit = Math.min(2 * limit, limits.searchResultsMax)) {
-    const response = await fetchPage(cell, { ...parameters, limit, after }, cells, state);
+    const response = await fetchPage(cell, { ...parameters, limit, after }, fanOut, state);
     if (response === null) return;
     const {
       traces,
@@ -273,11 +283,11 @@ async function* findCandidatesInCell(
       expired,
       skippedFiles = [],
     }: CellPage = JSON.parse(response.body.toString()) as CellPage;
-    // The search covered at least these entries. Spans that arrive later appear on no page.
+    // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
     const applied = asIndex(Number(response.headers['quorate-applied-index']));
     if (!state.snapshot.has(cell)) state.snapshot.set(cell, applied);
     state.hasExpired ||= expired === true;
-    for (const fault of locateFaults(cell, skippedFiles)) state.skippedFiles.set(fault.name, fault);
+    for (const fault of addCellToFaults(cell, skippedFiles)) state.skippedFiles.set(fault.name, fault);
     for (const { traceId, archived } of traces) if (archived === true) state.archived?.add(traceId);
     yield {
       traces: traces.map(({ traceId, rankNs }) => ({
@@ -295,11 +305,11 @@ async function* findCandidatesInCell(
 async function fetchPage(
   cell: string,
   parameters: CellParameters,
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   { archived }: SearchState,
 ): Promise<CellResponse | null> {
   const fetchWith = (extraParameters: CellParameters): Promise<CellResponse | null> =>
-    cells.fetchOne(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
+    fanOut.fetchOne(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
   if (archived === null) return fetchWith({});
   return fetchWith({ archive: 'true' }).catch((error: unknown) => {
     if (!isArchiveUnsupported(error)) throw error;

@@ -48,24 +48,28 @@ export function createFederatedStatistics(
   options: FanOutOptions & { readonly names: CalleeResolver; readonly visibility: Visibility },
   searches: FederatedSearches,
 ): NodeStatistics {
-  const read = <Result extends object>(
+  const runAggregation = <Result extends object>(
     consistency: Consistency | null,
-    fetchResult: (cells: CellFanOut) => Promise<Result>,
+    fetchResult: (fanOut: CellFanOut) => Promise<Result>,
   ): Promise<AggregationResult<Result>> =>
-    CellFanOut.run(options, consistency, async (cells) => ({ result: await fetchResult(cells), ...cells.freshness }));
+    CellFanOut.run(options, consistency, async (fanOut) => ({
+      result: await fetchResult(fanOut),
+      ...fanOut.freshness,
+    }));
   const statistics: NodeStatistics = {
-    callRates: (consistency, steps, grouping) => read(consistency, (cells) => fetchRates(cells, steps, grouping)),
+    callRates: (consistency, steps, grouping) =>
+      runAggregation(consistency, (fanOut) => fetchRates(fanOut, steps, grouping)),
     operations: (consistency, { fromMs, toMs }, service) =>
-      read(consistency, async (cells) => {
-        const rates = await fetchRates(cells, createSingleStep(fromMs, toMs), byOperation(service));
+      runAggregation(consistency, async (fanOut) => {
+        const rates = await fetchRates(fanOut, createSingleStep(fromMs, toMs), byOperation(service));
         const { series, fromMs: _from, stepMs: _step, counted: _counted, ...rest } = rates;
         return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
       }),
     baselines: (consistency, time, query) =>
-      read(consistency, async (cells) => {
+      runAggregation(consistency, async (fanOut) => {
         const { fromMs, toMs } = time;
         const q = formatQuery({ traces: query, lastMs: null });
-        const responses = await cells.fetchJson<BaselinesResult>('/api/v1/usual', { ...toRangeParameters(time), q });
+        const responses = await fanOut.fetchJson<BaselinesResult>('/api/v1/usual', { ...toRangeParameters(time), q });
         return {
           fromMs: responses[0]?.fromMs ?? fromMs,
           toMs: responses[0]?.toMs ?? toMs,
@@ -73,51 +77,51 @@ export function createFederatedStatistics(
         };
       }),
     attributes: (consistency, time, service) =>
-      read(consistency, async (cells) =>
+      runAggregation(consistency, async (fanOut) =>
         mergeAttributeNames(
-          await cells.fetchJson<AttributeNameList>('/api/v1/attributes', { ...toRangeParameters(time), service }),
+          await fanOut.fetchJson<AttributeNameList>('/api/v1/attributes', { ...toRangeParameters(time), service }),
         ),
       ),
     attributeValues: (consistency, time, { key, ...filter }) =>
-      read(consistency, async (cells) => {
+      runAggregation(consistency, async (fanOut) => {
         const path = `/api/v1/attributes/${encodeURIComponent(key)}/values`;
         return mergeAttributeValues(
-          await cells.fetchJson<AttributeValueList>(path, { ...toRangeParameters(time), ...filter }),
+          await fanOut.fetchJson<AttributeValueList>(path, { ...toRangeParameters(time), ...filter }),
           filter.limit,
         );
       }),
     conditions: (consistency, time, text, limit) =>
-      read(consistency, async (cells) =>
+      runAggregation(consistency, async (fanOut) =>
         mergeConditions(
-          await cells.fetchJson<ConditionList>('/api/v1/conditions', { ...toRangeParameters(time), text, limit }),
+          await fanOut.fetchJson<ConditionList>('/api/v1/conditions', { ...toRangeParameters(time), text, limit }),
           limit,
         ),
       ),
     groups: (consistency, { key, steps, limit }, query) =>
-      read(consistency, async (cells) => {
+      runAggregation(consistency, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const parameters = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
-        return mergeGroups(await fetchForSteps<SpanGroupsResult>(cells, '/api/v1/groups', steps, parameters), limit);
+        return mergeGroups(await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters), limit);
       }),
     findUnaddressedCalls: (consistency, time) =>
-      read(consistency, (cells) => mergeServiceCalls(cells, consistency, time)),
+      runAggregation(consistency, (fanOut) => mergeServiceCalls(fanOut, consistency, time)),
     serviceMap: (consistency, time, focus) => {
       const clientKey = getClientCacheKey(options.client);
-      const calleeResolver: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
+      const clientResolver: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
         getCached: (name, ...rest) => options.names.getCached(`${clientKey} ${name}`, ...rest),
         resolve: (name, ...rest) => options.names.resolve(`${clientKey} ${name}`, ...rest),
       };
       return readServiceMap(
-        { statistics, searches, calleeResolver, visibility: options.visibility },
+        { statistics, searches, calleeResolver: clientResolver, visibility: options.visibility },
         consistency,
         time,
         focus,
       );
     },
     histogram: (consistency, steps, query) =>
-      read(consistency, async (cells) => {
+      runAggregation(consistency, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
-        const results = await fetchForSteps<HistogramResult>(cells, '/api/v1/traces/histogram', steps, { q });
+        const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });
         if (results.length === 0) throw bug('A gateway has no cells');
         const { fromMs, stepMs } = steps;
         return { fromMs, stepMs, ...mergeSpanHistograms(results) };
@@ -127,32 +131,35 @@ export function createFederatedStatistics(
   return statistics;
 
   /**
-   * Computes exact calls from complete traces if there are few spans. Otherwise returns an estimate; see `mergeCalls`.
+   * Computes exact calls from complete traces if there are few spans. Otherwise returns an estimate; see
+   * `mergeCallGraphs`.
    */
   async function mergeServiceCalls(
-    cells: CellFanOut,
+    fanOut: CellFanOut,
     consistency: Consistency | null,
     time: TimeRangeNs,
   ): Promise<SampledCallGraph> {
     const range = { from: formatNs(time.fromNs), to: formatNs(time.toNs) };
-    const responses = await cells.fetchJsonWithOptional<SampledCallGraph>('/api/v1/map', range, { addresses: 'false' });
+    const responses = await fanOut.fetchJsonWithOptional<SampledCallGraph>('/api/v1/map', range, {
+      addresses: 'false',
+    });
     const { firstMs } = mergeCallGraphs(responses, 1);
     if (responses.length > 1 && countSpans(responses) <= maxExactMapSpans) {
-      const map = new CallGraphBuilder(options.visibility, time);
-      const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spans) =>
-        map.addTrace(spans),
+      const callGraph = new CallGraphBuilder(options.visibility, time);
+      const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spanCountsByCell) =>
+        callGraph.addTrace(spanCountsByCell),
       );
       // Spans can arrive long after they started, in which case the sample covers different traces than the cells
       // counted.
-      if (isComplete && 2 * map.spanCount >= countSpans(responses))
-        return { ...map.result(), sample: { spans: map.spanCount, of: map.spanCount }, firstMs };
+      if (isComplete && 2 * callGraph.spanCount >= countSpans(responses))
+        return { ...callGraph.result(), sample: { spans: callGraph.spanCount, of: callGraph.spanCount }, firstMs };
     }
     const steps = createDefaultSteps(time);
-    const rates = await fetchForSteps<CallRatesResult>(cells, '/api/v1/services', steps);
-    const spans = rates.map(({ series }) =>
+    const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps);
+    const spanCountsByCell = rates.map(({ series }) =>
       Array.from({ length: steps.count }, (_, step) => sumCounts(series.map(({ calls }) => calls[step] ?? 0))),
     );
-    return mergeCallGraphs(responses, estimateColocationProbability(spans));
+    return mergeCallGraphs(responses, estimateColocationProbability(spanCountsByCell));
   }
 }
 
@@ -160,14 +167,14 @@ const countSpans = (responses: readonly SampledCallGraph[]): number =>
   sumCounts(responses.map(({ sample }) => sample.of));
 
 async function fetchRates(
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   steps: TimeSteps,
   { by, service, kinds }: Grouping,
 ): Promise<CallRatesResult> {
   const { fromMs, stepMs } = steps;
   if (service === null) {
     const rates = await fetchForSteps<CallRatesResult>(
-      cells,
+      fanOut,
       '/api/v1/services',
       steps,
       {},
@@ -179,18 +186,18 @@ async function fetchRates(
   const grouping = kinds === undefined ? by : 'operation';
   const results =
     grouping === 'call'
-      ? await fetchForSteps<CallRatesResult>(cells, path, steps, {}, { by: grouping })
-      : await fetchForSteps<CallRatesResult>(cells, path, steps, { by: grouping });
+      ? await fetchForSteps<CallRatesResult>(fanOut, path, steps, {}, { by: grouping })
+      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { by: grouping });
   return { fromMs, stepMs, ...mergeRates(kinds === undefined ? results : results.map(filterByKind)) };
 
   /** Only per-operation series carry a span kind, which is why they are requested even when grouping by service. */
   function filterByKind({ series, ...rest }: CallRatesResult): CallRatesResult {
-    const matching = series.filter(({ kind = '' }) =>
+    const matchingSeries = series.filter(({ kind = '' }) =>
       kinds?.has(spanKinds.findIndex((candidate) => candidate === kind)),
     );
     return {
       ...rest,
-      series: matching.map(({ name, calls, errors, durations, fineDurations }) => ({
+      series: matchingSeries.map(({ name, calls, errors, durations, fineDurations }) => ({
         name: by === 'operation' ? name : (service ?? ''),
         calls,
         errors,
@@ -214,7 +221,7 @@ const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): CellParameters => ({
  * for `optionalParameters`.
  */
 function fetchForSteps<Body>(
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   path: string,
   { time, fromMs, stepMs }: TimeSteps,
   parameters: CellParameters = {},
@@ -223,10 +230,10 @@ function fetchForSteps<Body>(
   const from = formatNs(time.fromNs);
   const stepParameters = { ...parameters, from, to: formatNs(time.toNs), step: stepMs };
   if (createStepsWithin(time, stepMs).fromMs === fromMs)
-    return cells.fetchJsonWithOptional(path, stepParameters, optionalParameters);
+    return fanOut.fetchJsonWithOptional(path, stepParameters, optionalParameters);
   const stepsFrom = formatMsAsNs(fromMs);
   // Nodes before version 0.4.0 do not support `stepsFrom`, and count the whole first step.
-  return cells.fetchJsonWithOptional(
+  return fanOut.fetchJsonWithOptional(
     path,
     { ...stepParameters, from: stepsFrom },
     { ...optionalParameters, from, stepsFrom },

@@ -1,7 +1,8 @@
 /**
- * AI agent usage across cells. Each cell counts its own model calls, at its own prices. An agent's total may include
- * calls that are stored in another cell, so the cells defer totals, and the gateway counts their remainder from the
- * complete trace. The gateway has no prices for that remainder.
+ * AI agent usage across cells. Each cell counts its own model calls, at its own prices. An agent's span may report a
+ * total that includes calls stored in another cell, so the cells leave such totals to the gateway. It reads the
+ * complete trace, and counts the part of each total that no individual call accounts for. That part is not priced,
+ * because the gateway has no prices.
  */
 import type { UsageResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -38,42 +39,42 @@ export async function computeFederatedUsage(
     step: steps.stepMs,
     stepsFrom: formatNsParameter(BigInt(steps.fromMs) * nsPerMs),
   };
-  const { responses, freshness } = await CellFanOut.run(options, consistency, async (cells) => {
+  const { responses, freshness } = await CellFanOut.run(options, consistency, async (fanOut) => {
     // Releases before 0.7.0 reject this parameter, and count no totals.
-    const optionalParameters = cells.names.length > 1 ? { deferTotals: 'true' } : {};
+    const optionalParameters = fanOut.names.length > 1 ? { deferTotals: 'true' } : {};
     return {
-      responses: await cells.fetchJsonWithOptional<UsageResponse>('/api/v1/usage', parameters, optionalParameters),
-      freshness: cells.freshness,
+      responses: await fanOut.fetchJsonWithOptional<UsageResponse>('/api/v1/usage', parameters, optionalParameters),
+      freshness: fanOut.freshness,
     };
   });
-  const sums = new UsageAccumulator(steps.count);
-  for (const { usage, overTime, more = false } of responses) sums.merge({ usage, overTime, hasMore: more });
-  const deferred = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
-  if (deferred.length > 0)
-    await withSearchView(limits.searchStreamMs, consistency, (search) =>
-      countTotals(deferred, { usageQuery, sums }, search),
+  const accumulator = new UsageAccumulator(steps.count);
+  for (const { usage, overTime, more: hasMore = false } of responses) accumulator.merge({ usage, overTime, hasMore });
+  const deferredTraceIds = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
+  if (deferredTraceIds.length > 0)
+    await withSearchView(limits.searchStreamMs, consistency, (view) =>
+      countTotals(deferredTraceIds, { usageQuery, sums: accumulator }, view),
     );
   const searchedToNs = mergeProgress(
     responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
   );
-  return { ...sums.result(), searchedToNs, ...freshness };
+  return { ...accumulator.result(), searchedToNs, ...freshness };
 }
 
 async function countTotals(
   traceIds: readonly string[],
-  { usageQuery, sums }: { readonly usageQuery: UsageRequest; readonly sums: UsageAccumulator },
+  { usageQuery, sums: accumulator }: { readonly usageQuery: UsageRequest; readonly sums: UsageAccumulator },
   view: ReadView,
 ): Promise<object> {
   const { executor, clock, deadlineMs } = view;
-  const blocks = new OpenBlockCache(view.codec);
-  const counter = new ModelCallCounter(usageQuery, sums, ({ isTotal }) => isTotal);
-  const count = async (traceId: string): Promise<void> => {
-    const spans = await executor.run(await readTraceSpans(view, Buffer.from(traceId, 'hex'), blocks));
+  const blockCache = new OpenBlockCache(view.codec);
+  const counter = new ModelCallCounter(usageQuery, accumulator, ({ isTotal }) => isTotal);
+  const countTrace = async (traceId: string): Promise<void> => {
+    const spans = await executor.run(await readTraceSpans(view, Buffer.from(traceId, 'hex'), blockCache));
     await executor.run(counter.add(traceId, spans));
   };
   let start = 0;
   for (; start < traceIds.length && clock.monotonicMs() < deadlineMs; start += traceConcurrency)
-    await Promise.all(traceIds.slice(start, start + traceConcurrency).map(count));
-  if (start < traceIds.length) sums.markIncomplete();
+    await Promise.all(traceIds.slice(start, start + traceConcurrency).map(countTrace));
+  if (start < traceIds.length) accumulator.markIncomplete();
   return {};
 }

@@ -6,8 +6,8 @@ import type { MemberResponse } from '../member.ts';
 /** Without `?cell=`, reads go to the first cell, and changes are rejected if there are several cells. */
 export async function forwardToCell(cells: readonly Cell[], request: CellRequest): Promise<MemberResponse> {
   const name = new URL(request.path, 'http://gateway').searchParams.get('cell');
-  const useFirstCell = name === null && (cells.length === 1 || request.kind === 'read');
-  const cell = useFirstCell ? cells[0] : cells.find((candidate) => candidate.name === name);
+  const shouldUseFirstCell = name === null && (cells.length === 1 || request.kind === 'read');
+  const cell = shouldUseFirstCell ? cells[0] : cells.find((candidate) => candidate.name === name);
   if (cell !== undefined) return cell.request(request);
   const names = cells.map((candidate) => candidate.name).join(', ');
   throw badRequest(

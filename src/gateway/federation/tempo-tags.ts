@@ -16,14 +16,14 @@ interface TagValuesResponse {
 }
 
 export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOptions): Promise<void> {
-  const read = { config: { role: 'read' } } as const;
+  const readRouteOptions = { config: { role: 'read' } } as const;
   const fetchFromCells = async <Body>(path: string, query: CellParameters, reply: FastifyReply): Promise<Body[]> => {
-    const responses = await CellFanOut.run(options, null, (cells) => cells.fetchAll(`/tempo${path}`, () => query));
+    const responses = await CellFanOut.run(options, null, (fanOut) => fanOut.fetchAll(`/tempo${path}`, () => query));
     markPartial(reply, ...responses.flatMap(({ headers }) => String(headers['quorate-partial'] ?? '').split(', ')));
     return responses.map(({ body }) => JSON.parse(body.toString()) as Body);
   };
 
-  server.get<TagRoute>('/api/v2/search/tags', read, async ({ query }, reply) => {
+  server.get<TagRoute>('/api/v2/search/tags', readRouteOptions, async ({ query }, reply) => {
     const bodies = await fetchFromCells<TagScopesResponse>('/api/v2/search/tags', query, reply);
     const byName = Map.groupBy(
       bodies.flatMap(({ scopes }) => scopes),
@@ -32,7 +32,7 @@ export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOpt
     const scopes = [...byName].map(([name, group]) => ({ name, tags: sortUnique(group.flatMap(({ tags }) => tags)) }));
     return { scopes: scopes.toSorted((a, b) => (a.name < b.name ? -1 : 1)), metrics: {} };
   });
-  server.get<TagRoute>('/api/search/tags', read, async ({ query }, reply) => {
+  server.get<TagRoute>('/api/search/tags', readRouteOptions, async ({ query }, reply) => {
     const bodies = await fetchFromCells<{ readonly tagNames: readonly string[] }>('/api/search/tags', query, reply);
     return { tagNames: sortUnique(bodies.flatMap(({ tagNames }) => tagNames)), metrics: {} };
   });

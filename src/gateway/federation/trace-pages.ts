@@ -28,28 +28,28 @@ interface TracePage {
  * each cell.
  */
 export async function readTracePage(
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   traceId: Uint8Array,
   cursors: PageCursors | null,
   asOf: ReadonlyMap<string, LogIndex> = new Map(),
 ): Promise<TracePage> {
   const path = `/api/v1/traces/${Buffer.from(traceId).toString('hex')}`;
   const faults: FileFault[] = [];
-  const read = async (cell: string): Promise<CellResponse | null> => {
+  const fetchPage = async (cell: string): Promise<CellResponse | null> => {
     const parameters = { after: cursors?.get(cell) ?? null, asOf: asOf.get(cell) ?? null };
     try {
-      const response = await cells.fetchOne(cell, path, parameters, 'application/x-protobuf');
-      faults.push(...locateFaults(cell, parseSkippedHeader(response?.headers['quorate-skipped-files']?.toString())));
+      const response = await fanOut.fetchOne(cell, path, parameters, 'application/x-protobuf');
+      faults.push(...addCellToFaults(cell, parseSkippedHeader(response?.headers['quorate-skipped-files']?.toString())));
       return response;
     } catch (error) {
       // Tolerate faulty files only on the first page, because some clients check only that page for partial results.
       if (cursors !== null || listSkippedFiles(error).length === 0) throw error;
-      faults.push(...locateFaults(cell, listSkippedFiles(error)));
+      faults.push(...addCellToFaults(cell, listSkippedFiles(error)));
       return null;
     }
   };
-  const targets = cells.names.filter((cell) => cursors?.has(cell) !== false);
-  const responses = (await Promise.all(targets.map(read))).filter((response) => response !== null);
+  const targets = fanOut.names.filter((cell) => cursors?.has(cell) !== false);
+  const responses = (await Promise.all(targets.map(fetchPage))).filter((response) => response !== null);
   const skippedFiles = deduplicateFaults(faults);
   if (responses.length === 0 && skippedFiles.length > 0)
     throw new ArchiveFileError(skippedFiles, 'this trace may be in a part of the archive that cannot be read: ');
@@ -57,20 +57,22 @@ export async function readTracePage(
     const [, after] = /[?&]after=([^&>]+)/.exec(headers['link']?.toString() ?? '') ?? [];
     return after === undefined ? [] : [[cell, after]];
   });
-  const listPartial = (part: string): readonly CellResponse[] =>
-    responses.filter(({ headers }) => headers['quorate-partial']?.includes(part) === true);
-  const hasOutage = listPartial('archive').some(({ headers }) => headers['quorate-skipped-files'] === undefined);
+  const listPartialResponses = (reason: string): readonly CellResponse[] =>
+    responses.filter(({ headers }) => headers['quorate-partial']?.includes(reason) === true);
+  const hasOutage = listPartialResponses('archive').some(
+    ({ headers }) => headers['quorate-skipped-files'] === undefined,
+  );
   return {
     slices: responses.map(({ body }) => body),
     next: new Map(next),
-    expired: listPartial('expired').length > 0,
+    expired: listPartialResponses('expired').length > 0,
     lacksArchive: hasOutage || skippedFiles.length > 0,
     ...(!hasOutage && skippedFiles.length > 0 && { skippedFiles }),
   };
 }
 
 /** Adds the cell to the reason of each fault. `target` is the name of a cell, or `CELL/NODE` in AP mode. */
-export function locateFaults(target: string, faults: readonly FileFault[]): readonly FileFault[] {
+export function addCellToFaults(target: string, faults: readonly FileFault[]): readonly FileFault[] {
   const [cell = ''] = target.split('/');
   // The single cluster of --members has no name.
   if (cell === '') return faults;
@@ -81,28 +83,28 @@ export function locateFaults(target: string, faults: readonly FileFault[]): read
 }
 
 /**
- * Reads all pages of a trace. With `requiresArchive`, rejects with `unavailable` if an archive is down, and returns
+ * Reads all pages of a trace. With `isArchiveRequired`, rejects with `unavailable` if an archive is down, and returns
  * faulty files in `skippedFiles` instead of rejecting because of them.
  */
 export async function readAllPages(
-  cells: CellFanOut,
+  fanOut: CellFanOut,
   traceId: Uint8Array,
   asOf: ReadonlyMap<string, LogIndex>,
-  requiresArchive = false,
+  isArchiveRequired = false,
 ): Promise<{ readonly slices: readonly Uint8Array[]; readonly skippedFiles: readonly FileFault[] }> {
   const slices: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   try {
     for (let cursors: PageCursors | null = null; cursors === null || cursors.size > 0;) {
-      const page: TracePage = await readTracePage(cells, traceId, cursors, asOf);
-      if (requiresArchive && page.lacksArchive && page.skippedFiles === undefined)
+      const page: TracePage = await readTracePage(fanOut, traceId, cursors, asOf);
+      if (isArchiveRequired && page.lacksArchive && page.skippedFiles === undefined)
         throw new QuorateError('unavailable', 'the archive of a cell does not answer: retry later');
       slices.push(...page.slices);
-      if (requiresArchive) skippedFiles.push(...(page.skippedFiles ?? []));
+      if (isArchiveRequired) skippedFiles.push(...(page.skippedFiles ?? []));
       cursors = page.next;
     }
   } catch (error) {
-    if (!requiresArchive || listSkippedFiles(error).length === 0) throw error;
+    if (!isArchiveRequired || listSkippedFiles(error).length === 0) throw error;
     skippedFiles.push(...listSkippedFiles(error));
   }
   return { slices, skippedFiles };

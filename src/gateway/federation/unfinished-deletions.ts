@@ -19,12 +19,12 @@ export interface UnfinishedDeletion {
   readonly missing: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Returns the unfinished deletions, newest first. `lists` is keyed by cell name. Yields periodically. */
+/** Returns the unfinished deletions, newest first. Yields periodically. */
 export function* findUnfinishedDeletions(
-  lists: ReadonlyMap<string, Pick<DeletionList, 'parts'>>,
+  deletionsByCell: ReadonlyMap<string, Pick<DeletionList, 'parts'>>,
 ): Generator<void, UnfinishedDeletion[], void> {
   const tables: { readonly cell: string; readonly table: TombstoneTable }[] = [];
-  for (const [cell, { parts }] of lists) {
+  for (const [cell, { parts }] of deletionsByCell) {
     const table = new TombstoneTable();
     tables.push({ cell, table });
     for (const part of parts) {
@@ -32,32 +32,32 @@ export function* findUnfinishedDeletions(
       yield;
     }
   }
-  const deletions = [...lists.values()]
+  const deletions = [...deletionsByCell.values()]
     .flatMap(({ parts }) => groupCompleteDeletions(parts))
     .toSorted((a, b) => (b[0]?.atMs ?? 0) - (a[0]?.atMs ?? 0));
-  const listed = new Set<string>();
+  const listedTraceIds = new Set<string>();
   const unfinished: UnfinishedDeletion[] = [];
   for (const parts of deletions) {
-    const missing = new Map<string, string[]>();
+    const missingByCell = new Map<string, string[]>();
     for (const { traceIds } of parts) {
       for (let offset = 0; offset < traceIds.length; offset += traceIdBytes) {
-        const lagging = tables.filter(({ table }) => !table.has(traceIds, offset));
-        if (lagging.length === 0) continue;
+        const laggingCells = tables.filter(({ table }) => !table.has(traceIds, offset));
+        if (laggingCells.length === 0) continue;
         const traceId = formatTraceId(traceIds, offset);
-        if (listed.has(traceId)) continue;
-        listed.add(traceId);
-        for (const { cell } of lagging) {
-          const cellTraceIds = missing.get(cell) ?? [];
+        if (listedTraceIds.has(traceId)) continue;
+        listedTraceIds.add(traceId);
+        for (const { cell } of laggingCells) {
+          const cellTraceIds = missingByCell.get(cell) ?? [];
           cellTraceIds.push(traceId);
-          missing.set(cell, cellTraceIds);
+          missingByCell.set(cell, cellTraceIds);
         }
       }
       yield;
     }
-    const [first] = parts;
-    if (first === undefined || missing.size === 0) continue;
+    const [firstPart] = parts;
+    if (firstPart === undefined || missingByCell.size === 0) continue;
     const traceIds = parts.flatMap((part) => formatTraceIds(part.traceIds));
-    unfinished.push({ traceIds, spans: first.spans, ticket: first.ticket, missing });
+    unfinished.push({ traceIds, spans: firstPart.spans, ticket: firstPart.ticket, missing: missingByCell });
   }
   return unfinished;
 }

@@ -68,7 +68,7 @@ export class FederatedCells {
       },
     }));
     await server.register(federatedRoutes, {
-      ...createFederationOptions({ clock, codec, executor, cells: () => targets, lookupTargets: () => targets }),
+      ...createFederationOptions({ clock, codec, executor, cells: () => targets, getLookupTargets: () => targets }),
       json,
       logger,
       metrics: new ServerMetrics(),
