@@ -33,7 +33,7 @@ if (values.help) {
 const kills = parsePositiveInteger(values, 'kills');
 const nodeCount = parsePositiveInteger(values, 'nodes');
 
-await Testbed.run({ parent: values.dir, nodes: nodeCount }, async (testbed) => {
+await Testbed.run({ parentDirectory: values.dir, nodeCount }, async (testbed) => {
   const machineInfo = getMachineInfo(testbed.directory);
   let completedKills = 0;
   const result = await killLeaders(await testbed.startCluster(), kills, (id, round) => {

@@ -78,7 +78,7 @@ const etcdVersion = isSelected('load') ? getEtcdVersion() : undefined;
 if (isSelected('ui') && isBrowserMissing())
   exitWithUsageError("Chromium is missing: install Debian's package chromium, or name the other parts with --only.");
 
-await Testbed.run({ parent: values.dir ?? tmpdir(), nodes: nodeCount }, async (testbed) => {
+await Testbed.run({ parentDirectory: values.dir ?? tmpdir(), nodeCount }, async (testbed) => {
   const result = await measure(testbed);
   const text = renderReport(result);
   console.log(`\n${text}`);

@@ -10,6 +10,7 @@ const lookupConcurrency = 8;
 
 /** The result of looking up all acknowledged traces on one node. */
 export interface Verification {
+  /** Number of traces that were looked up. */
   readonly traces: number;
   /** Number of acknowledged spans that the node returned. */
   readonly found: number;

@@ -25,8 +25,8 @@ interface SpanSpec {
   readonly kind: SpanKind;
   readonly attributes: Attributes;
   /** Milliseconds since the start of the order. */
-  readonly from: number;
-  readonly to: number;
+  readonly startOffsetMs: number;
+  readonly endOffsetMs: number;
 }
 
 const products = ['espresso machine', 'milk jug', 'grinder', 'cups', 'scale'];
@@ -74,10 +74,14 @@ export class Shop {
     ): void => {
       const tracer = this.#providers[spec.service].getTracer('shop', '1.4.2');
       const { name, kind, attributes } = spec;
-      const span = tracer.startSpan(name, { kind, attributes, startTime: startMs + spec.from * timeScale }, parent);
+      const span = tracer.startSpan(
+        name,
+        { kind, attributes, startTime: startMs + spec.startOffsetMs * timeScale },
+        parent,
+      );
       spans.push(span);
       body(trace.setSpan(parent, span), span);
-      span.end(startMs + spec.to * timeScale);
+      span.end(startMs + spec.endOffsetMs * timeScale);
     };
     const fail = (span: Span, message: string): void => {
       span.setStatus({ code: SpanStatusCode.ERROR, message });
@@ -87,8 +91,8 @@ export class Shop {
       service: 'frontend',
       name: 'POST /checkout',
       kind: SpanKind.SERVER,
-      from: 0,
-      to: 96,
+      startOffsetMs: 0,
+      endOffsetMs: 96,
       attributes: {
         'http.request.method': 'POST',
         'http.route': '/checkout',
@@ -113,8 +117,8 @@ export class Shop {
               service: 'payment',
               name: 'POST bank.example/charges',
               kind: SpanKind.CLIENT,
-              from: 33,
-              to: 60,
+              startOffsetMs: 33,
+              endOffsetMs: 60,
               attributes: {
                 'server.address': 'bank.example',
                 'http.response.status_code': hasFailed ? 402 : 201,
@@ -151,8 +155,8 @@ export class Shop {
           service: 'checkout',
           name: 'publish order.placed',
           kind: SpanKind.PRODUCER,
-          from: 85,
-          to: 88,
+          startOffsetMs: 85,
+          endOffsetMs: 88,
           attributes: { 'messaging.system': 'rabbitmq', 'messaging.destination.name': 'order.placed' },
         });
       });
@@ -181,8 +185,8 @@ function createRpcSpec(service: Service, method: string, startOffsetMs: number, 
     name: `${service}/${method}`,
     kind: SpanKind.SERVER,
     attributes,
-    from: startOffsetMs,
-    to: endOffsetMs,
+    startOffsetMs,
+    endOffsetMs,
   };
 }
 
@@ -194,5 +198,5 @@ function createQuerySpec(
   endOffsetMs: number,
 ): SpanSpec {
   const attributes = { 'db.system.name': system, 'db.query.summary': name };
-  return { service, name, kind: SpanKind.CLIENT, attributes, from: startOffsetMs, to: endOffsetMs };
+  return { service, name, kind: SpanKind.CLIENT, attributes, startOffsetMs, endOffsetMs };
 }

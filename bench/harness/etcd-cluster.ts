@@ -26,9 +26,9 @@ const pollIntervalMs = 50;
 interface Member {
   readonly id: string;
   /** `HOST:PORT` for clients. */
-  readonly client: string;
+  readonly clientAddress: string;
   readonly peer: string;
-  readonly data: string;
+  readonly dataDir: string;
 }
 
 /** Returns etcd's version line, such as `etcd Version: 3.4.23`. Exits with an error if etcd is not installed. */
@@ -103,7 +103,7 @@ export class EtcdCluster implements SystemUnderTest {
   measureDisk(otlpBytes: number): EtcdAmplification {
     const average = (bytes: readonly number[]): number => bytes.reduce((sum, value) => sum + value, 0) / bytes.length;
     return {
-      storedShare: average(this.#members.map(({ data }) => measureStoredBytes(data).all)) / otlpBytes,
+      storedShare: average(this.#members.map(({ dataDir }) => measureStoredBytes(dataDir).total)) / otlpBytes,
       writtenShare: average(this.servers.map(({ pid }) => readWrittenBytes(pid))) / otlpBytes,
     };
   }
@@ -135,14 +135,14 @@ export class EtcdCluster implements SystemUnderTest {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  #spawn({ id, client, peer, data }: Member): void {
-    const logFd = openSync(`${data}.log`, 'a');
+  #spawn({ id, clientAddress, peer, dataDir }: Member): void {
+    const logFd = openSync(`${dataDir}.log`, 'a');
     const peers = this.#members.map((member) => `${member.id}=http://${member.peer}`).join(',');
     const flags = {
       name: id,
-      'data-dir': data,
-      'listen-client-urls': `http://${client}`,
-      'advertise-client-urls': `http://${client}`,
+      'data-dir': dataDir,
+      'listen-client-urls': `http://${clientAddress}`,
+      'advertise-client-urls': `http://${clientAddress}`,
       'listen-peer-urls': `http://${peer}`,
       'initial-advertise-peer-urls': `http://${peer}`,
       'initial-cluster': peers,
@@ -168,7 +168,9 @@ export class EtcdCluster implements SystemUnderTest {
       const { leader } = await this.getLeader().catch(() => ({ leader: '' }));
       if (leader !== '') return;
       if (performance.now() > deadlineMs) {
-        const logTails = this.#members.map(({ data }) => readFileSync(`${data}.log`, 'utf8').slice(-500)).join('\n');
+        const logTails = this.#members
+          .map(({ dataDir }) => readFileSync(`${dataDir}.log`, 'utf8').slice(-500))
+          .join('\n');
         throw new Error(`etcd had no leader after ${startTimeoutMs / 1_000} s; its last lines:\n${logTails}`);
       }
       await delay(pollIntervalMs);
@@ -176,8 +178,8 @@ export class EtcdCluster implements SystemUnderTest {
   }
 }
 
-async function fetchStatus({ client }: Member): Promise<{ memberId: string; leader: string; term: number }> {
-  const response = await fetch(`http://${client}/v3/maintenance/status`, { method: 'POST', body: '{}' });
+async function fetchStatus({ clientAddress }: Member): Promise<{ memberId: string; leader: string; term: number }> {
+  const response = await fetch(`http://${clientAddress}/v3/maintenance/status`, { method: 'POST', body: '{}' });
   const status = (await response.json()) as { header: { member_id: string }; leader?: string; raftTerm?: string };
   return { memberId: status.header.member_id, leader: status.leader ?? '', term: Number(status.raftTerm ?? 0) };
 }

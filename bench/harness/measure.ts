@@ -30,14 +30,14 @@ export function readMemoryMiB(pid: number): number {
 }
 
 /** Returns a directory's disk usage in bytes, and the part used by ballast files, which only reserve space. */
-export function measureStoredBytes(directory: string): { readonly all: number; readonly ballast: number } {
+export function measureStoredBytes(directory: string): { readonly total: number; readonly ballast: number } {
   let total = 0;
   let ballast = 0;
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     const path = join(directory, entry.name);
     if (entry.isDirectory()) {
       const nested = measureStoredBytes(path);
-      total += nested.all;
+      total += nested.total;
       ballast += nested.ballast;
     } else {
       // LevelDB may have deleted the file since the directory was listed.
@@ -46,7 +46,7 @@ export function measureStoredBytes(directory: string): { readonly all: number; r
       if (entry.name.includes('ballast')) ballast += bytes;
     }
   }
-  return { all: total, ballast };
+  return { total, ballast };
 }
 
 /** Bytes that a process has written to disk since it started, including those of deleted files. */

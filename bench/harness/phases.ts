@@ -43,8 +43,8 @@ export async function runPhase(
   {
     name,
     round = 1,
-    other: idleSystem,
-  }: { readonly name: string; readonly round?: number; readonly other?: SystemUnderTest },
+    idleSystem,
+  }: { readonly name: string; readonly round?: number; readonly idleSystem?: SystemUnderTest },
   system: SystemUnderTest,
   spec: LoadSpec,
 ): Promise<Phase> {

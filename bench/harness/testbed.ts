@@ -13,8 +13,8 @@ type Environment = NonNullable<LocalClusterOptions['environment']>;
 
 export interface TestbedOptions {
   /** A directory on the disk to be measured. */
-  readonly parent: string;
-  readonly nodes: number;
+  readonly parentDirectory: string;
+  readonly nodeCount: number;
 }
 
 export class Testbed {
@@ -31,9 +31,9 @@ export class Testbed {
   private constructor(options: TestbedOptions) {
     this.#options = options;
     try {
-      this.directory = mkdtempSync(join(options.parent, 'quorate-bench-'));
+      this.directory = mkdtempSync(join(options.parentDirectory, 'quorate-bench-'));
     } catch {
-      exitWithUsageError(`--dir must be a directory that can be written to, not ${options.parent}.`);
+      exitWithUsageError(`--dir must be a directory that can be written to, not ${options.parentDirectory}.`);
     }
     // A last resort at exit, because a benchmark may restart nodes while they are being stopped.
     process.once('exit', () => {
@@ -62,7 +62,7 @@ export class Testbed {
 
   /** The node IDs, which are the same in every cluster. */
   get nodeIds(): readonly string[] {
-    return createNodeIds(this.#options.nodes);
+    return createNodeIds(this.#options.nodeCount);
   }
 
   /** Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. */

@@ -15,7 +15,7 @@ const maxAttempts = 20;
 class RunStats {
   readonly lookupLatenciesMs: number[] = [];
   wrongLookupCount = 0;
-  skipped = 0;
+  skippedCount = 0;
   readonly #ackLatenciesMs: number[] = [];
   readonly #recordedAcks: Ack[] | null;
   readonly #rejected: Record<string, number> = {};
@@ -69,7 +69,7 @@ class RunStats {
       refused: this.#rejected,
       retries: this.#retries,
       errors: this.#errors,
-      skipped: this.skipped,
+      skipped: this.skippedCount,
       generatorCores: (user + system) / 1e6 / seconds,
     };
   }
@@ -131,7 +131,7 @@ class LoadRunner {
       if (isCoarse) await delay(Math.max(0, dueMs - performance.now()));
       else await waitUntil(dueMs);
       if (inFlight.size >= maxOpenLoopInFlight) {
-        stats.skipped += 1;
+        stats.skippedCount += 1;
         continue;
       }
       const request: Promise<void> = this.#send(n, dueMs, endMs, spec, stats).finally(() => inFlight.delete(request));

@@ -55,7 +55,7 @@ const warmUpSeconds = 4;
 const maxSymbolLength = 100;
 const root = resolve(import.meta.dirname, '../..');
 
-await Testbed.run({ parent: values.dir, nodes: 3 }, profileLeader);
+await Testbed.run({ parentDirectory: values.dir, nodeCount: 3 }, profileLeader);
 
 async function profileLeader(testbed: Testbed): Promise<void> {
   const quorate = await testbed.startQuorate(inspectorEnvironment);

@@ -49,11 +49,11 @@ interface Episode {
   readonly startMs: number;
   endMs: number;
   lastDueMs: number;
-  acks: number;
+  ackCount: number;
   longestMs: number;
 }
 
-await Testbed.run({ parent: values.dir, nodes: 3 }, analyzeTailLatency);
+await Testbed.run({ parentDirectory: values.dir, nodeCount: 3 }, analyzeTailLatency);
 
 async function analyzeTailLatency(testbed: Testbed): Promise<void> {
   const directory = join(testbed.directory, 'tail');
@@ -73,7 +73,7 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
   const nodes = quorate.servers.map(({ id }) => ({ id, events: readEvents(join(directory, `${id}.jsonl`)) }));
 
   const episodes = groupIntoEpisodes(acks).toSorted((a, b) => b.longestMs - a.longestMs);
-  const slowAckCount = episodes.reduce((sum, episode) => sum + episode.acks, 0);
+  const slowAckCount = episodes.reduce((sum, episode) => sum + episode.ackCount, 0);
   const startMs = Math.min(...acks.map(({ dueMs }) => dueMs));
   console.log(
     `${ack.count} acks: p50 ${formatFigure(ack.p50)} ms, p99 ${formatFigure(ack.p99)}, highest ${formatFigure(ack.max)}; ` +
@@ -84,7 +84,7 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
     .slice(0, maxRows)
     .map((episode) => [
       formatFigure(episode.startMs - startMs),
-      String(episode.acks),
+      String(episode.ackCount),
       formatFigure(episode.longestMs),
       ...nodes.map(({ events }) => formatLongestEvents(findOverlappingEvents(episode, events))),
     ]);
@@ -117,12 +117,12 @@ function groupIntoEpisodes(acks: readonly Ack[]): Episode[] {
     if (latencyMs <= slowThresholdMs) continue;
     let episode = episodes.at(-1);
     if (episode === undefined || dueMs - episode.lastDueMs > maxEpisodeGapMs) {
-      episode = { startMs: dueMs, endMs: atMs, lastDueMs: dueMs, acks: 0, longestMs: 0 };
+      episode = { startMs: dueMs, endMs: atMs, lastDueMs: dueMs, ackCount: 0, longestMs: 0 };
       episodes.push(episode);
     }
     episode.endMs = Math.max(episode.endMs, atMs);
     episode.lastDueMs = dueMs;
-    episode.acks += 1;
+    episode.ackCount += 1;
     episode.longestMs = Math.max(episode.longestMs, latencyMs);
   }
   return episodes;

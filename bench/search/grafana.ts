@@ -110,7 +110,7 @@ async function measureFilters(
     }
     const isDone = inTraceql.result !== null;
     if (!isDone) traceqlTimeouts += 1;
-    else if (String(inTraceql.result) !== String(inNative.result.traces.toSorted())) mismatches.push(filter.traceql);
+    else if (String(inTraceql.result) !== String(inNative.result.traceIds.toSorted())) mismatches.push(filter.traceql);
     const toTiming = ({ ms, cpuMs }: Timing): Timing => ({ ms, cpuMs });
     completedFilters.push({ ...filter, inTraceql: toTiming(inTraceql), inNative: toTiming(inNative) });
   }

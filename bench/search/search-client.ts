@@ -6,8 +6,8 @@ export const searchLimit = 20;
 export const requestTimeoutMs = 60_000;
 
 export interface SearchOutcome {
-  readonly ms: number;
-  readonly traces: readonly string[];
+  readonly elapsedMs: number;
+  readonly traceIds: readonly string[];
   readonly pageCount: number;
   /** False if the search was abandoned before it finished. */
   readonly isComplete: boolean;
@@ -31,7 +31,7 @@ export async function runSearch(client: HttpClient, query: string, maxMs = Infin
     pageCount += 1;
     const elapsedMs = performance.now() - startedMs;
     const isComplete = !page.truncated || page.next === null;
-    if (isComplete || elapsedMs >= maxMs) return { ms: elapsedMs, traces: traceIds, pageCount, isComplete };
+    if (isComplete || elapsedMs >= maxMs) return { elapsedMs, traceIds, pageCount, isComplete };
     cursorParameter = `&after=${page.next}`;
   }
 }

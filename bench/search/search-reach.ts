@@ -67,23 +67,23 @@ interface SourceWindow {
 
 export interface ReachOptions {
   /** Data directory of the stopped node whose windows are copied. */
-  readonly data: string;
-  readonly spans: number;
+  readonly dataDir: string;
+  readonly spanCount: number;
 }
 
 /** Creates a temporary key-value store in the node's data directory, and removes it afterward. */
-export async function measureReach({ data, spans }: ReachOptions): Promise<ReachResult> {
-  const platform = await openRealPlatform({ dataDir: data });
+export async function measureReach({ dataDir, spanCount }: ReachOptions): Promise<ReachResult> {
+  const platform = await openRealPlatform({ dataDir });
   const index = await platform.disk.openKeyValue('index');
   const source = await readWindows(index);
   await index.close();
-  const copyCount = Math.ceil(targetSpans / spans);
+  const copyCount = Math.ceil(targetSpans / spanCount);
   logProgress(`copying ${source.length} windows of the index ${copyCount} times`);
   await platform.disk.destroyKeyValue(copyStoreName);
   const store = await platform.disk.openKeyValue(copyStoreName);
   const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
   try {
-    const copied = await copyWindows(store, { source, copyCount, platform, spans });
+    const copied = await copyWindows(store, { source, copyCount, platform, spanCount });
     const hours: number[] = [];
     const cpuMs: number[] = [];
     const blocksOpened: number[] = [];
@@ -107,7 +107,7 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
       blocksOpened.push(openedBlockCount);
     }
     return {
-      spans: copyCount * spans,
+      spans: copyCount * spanCount,
       windows: copied.windows.length,
       hours: summarizeRounds(hours),
       cpuMs: summarizeRounds(cpuMs),
@@ -191,7 +191,7 @@ interface CopyOptions {
   readonly copyCount: number;
   readonly platform: Platform;
   /** Number of spans in the source windows. */
-  readonly spans: number;
+  readonly spanCount: number;
 }
 
 interface CopiedWindows {
@@ -202,12 +202,12 @@ interface CopiedWindows {
 
 async function copyWindows(
   store: KeyValueStore,
-  { source, copyCount, platform, spans }: CopyOptions,
+  { source, copyCount, platform, spanCount }: CopyOptions,
 ): Promise<CopiedWindows> {
   const first = source[0]?.stored.first ?? 1;
   const entryCount = (source.at(-1)?.stored.last ?? 0) - first + 1;
   const windowCount = copyCount * source.length;
-  const windowMs = ((spans / source.length) * 1_000) / spansPerSecond;
+  const windowMs = ((spanCount / source.length) * 1_000) / spansPerSecond;
   const nowMs = platform.clock.nowMs();
   const reader = new SummaryReader({ codec: platform.codec, get: (keys) => store.getMany(keys) });
   const windows: SearchableWindow[] = [];

@@ -42,6 +42,7 @@ export interface SearchesResult extends SearchStore {
 }
 
 interface SearchCase {
+  /** The row's label. */
   readonly what: string;
   /** Target for the p95 latency. Defaults to `defaultTargetMs`. */
   readonly barMs?: number;
@@ -67,7 +68,7 @@ export async function measureSearches(directory: string, spans: number): Promise
       ...store,
       ...searchResults,
       grafana,
-      reach: await measureReach({ data: node.data, spans: store.spans }),
+      reach: await measureReach({ dataDir: node.data, spanCount: store.spans }),
     };
   } finally {
     await cluster.stop();
@@ -97,9 +98,9 @@ async function runSearches({
         barMs: defaultTargetMs,
         tracesMin: 0,
         ...expected,
-        ms: outcomes.map(({ ms }) => ms),
+        ms: outcomes.map(({ elapsedMs }) => elapsedMs),
         cpuMs: (readCpuUs(server?.pid ?? 0) - startCpuUs) / 1_000 / runCount,
-        traces: Math.min(...outcomes.map(({ traces }) => traces.length)),
+        traces: Math.min(...outcomes.map(({ traceIds }) => traceIds.length)),
         pages: Math.max(...outcomes.map(({ pageCount }) => pageCount)),
       });
       logProgress(`searched for ${query(0)}`);
@@ -149,7 +150,7 @@ function createSearchCases(orderIds: readonly string[], requestIds: readonly str
 /** Returns sample values of an attribute that is unique within one repetition of the workload. */
 async function fetchRareValues(client: HttpClient, key: string): Promise<string[]> {
   const values = new Set<string>();
-  for (const traceId of (await runSearch(client, `${key}=*`)).traces) {
+  for (const traceId of (await runSearch(client, `${key}=*`)).traceIds) {
     const trace = JSON.stringify(await fetchTracesApi<object>(client, `/${traceId}`));
     for (const [, value = ''] of trace.matchAll(new RegExp(`"key":"${key}","value":\\{"stringValue":"([^"]+)"`, 'g')))
       values.add(value);

@@ -60,7 +60,7 @@ export async function compareWithEtcd(
     [system, idleSystem]: readonly [SystemUnderTest, SystemUnderTest],
     spec: LoadShape,
   ): Promise<Phase> => {
-    const phase = await runPhase({ name, round, other: idleSystem }, system, { seconds, ...spec });
+    const phase = await runPhase({ name, round, idleSystem }, system, { seconds, ...spec });
     phases.push(phase);
     return phase;
   };

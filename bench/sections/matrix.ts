@@ -10,7 +10,7 @@ const lookupLoad = { lookupsInFlight: 3, lookupPauseMs: 50 } as const;
 
 interface MatrixCase {
   readonly name: string;
-  readonly batch?: number;
+  readonly batchSize?: number;
   readonly spec: LoadShape;
 }
 
@@ -44,7 +44,7 @@ function createCases(orderedNodeIndexes: readonly number[]): MatrixCase[] {
       spec: { ...continuousLookupLoad, nodeIndexes },
     })),
     ...[1, 10, 100, 8_192].map((batchSize) => ({ name: formatBatchSize(batchSize), batch: batchSize, spec: peakLoad })),
-    { name: `${manyConnections} connections, ${formatBatchSize(1)}`, batch: 1, spec: closedLoop(manyConnections) },
+    { name: `${manyConnections} connections, ${formatBatchSize(1)}`, batchSize: 1, spec: closedLoop(manyConnections) },
   ];
 }
 
@@ -58,7 +58,7 @@ export async function measureMatrix(quorate: QuorateUnderTest, seconds: number):
   const orderedNodeIndexes = nodes.map((_, n) => (leaderIndex + n) % nodes.length);
   const phases: Phase[] = [];
   let currentBatchSize: number | undefined;
-  for (const { name, batch: batchSize = spansPerBatch, spec } of createCases(orderedNodeIndexes)) {
+  for (const { name, batchSize = spansPerBatch, spec } of createCases(orderedNodeIndexes)) {
     if (batchSize !== currentBatchSize) await quorate.setBatchSize(batchSize);
     currentBatchSize = batchSize;
     phases.push(await runPhase({ name }, quorate, { seconds, ...spec }));

@@ -73,7 +73,7 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
   let lookupsWrong = 0;
   const measureLookups = async (selectedTraces: Iterable<ScatteredTrace>): Promise<LatencyStats> => {
     const clients = cluster.nodes.map(({ http }) => new HttpClient(http));
-    const { latenciesMs, wrong: wrongCount } = await lookUp(selectedTraces, clients).finally(() => {
+    const { latenciesMs, wrongCount } = await lookUp(selectedTraces, clients).finally(() => {
       for (const client of clients) client.close();
     });
     lookupsWrong += wrongCount;
@@ -163,8 +163,8 @@ async function measureTimeToReady(node: LocalNode): Promise<number> {
 async function waitForStableSizes(directories: readonly string[]): Promise<number[]> {
   const measure = (): number[] =>
     directories.map((directory) => {
-      const { all, ballast } = measureStoredBytes(directory);
-      return all - ballast;
+      const { total, ballast } = measureStoredBytes(directory);
+      return total - ballast;
     });
   const earliestMs = performance.now() + limits.indexFlushMs + 1_000;
   const deadlineMs = performance.now() + settleTimeoutMs;
@@ -250,7 +250,7 @@ class ScatteredTraces {
 async function lookUp(
   traces: Iterable<ScatteredTrace>,
   clients: readonly HttpClient[],
-): Promise<{ latenciesMs: number[]; wrong: number }> {
+): Promise<{ latenciesMs: number[]; wrongCount: number }> {
   const latenciesMs: number[] = [];
   let wrongCount = 0;
   for (const { traceId, spanIds } of traces) {
@@ -261,7 +261,7 @@ async function lookUp(
     latenciesMs.push(performance.now() - startedMs);
     if (status !== 200 || !spanIds.every((id) => body.includes(id))) wrongCount += 1;
   }
-  return { latenciesMs, wrong: wrongCount };
+  return { latenciesMs, wrongCount };
 }
 
 async function sendWithRetry(client: HttpClient, body: Buffer): Promise<void> {

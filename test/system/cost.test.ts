@@ -84,11 +84,11 @@ beforeAll(async () => {
 });
 
 function measureDiskUsage(node: LocalNode): { stored: number; written: number } {
-  const { all, ballast } = measureStoredBytes(node.data);
+  const { total, ballast } = measureStoredBytes(node.data);
   // The spawned process is strace, and the node is its child.
   const pid = node.process?.pid ?? 0;
   const [child = ''] = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ');
-  return { stored: all - ballast, written: readWrittenBytes(Number(child)) };
+  return { stored: total - ballast, written: readWrittenBytes(Number(child)) };
 }
 
 test('a sequential export costs one log sync and one hard state sync on every node', () => {

@@ -35,7 +35,7 @@ interface ErrorBody {
 
 export interface FetchOptions {
   /** The error message for 404. */
-  readonly notFound?: string;
+  readonly notFoundMessage?: string;
   readonly accept?: string;
   /** Sent with POST: bytes unchanged, and anything else as JSON. Without a body or a method, the request is a GET. */
   readonly body?: unknown;
@@ -79,7 +79,7 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   throw createApiRequestError(url, path, {
     response,
     body: decodeUtf8(await readBody(url, response)),
-    notFound: options.notFound,
+    notFoundMessage: options.notFoundMessage,
   });
 }
 
@@ -160,21 +160,21 @@ export function createConnectionError(url: string, error: unknown, idleTimeoutMs
 interface ErrorResponse {
   readonly response: Response;
   readonly body: string;
-  readonly notFound: string | undefined;
+  readonly notFoundMessage: string | undefined;
 }
 
 function createApiRequestError(
   url: string,
   path: string,
-  { response, body, notFound }: ErrorResponse,
+  { response, body, notFoundMessage }: ErrorResponse,
 ): ApiRequestError {
   const details = parseErrorBody(body);
   const { code, message = 'no reason given' } = details;
   if (response.status === 404) {
     // Any web server may return 404, but only a node adds the error code that identifies a missing resource.
     return new ApiRequestError(
-      code === 'not-found' && notFound !== undefined
-        ? notFound
+      code === 'not-found' && notFoundMessage !== undefined
+        ? notFoundMessage
         : `The server at ${url} does not know ${path.replace(/\?.*/, '')}. Give --url the HTTP address of a Quorate node, without a path.`,
       details,
     );

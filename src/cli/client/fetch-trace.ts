@@ -18,7 +18,7 @@ export interface FetchedTrace {
   /** TracesData bytes. */
   readonly trace: Uint8Array;
   /** Why `trace` is incomplete, or null if it is complete. */
-  readonly missing: 'expired' | 'archive' | null;
+  readonly incompleteReason: 'expired' | 'archive' | null;
   /** The archive files that could not be read. */
   readonly skippedFiles: readonly FileFault[];
 }
@@ -29,10 +29,10 @@ export async function fetchTrace(
   {
     traceId,
     consistency,
-    notFound: notFoundMessage,
-  }: { readonly traceId: string; readonly consistency: string | null; readonly notFound: string },
+    notFoundMessage,
+  }: { readonly traceId: string; readonly consistency: string | null; readonly notFoundMessage: string },
 ): Promise<FetchedTrace> {
-  let incompleteReason: FetchedTrace['missing'] = null;
+  let incompleteReason: FetchedTrace['incompleteReason'] = null;
   const pages: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   const requestedPaths = new Set<string>();
@@ -41,7 +41,7 @@ export async function fetchTrace(
     requestedPaths.add(path);
     const { headers, body } = await fetchResponse(url, path, {
       accept: protobufContentType,
-      notFound: notFoundMessage,
+      notFoundMessage,
       idleTimeoutMs,
     });
     if (headers.get('content-type')?.startsWith(protobufContentType) !== true)
@@ -64,7 +64,7 @@ export async function fetchTrace(
   try {
     const trace = mergeTraceSync(pages, Buffer.from(traceId, 'hex'));
     if (trace.length === 0) throw new CommandError(notFoundMessage);
-    return { trace, missing: incompleteReason, skippedFiles };
+    return { trace, incompleteReason, skippedFiles };
   } catch (error) {
     if (error instanceof WireError) throw createNotANodeError(url, 'a trace');
     throw error;

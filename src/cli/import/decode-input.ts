@@ -37,7 +37,7 @@ const startsWith = (bytes: Uint8Array, hex: string): boolean =>
   Buffer.from(hex, 'hex').equals(bytes.subarray(0, hex.length / 2));
 
 export async function* decodeInput(raw: Chunks, depth = 0): AsyncGenerator<Buffer, void, undefined> {
-  const { head: prefix, all: stream } = await peek(raw);
+  const { prefix, stream } = await peek(raw);
   const compression = compressions.find(([magic]) => startsWith(prefix, magic));
   if (compression !== undefined && depth < maxCompressionDepth) {
     yield* decodeInput(decompress(stream, compression[1]()), depth + 1);
@@ -72,7 +72,9 @@ function detectUtf16(prefix: Buffer): 'utf-16le' | 'utf-16be' | null {
 }
 
 /** Returns the first bytes of a stream as `prefix`, and the whole stream, including those bytes, as `stream`. */
-export async function peek(chunks: Chunks): Promise<{ readonly head: Buffer; readonly all: AsyncIterable<Buffer> }> {
+export async function peek(
+  chunks: Chunks,
+): Promise<{ readonly prefix: Buffer; readonly stream: AsyncIterable<Buffer> }> {
   const iterator = chunks[Symbol.asyncIterator]();
   const prefixChunks: Uint8Array[] = [];
   let failure: Error | null = null;
@@ -86,7 +88,7 @@ export async function peek(chunks: Chunks): Promise<{ readonly head: Buffer; rea
     bytes += step.value.length;
   }
   const prefix = Buffer.concat(prefixChunks);
-  return { head: prefix.subarray(0, prefixBytes), all: replay() };
+  return { prefix: prefix.subarray(0, prefixBytes), stream: replay() };
 
   async function* replay(): AsyncGenerator<Buffer, void, undefined> {
     if (prefix.length > 0) yield prefix;

@@ -216,12 +216,12 @@ export class ImportRun {
   finish(): void {
     this.#bar.clear();
     for (const checkpointFile of this.#checkpointFiles) checkpointFile.remove();
-    const { spans, traces, rejected } = this.#sender;
+    const { acknowledgedSpanCount, traceCountText, rejected } = this.#sender;
     const resumeNote = this.#isResumed ? ' An import that was stopped had sent the others.' : '';
     process.stdout.write(
-      spans === 0
+      acknowledgedSpanCount === 0
         ? `Nothing was sent to ${this.#url}.${resumeNote}\n`
-        : `${formatCount(spans, 'span')} of ${formatCount(traces, 'trace')} ${spans === 1 ? 'was' : 'were'} sent to ${this.#url}.${resumeNote}\n`,
+        : `${formatCount(acknowledgedSpanCount, 'span')} of ${formatCount(traceCountText, 'trace')} ${acknowledgedSpanCount === 1 ? 'was' : 'were'} sent to ${this.#url}.${resumeNote}\n`,
     );
     if (this.#source !== null) {
       const { name, counts } = this.#source;
@@ -311,7 +311,7 @@ export class ImportRun {
   }
 
   #showProgress(label: string, done: number, total: number): void {
-    const text = `${this.#sender.spans} spans sent: ${sanitize(label)}`;
+    const text = `${this.#sender.acknowledgedSpanCount} spans sent: ${sanitize(label)}`;
     if (total > 0) this.#bar.show(text, done, total);
     else this.#bar.showStatus(text);
   }

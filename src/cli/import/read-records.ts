@@ -31,15 +31,15 @@ const tempoStatusTag = makeTag(3, wireTypes.varint);
 const recordTag = makeTag(1, wireTypes.bytes);
 
 export async function* readRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<InputRecord, void, undefined> {
-  const { head, all } = await peek(chunks);
-  const text = head.toString('latin1');
-  if (isFramed(head)) yield* readFramedMessages(new ChunkReader(all));
-  else if (jsonStartPattern.test(text) || /^[\s\0]*$/.test(text)) yield* readJsonRecords(all);
-  else if (head[0] === recordTag) yield* readMessageFields(new ChunkReader(all));
+  const { prefix, stream } = await peek(chunks);
+  const text = prefix.toString('latin1');
+  if (isFramed(prefix)) yield* readFramedMessages(new ChunkReader(stream));
+  else if (jsonStartPattern.test(text) || /^[\s\0]*$/.test(text)) yield* readJsonRecords(stream);
+  else if (prefix[0] === recordTag) yield* readMessageFields(new ChunkReader(stream));
   else if (/^\s*</.test(text))
     throw new SourceError('is a web page, perhaps one for the login: save the answer of the API');
   // The first line may be a fragment, as in a file that was split by size.
-  else if (/\n\s*[{[]/.test(text) || !/[\n\0]/.test(text.slice(0, -1))) yield* readJsonRecords(all);
+  else if (/\n\s*[{[]/.test(text) || !/[\n\0]/.test(text.slice(0, -1))) yield* readJsonRecords(stream);
   else if (text.includes('{"resource') || text.includes('"scopeSpans"'))
     throw new SourceError(
       'is a log with OTLP JSON in its lines: remove the text before each `{`, for example with `grep -o "{.*"`',

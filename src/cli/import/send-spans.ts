@@ -46,7 +46,7 @@ export class SpanSender {
   #bufferedBytes = 0;
   #callbacks: (() => void)[] = [];
   /** The number of acknowledged spans. */
-  spans = 0;
+  acknowledgedSpanCount = 0;
   /** The number of permanently rejected spans, by reason. */
   readonly rejected = new Map<string, number>();
 
@@ -55,7 +55,7 @@ export class SpanSender {
   }
 
   /** The number of distinct traces, formatted for display. Counting stops at `maxCountedTraces`. */
-  get traces(): string {
+  get traceCountText(): string {
     return this.#traceIds.size < maxCountedTraces ? String(this.#traceIds.size) : `more than ${maxCountedTraces}`;
   }
 
@@ -161,7 +161,7 @@ export class SpanSender {
     const walked = tryWalkExport(request);
     if (walked === null) return;
     const { spanCount, spans, rejected } = walked;
-    this.spans += spanCount + rejected.count - rejectedSpans;
+    this.acknowledgedSpanCount += spanCount + rejected.count - rejectedSpans;
     if (rejectedSpans > 0) incrementCount(this.rejected, message.replace(/^span \d+: /, ''), rejectedSpans);
     for (let row = 0; row < spanCount && this.#traceIds.size < maxCountedTraces; row += 1) {
       const offset = spans.traceIdOffset[row] as number;

@@ -91,6 +91,7 @@ function addFileContext({ name }: BackupFile, error: unknown): unknown {
 }
 
 export interface CheckedFile {
+  /** The number of entries. */
   readonly entries: number;
   readonly bytes: number;
   /** When the last entry was written. */

@@ -98,12 +98,12 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
       index === null ? null : await IndexVerifier.open({ keyValue: index, codec: options.codec, onFinding });
     const localBlockCount = state?.own == null ? 0 : await checkLocalLog(options);
     const node = { keyValue: log, log: logVerifier, state };
-    const { deleted: tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
+    const { tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
     // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
     const comparableIndex =
       indexVerifier !== null && (await isIndexAhead(node, indexVerifier.flushRecord)) ? null : indexVerifier;
     return {
-      ...(await checkEntries(logVerifier, comparableIndex, { node, deleted: tombstones, ...options })),
+      ...(await checkEntries(logVerifier, comparableIndex, { node, tombstones, ...options })),
       ownBlocks: localBlockCount,
       lacksDeletions: isMissingDeletions,
     };
@@ -116,7 +116,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
 async function checkDeletions(
   node: StoredNode,
   onFinding: VerifyOptions['onFinding'],
-): Promise<{ readonly deleted: TombstoneTable; readonly lacksDeletions: boolean }> {
+): Promise<{ readonly tombstones: TombstoneTable; readonly lacksDeletions: boolean }> {
   const { parts, missing: missingIndex } = await readStoredTombstones(node.keyValue, node.log.base);
   if (missingIndex !== null && !(await isTombstoneUnfetched(node, missingIndex)))
     onFinding({
@@ -126,7 +126,7 @@ async function checkDeletions(
     });
   const tombstones = new TombstoneTable();
   for (const part of parts) tombstones.apply(part);
-  return { deleted: tombstones, lacksDeletions: missingIndex !== null };
+  return { tombstones, lacksDeletions: missingIndex !== null };
 }
 
 /** Checks the blocks of the local log, and returns their number. */
@@ -172,11 +172,11 @@ async function checkEntries(
   index: IndexVerifier | null,
   {
     node,
-    deleted: tombstones,
+    tombstones,
     codec,
     onFinding,
     progress,
-  }: VerifyOptions & { readonly node: StoredNode; readonly deleted: TombstoneTable },
+  }: VerifyOptions & { readonly node: StoredNode; readonly tombstones: TombstoneTable },
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
   const { state } = node;

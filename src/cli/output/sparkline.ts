@@ -22,8 +22,8 @@ export function renderSparkline(counts: readonly number[]): string {
 export const sparklineTitle = 'CALLS OVER TIME';
 
 /**
- * Returns the width available for names on this terminal, and whether a sparkline fits after the `statisticsWidth` of
- * numbers.
+ * Returns the width available for names on this terminal, and whether a sparkline fits beside the numeric columns,
+ * whose total width is `statisticsWidth`.
  */
 export function computeColumnLayout({
   minNameColumns,

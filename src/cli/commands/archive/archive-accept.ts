@@ -22,7 +22,7 @@ export const archiveAccept = defineCommand({
     const file = String(argv['file']);
     const notFoundMessage = `The archive has no file ${file}. \`quorate verify --url\` lists the files that fail verification.`;
     const send = (body: object): Promise<unknown> =>
-      fetchJson(leaderUrl, path, { body, notFound: notFoundMessage, idleTimeoutMs });
+      fetchJson(leaderUrl, path, { body, notFoundMessage, idleTimeoutMs });
     const inspection = (await send({ file, ticket })) as FileInspection;
     if (inspection.faults.length === 0) {
       process.stdout.write(`${toSpansKey(inspection.file.name)} matches the log, so there is nothing to accept.\n`);

@@ -39,10 +39,10 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
     const added = await addArchiveFile(url, store, afterIndex);
     if (added.file !== null) files.push(added.file);
     // Entries that are committed during this run are left for the next one.
-    targetIndex = Math.min(targetIndex, added.commit);
+    targetIndex = Math.min(targetIndex, added.commitIndex);
     ({ mode } = added);
-    if (added.last >= targetIndex) break;
-    afterIndex = added.last;
+    if (added.lastIndex >= targetIndex) break;
+    afterIndex = added.lastIndex;
   }
   bar.clear();
   process.stdout.write(
@@ -90,9 +90,9 @@ async function findLastArchivedIndex(store: ObjectStore): Promise<LogIndex | nul
 interface AddedFile {
   /** Null if the entries contained no spans. */
   readonly file: ArchivedFile | null;
-  readonly last: LogIndex;
+  readonly lastIndex: LogIndex;
   /** The node's commit index. */
-  readonly commit: number;
+  readonly commitIndex: number;
   readonly mode: string;
 }
 
@@ -115,8 +115,8 @@ async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIn
   const [file = null] = await writeRangeFiles(store, realCodec, { ...range, entries: readFileEntries });
   return {
     file,
-    last: lastIndex,
-    commit: Number(headers.get('quorate-commit-index')),
+    lastIndex,
+    commitIndex: Number(headers.get('quorate-commit-index')),
     mode: headers.get('quorate-mode') ?? '',
   };
 }

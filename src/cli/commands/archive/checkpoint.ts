@@ -22,13 +22,11 @@ export const checkpoint = defineCommand({
   settings: connectionSettings,
   examples: { '$0 checkpoint >> auditor.txt': '' },
   run: async ({ url }) => {
-    const response = await fetchJson(url, '/api/v1/cluster/checkpoint', { notFound: notFoundMessage }).catch(
-      (error: unknown) => {
-        const partialCheckpoint = getPartialResult<CheckpointResponse>(error).checkpoint ?? '';
-        if (partialCheckpoint !== '') printLines(partialCheckpoint);
-        throw error;
-      },
-    );
+    const response = await fetchJson(url, '/api/v1/cluster/checkpoint', { notFoundMessage }).catch((error: unknown) => {
+      const partialCheckpoint = getPartialResult<CheckpointResponse>(error).checkpoint ?? '';
+      if (partialCheckpoint !== '') printLines(partialCheckpoint);
+      throw error;
+    });
     const { checkpoint: lines, cellsWithoutProofs = [] } = response as CheckpointResponse;
     printLines(lines);
     for (const cell of cellsWithoutProofs)

@@ -99,7 +99,7 @@ export const backup = defineCommand({
         bar.showStatus(`${formatMegabytes(bytes + written)} written`),
       ).catch(purgeOnGap);
       // Entries that are committed during this run are left for the next backup.
-      targetIndex = Math.min(targetIndex, added.commit);
+      targetIndex = Math.min(targetIndex, added.commitIndex);
       ({ mode } = added);
       if (added.range === null) break;
       addedFileCount += 1;
@@ -132,22 +132,22 @@ interface AddedFile {
   readonly bytes: number;
   readonly endTimeMs: number;
   /** The node's commit index. */
-  readonly commit: number;
+  readonly commitIndex: number;
   readonly mode: string;
 }
 
 /** Adds a file with the entries that follow the end of the backup. */
 async function downloadNextFile(url: string, directory: string, progress: (bytes: number) => void): Promise<AddedFile> {
-  let added: AddedFile = { range: null, bytes: 0, endTimeMs: 0, commit: 0, mode: '' };
+  let added: AddedFile = { range: null, bytes: 0, endTimeMs: 0, commitIndex: 0, mode: '' };
   let previous: FileRange | null = null;
   await addBackupFile(directory, {
     write: async (file) => {
       previous = (await listBackupFiles(directory)).at(-1) ?? null;
-      const { headers, bytes } = await download(url, { after: previous?.last ?? null, file, progress, to: directory });
+      const { headers, bytes } = await download(url, { afterIndex: previous?.last ?? null, file, progress, directory });
       added = {
         ...added,
         bytes,
-        commit: Number(headers.get('quorate-commit-index')),
+        commitIndex: Number(headers.get('quorate-commit-index')),
         mode: headers.get('quorate-mode') ?? '',
       };
     },
@@ -172,18 +172,18 @@ async function downloadNextFile(url: string, directory: string, progress: (bytes
 }
 
 interface DownloadOptions {
-  readonly after: number | null;
+  readonly afterIndex: number | null;
   readonly file: FileHandle;
   readonly progress: (bytes: number) => void;
-  readonly to: string;
+  readonly directory: string;
 }
 
 /** Streams the log entries that follow `afterIndex` into `file`. */
 async function download(
   url: string,
-  { after, file, progress, to }: DownloadOptions,
+  { afterIndex, file, progress, directory }: DownloadOptions,
 ): Promise<{ headers: Headers; bytes: number }> {
-  const path = `/api/v1/log${after === null ? '' : `?after=${after}`}`;
+  const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
   let [headers, bytes] = [new Headers(), 0];
   try {
     for await (const chunk of fetchChunks(url, path, 'application/octet-stream', (received) => (headers = received))) {
@@ -198,7 +198,7 @@ async function download(
   } catch (error) {
     if (error instanceof ApiRequestError && error.details.code === 'expired')
       throw new GapError(
-        `The backup in ${to} ends with entry ${after}, and the cluster has deleted entries after it: they have expired. Keep that backup as it is, and begin another one with --to EMPTY.`,
+        `The backup in ${directory} ends with entry ${afterIndex}, and the cluster has deleted entries after it: they have expired. Keep that backup as it is, and begin another one with --to EMPTY.`,
       );
     throw error;
   }

@@ -36,7 +36,7 @@ export const deletions = defineCommand({
       );
     const path = `/api/v1/deletions${number === null ? '' : `/${number}`}`;
     const notFoundMessage = `There is no deletion ${number}. \`quorate deletions\` lists them.`;
-    const response = (await fetchJson(url, path, { notFound: notFoundMessage })) as
+    const response = (await fetchJson(url, path, { notFoundMessage })) as
       | Deletion
       | { readonly deletions: readonly Deletion[] };
     const text = 'deletions' in response ? formatDeletionList(response.deletions) : formatDeletion(response);

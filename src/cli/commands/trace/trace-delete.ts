@@ -55,7 +55,7 @@ export const traceDelete = defineCommand({
     // Only a server older than 0.7.0 responds with 404.
     const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
-    const result = (await fetchJson(url, path, { body, notFound: notFoundMessage, idleTimeoutMs })) as DeletionResult;
+    const result = (await fetchJson(url, path, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
     // Without an archive, the tombstone of an older server covers the whole cluster as well.
     const { complete, gaps } = summarizeGaps(result.archive === null ? (result.gaps ?? []) : readGaps(result));
     if (result.spans > 0) printResult(result, complete);

@@ -47,10 +47,10 @@ export interface ShowTraceOptions {
  * Fetches and prints a trace. Sets the exit code to 1 if part of the archive could not be read. Throws CommandError.
  */
 export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
-  const { trace, missing, skippedFiles } = await fetchTrace(url, {
+  const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, {
     traceId,
     consistency,
-    notFound:
+    notFoundMessage:
       consistency === 'stale'
         ? `The node at ${url} has no span of trace ${traceId}. Other nodes may have some: ask without --consistency stale.`
         : `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.`,
@@ -58,8 +58,8 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   const message =
     skippedFiles.length > 0
       ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
-      : missing && incompleteMessages[missing];
-  if (missing === 'archive') process.exitCode = 1;
+      : incompleteReason && incompleteMessages[incompleteReason];
+  if (incompleteReason === 'archive') process.exitCode = 1;
   if (format === 'json') {
     if (await printAll(streamTracesJson(trace))) await printAll(['\n']);
     // Written to stderr, because programs parse stdout.

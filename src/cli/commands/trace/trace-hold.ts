@@ -25,7 +25,7 @@ export const traceHold = defineCommand({
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
     const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
-    const holds = await requestHolds(url, path, { body: { traceId, ticket }, notFound: notFoundMessage });
+    const holds = await requestHolds(url, path, { body: { traceId, ticket }, notFoundMessage });
     process.stdout.write(`Trace ${traceId} is held for ${formatTickets(holds)}.\n`);
   },
 });
@@ -40,7 +40,7 @@ export const traceRelease = defineCommand({
     const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
     const remaining = await requestHolds(url, `${path}/${traceId}${query}`, {
       method: 'DELETE',
-      notFound: `Trace ${traceId} is not held. \`quorate trace holds\` lists all that are.`,
+      notFoundMessage: `Trace ${traceId} is not held. \`quorate trace holds\` lists all that are.`,
     });
     process.stdout.write(
       remaining.length === 0

@@ -32,7 +32,7 @@ export const traceProve = defineCommand({
     if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}.`);
     const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, {
-      notFound: notFoundMessage,
+      notFoundMessage,
     })) as ProofResponse;
     const { proof, unproven, provableFromMs, skippedFiles = [], cells = [] } = response;
     const pendingCells = cells.filter((cellResult) => cellResult.unproven > 0).map(({ cell }) => sanitize(cell));

@@ -72,7 +72,7 @@ export const traceSearch = defineCommand({
       process.kill(process.pid, 'SIGINT');
     });
     try {
-      await (settings.json ? printJson(pages, settings, bar) : browse(pages, { settings, parameters, progress: bar }));
+      await (settings.json ? printJson(pages, settings, bar) : browse(pages, { settings, parameters, bar }));
     } catch (error) {
       bar.clear();
       reportQueryError(query, error);
@@ -125,11 +125,11 @@ async function printJson(pages: TracePages, { limit }: SearchSettings, bar: Prog
 interface BrowseOptions {
   readonly settings: SearchSettings;
   readonly parameters: SearchParameters;
-  readonly progress: ProgressBar;
+  readonly bar: ProgressBar;
 }
 
 /** Prints a page. On a terminal, then prompts for a trace to open or for the next page, until the user quits. */
-async function browse(pages: TracePages, { settings, parameters, progress: bar }: BrowseOptions): Promise<void> {
+async function browse(pages: TracePages, { settings, parameters, bar }: BrowseOptions): Promise<void> {
   const { url, limit, consistency } = settings;
   const width = process.stdout.columns ?? defaultTableWidth;
   const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
