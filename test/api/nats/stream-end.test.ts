@@ -17,7 +17,7 @@ const initialIndex = 7;
 
 interface Message {
   readonly id?: string;
-  readonly others?: string;
+  readonly otherClusters?: string;
   readonly subject?: string;
 }
 
@@ -29,7 +29,7 @@ function setUp(messages: readonly Message[], config: object = {}) {
     contents.map((message, index) => ({
       seq: index + 1,
       subject: message.subject ?? subject,
-      header: { get: (name: string) => (name === otherClustersHeader ? message.others : message.id) ?? '' },
+      header: { get: (name: string) => (name === otherClustersHeader ? message.otherClusters : message.id) ?? '' },
       string: () => `{"source":"/clusters/cluster-${message.id}"}`,
       time: new Date(1_000 * (index + 1)),
     }));
@@ -71,46 +71,46 @@ function setUp(messages: readonly Message[], config: object = {}) {
 }
 
 test.each<
-  [string, readonly Message[], { readonly position: number; readonly sequence: number; readonly others: string }]
+  [string, readonly Message[], { readonly position: number; readonly sequence: number; readonly otherClusters: string }]
 >([
-  ['an empty stream', [], { position: initialIndex, sequence: 0, others: 'none' }],
-  ['its own event', [{ id: `${ownEpoch}-20` }], { position: 20, sequence: 1, others: 'none' }],
-  ['a manual test message', [{}], { position: initialIndex, sequence: 1, others: 'none' }],
+  ['an empty stream', [], { position: initialIndex, sequence: 0, otherClusters: 'none' }],
+  ['its own event', [{ id: `${ownEpoch}-20` }], { position: 20, sequence: 1, otherClusters: 'none' }],
+  ['a manual test message', [{}], { position: initialIndex, sequence: 1, otherClusters: 'none' }],
   [
     'manual test messages that follow an event',
     [{ id: `${ownEpoch}-20` }, {}, { id: 'x' }],
-    { position: 20, sequence: 3, others: 'none' },
+    { position: 20, sequence: 3, otherClusters: 'none' },
   ],
   [
     'events of other clusters on other subjects',
     [{ id: `${otherEpoch}-9`, subject: 'x' }],
-    { position: initialIndex, sequence: 0, others: 'none' },
+    { position: initialIndex, sequence: 0, otherClusters: 'none' },
   ],
 ])('resumes immediately after %s', async (_, messages, expected) => {
   expect(await setUp(messages).findEnd()).toMatchObject(expected);
 });
 
-test.each<[string, readonly Message[], { readonly position: number; readonly others: string }]>([
-  ['an unknown cluster', [{ id: `${otherEpoch}-9` }], { position: initialIndex, others: `${otherEpoch}-9` }],
+test.each<[string, readonly Message[], { readonly position: number; readonly otherClusters: string }]>([
+  ['an unknown cluster', [{ id: `${otherEpoch}-9` }], { position: initialIndex, otherClusters: `${otherEpoch}-9` }],
   [
     'a cluster that recorded the position of this one',
-    [{ id: `${otherEpoch}-9`, others: `${ownEpoch}-20,${ancestorEpoch}-3` }],
-    { position: 20, others: `${otherEpoch}-9,${ancestorEpoch}-3` },
+    [{ id: `${otherEpoch}-9`, otherClusters: `${ownEpoch}-20,${ancestorEpoch}-3` }],
+    { position: 20, otherClusters: `${otherEpoch}-9,${ancestorEpoch}-3` },
   ],
   [
     'a 0.3.0 cluster, which records no positions',
     [{ id: `${ownEpoch}-20` }, { id: `${otherEpoch}-8` }, { id: `${otherEpoch}-9` }],
-    { position: 20, others: `${otherEpoch}-9` },
+    { position: 20, otherClusters: `${otherEpoch}-9` },
   ],
   [
     'its ancestor, which was behind the restore point',
     [{ id: `${ancestorEpoch}-40` }],
-    { position: 40, others: `${ancestorEpoch}-40` },
+    { position: 40, otherClusters: `${ancestorEpoch}-40` },
   ],
   [
     'its ancestor, which was past the restore point',
     [{ id: `${ancestorEpoch}-90` }],
-    { position: 50, others: `${ancestorEpoch}-90` },
+    { position: 50, otherClusters: `${ancestorEpoch}-90` },
   ],
 ])('waits for its turn after an event from %s', async (_, messages, expected) => {
   const { clock, findEnd } = setUp(messages);
