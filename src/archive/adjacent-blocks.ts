@@ -20,18 +20,18 @@ export interface AdjacentBlockOptions {
   readonly base: LogIndex;
   readonly windows: readonly WindowInfo[];
   /** Returns a batch of entries that starts at `first`. */
-  readonly read: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
+  readonly readEntries: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
   /** Streams the block entries in [from, last]. */
   readonly readBlocks: (from: LogIndex, last: LogIndex) => AsyncIterable<readonly Entry[]>;
 }
 
 export async function* readAdjacentBlocks(
   { first, last, seenTo, settings }: Omit<ArchiveRange, 'dueMs'>,
-  { marginMs, archiveStart, base, windows, read, readBlocks }: AdjacentBlockOptions,
+  { marginMs, archiveStart, base, windows, readEntries, readBlocks }: AdjacentBlockOptions,
 ): AsyncGenerator<readonly Entry[], void, undefined> {
   if (settings.keep.length === 0) return;
-  if (await hasBlockWithin(first, last, marginMs, read)) {
-    const fromMs = ((await read(first, first))[0]?.timeMs ?? 0) - marginMs;
+  if (await hasBlockWithin(first, last, marginMs, readEntries)) {
+    const fromMs = ((await readEntries(first, first))[0]?.timeMs ?? 0) - marginMs;
     // Index windows differ between nodes, so they are used only to skip reads and never affect the result.
     const lastSkippedIndex = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;
     for await (const batch of readBlocks(

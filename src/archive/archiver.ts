@@ -463,7 +463,7 @@ export class Archiver {
       this.#removedUpTo = archive.newest.index;
     }
     const nowMs = platform.clock.monotonicMs();
-    const timeMs = this.#expiryClock.timeMs(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
+    const timeMs = this.#expiryClock.advance(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
     const { holds } = journal;
     // A change of holds bypasses the interval, so that released traces expire immediately.
     if (timeMs === null || (nowMs < this.#nextExpiryAtMs && this.#holdsAtLastExpiry === holds)) return;
@@ -564,7 +564,7 @@ export class Archiver {
       archiveStart: journal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
       base: replica.base.position.index,
       windows: index.windows,
-      read: (from, last) => this.#readEntries(from, last),
+      readEntries: (from, last) => this.#readEntries(from, last),
       readBlocks: (from, last) => this.#readBlocks(from, last, tombstones),
     });
   }

@@ -33,7 +33,7 @@ export interface ComplianceInput {
   readonly otherHolds: readonly Hold[];
   /** The names of the files that are new to the journal. */
   readonly newNames: readonly string[];
-  readonly erased: Pick<TombstoneSet, 'has'>;
+  readonly tombstones: Pick<TombstoneSet, 'has'>;
   /** The last entries of the previous clusters' logs whose holds this cluster inherited in full. */
   readonly inheritedLogs: readonly LogVersion[];
   /** Holds placed up to this time came from the previous cluster. */
@@ -55,7 +55,7 @@ const isCoveredBy = (published: LogVersion, logEnd: LogVersion): boolean =>
   logEnd.epoch === published.epoch && logEnd.term >= published.term && logEnd.index >= published.index;
 
 export function planCompliance(input: ComplianceInput): CompliancePlan {
-  const { published, holds, erased, inheritedAtMs, nowMs } = input;
+  const { published, holds, tombstones, inheritedAtMs, nowMs } = input;
   const deletionParts = published.flatMap((state) =>
     state.kind === 'deletions' ? decodeDeletions(state.list, 'the published list of deletions').parts : [],
   );
@@ -67,7 +67,7 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
   const deletions = deletionParts.flatMap(({ traceIds, isLast, spans, ticket, by, atMs }) => {
     const ids: Uint8Array[] = [];
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (!erased.has(traceIds, offset) && !exemptTraces.has(traceIds, offset))
+      if (!tombstones.has(traceIds, offset) && !exemptTraces.has(traceIds, offset))
         ids.push(traceIds.subarray(offset, offset + traceIdBytes));
     // Every part of a deletion carries the total span count, so count it only once.
     return ids.length === 0 ? [] : [{ traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
@@ -85,7 +85,7 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     .filter((traceId) => !heldIds.has(traceId))
     .map((traceId) => ({ traceId, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));
   const addedHolds = findMissingHolds(holds, [...previousHolds, ...impliedHolds]).filter(
-    ({ traceId }) => !deletedTraces.has(toIdBytes(traceId)) && !erased.has(toIdBytes(traceId)),
+    ({ traceId }) => !deletedTraces.has(toIdBytes(traceId)) && !tombstones.has(toIdBytes(traceId)),
   );
   return { addedHolds, endedHolds: affectedHolds.filter((hold) => !conflicts.includes(hold)), deletions, conflicts };
 }

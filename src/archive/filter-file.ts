@@ -101,7 +101,7 @@ export class FilterReader {
   readonly #groups: readonly GroupHeader[];
   readonly #traces: readonly DataView[];
   /** The length of everything before the parts. */
-  readonly bytes: number;
+  readonly prefixBytes: number;
   readonly #errorContext: string;
 
   /** Throws `CorruptionError`. */
@@ -110,9 +110,9 @@ export class FilterReader {
     const headerEnd = file.length < headerOffset ? Infinity : headerOffset + toDataView(file).getUint32(checksumBytes);
     if (headerEnd > file.length) throw new CorruptionError(errorContext, 'it is cut');
     this.#groups = parseHeader(file.subarray(headerOffset, headerEnd), errorContext);
-    this.bytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
-    if (this.bytes > file.length) throw new CorruptionError(errorContext, 'it is cut');
-    verifyChecksum(file.subarray(0, this.bytes), errorContext);
+    this.prefixBytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
+    if (this.prefixBytes > file.length) throw new CorruptionError(errorContext, 'it is cut');
+    verifyChecksum(file.subarray(0, this.prefixBytes), errorContext);
     let offset = headerEnd;
     this.#traces = this.#groups.map(({ traceBytes }) => {
       offset += traceBytes;
@@ -121,7 +121,7 @@ export class FilterReader {
   }
 
   /** Yields the trace fingerprints of every row group. */
-  *traces(): Generator<readonly [fingerprint: Fingerprint, group: number], void, void> {
+  *listTraces(): Generator<readonly [fingerprint: Fingerprint, group: number], void, void> {
     for (const [group, view] of this.#traces.entries())
       for (let offset = 0; offset < view.byteLength; offset += fingerprintBytes)
         yield [readFingerprint(view, offset), group];
@@ -129,13 +129,13 @@ export class FilterReader {
 
   /** Returns the row groups that may contain the trace. */
   findGroupsWithTrace(fingerprint: Fingerprint): number[] {
-    return [...this.traces()].flatMap(([candidate, group]) => (candidate === fingerprint ? [group] : []));
+    return [...this.listTraces()].flatMap(([candidate, group]) => (candidate === fingerprint ? [group] : []));
   }
 
   /** Returns the byte range of the part that covers this attribute hash. */
   getPartRange(hash: number): { readonly start: number; readonly end: number } {
     const lengthBytes = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
-    const start = this.bytes + getFilterShard(hash) * lengthBytes;
+    const start = this.prefixBytes + getFilterShard(hash) * lengthBytes;
     return { start, end: start + lengthBytes };
   }
 

@@ -53,7 +53,7 @@ export async function planTakeOver(
     holds,
     otherHolds: abandonedJournal?.holds ?? [],
     newNames: adoption.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
-    erased: group.tombstones,
+    tombstones: group.tombstones,
     inheritedLogs: entries.flatMap((entry) =>
       entry.what === 'inherit' && entry.holdsAsOf !== undefined
         ? [{ epoch: getClusterEpoch(entry.cluster), ...entry.holdsAsOf }]

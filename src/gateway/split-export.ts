@@ -11,7 +11,7 @@ const spansPerYield = 4_096;
 interface Message<Child> {
   readonly fields: Uint8Array;
   readonly children: Child[];
-  size: number;
+  sizeBytes: number;
 }
 
 /**
@@ -26,14 +26,14 @@ export function* extractSpans(
   const { start, end } = walked.spans;
   const resources = groupRows(walked, rows);
   const output = Buffer.allocUnsafe(
-    resources.reduce((sum, { size }) => sum + bytesFieldSize(resourceSpansField, size), 0),
+    resources.reduce((sum, { sizeBytes }) => sum + bytesFieldSize(resourceSpansField, sizeBytes), 0),
   );
   let offset = 0;
   let writtenSpans = 0;
   for (const resource of resources) {
-    offset = putBytes(output, putFieldHeader(output, offset, resourceSpansField, resource.size), resource.fields);
+    offset = putBytes(output, putFieldHeader(output, offset, resourceSpansField, resource.sizeBytes), resource.fields);
     for (const scope of resource.children) {
-      offset = putBytes(output, putFieldHeader(output, offset, childField, scope.size), scope.fields);
+      offset = putBytes(output, putFieldHeader(output, offset, childField, scope.sizeBytes), scope.fields);
       for (const row of scope.children) {
         const span = request.subarray(start[row], end[row]);
         offset = putBytes(output, putFieldHeader(output, offset, childField, span.length), span);
@@ -50,19 +50,19 @@ function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): Me
   for (let next = 0; next < rows.length;) {
     const scopeIndex = spans.scope[rows[next] as number] as number;
     const { resourceBytes, scopeBytes } = scopes[scopeIndex] as Scope;
-    const scope: Message<number> = { fields: scopeBytes, children: [], size: scopeBytes.length };
+    const scope: Message<number> = { fields: scopeBytes, children: [], sizeBytes: scopeBytes.length };
     for (let row = rows[next]; row !== undefined && spans.scope[row] === scopeIndex; row = rows[(next += 1)]) {
       scope.children.push(row);
-      scope.size += bytesFieldSize(childField, (spans.end[row] as number) - (spans.start[row] as number));
+      scope.sizeBytes += bytesFieldSize(childField, (spans.end[row] as number) - (spans.start[row] as number));
     }
     let resource = resources.at(-1);
     // All scopes of a resource share one `resourceBytes` object.
     if (resource?.fields !== resourceBytes) {
-      resource = { fields: resourceBytes, children: [], size: resourceBytes.length };
+      resource = { fields: resourceBytes, children: [], sizeBytes: resourceBytes.length };
       resources.push(resource);
     }
     resource.children.push(scope);
-    resource.size += bytesFieldSize(childField, scope.size);
+    resource.sizeBytes += bytesFieldSize(childField, scope.sizeBytes);
   }
   return resources;
 }

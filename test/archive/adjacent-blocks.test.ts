@@ -88,10 +88,10 @@ class FakeLeader {
   }
 
   async listAdjacentIndexes(first: LogIndex, last: LogIndex): Promise<LogIndex[]> {
-    const { base, read, windows } = this;
+    const { base, read: readEntries, windows } = this;
     async function* readBlocks(from: LogIndex, to: LogIndex): AsyncGenerator<readonly Entry[]> {
       for (let next = from; next <= to; next = asIndex(next + 1))
-        yield (await read(next, next)).filter(({ kind }) => kind === 'block');
+        yield (await readEntries(next, next)).filter(({ kind }) => kind === 'block');
     }
     const range = { first, last, seenTo: last, settings };
     const options = {
@@ -99,7 +99,7 @@ class FakeLeader {
       archiveStart: emptyLog.index,
       base: base.position.index,
       windows,
-      read,
+      readEntries,
       readBlocks,
     };
     const indexes: LogIndex[] = [];

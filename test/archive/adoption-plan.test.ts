@@ -182,7 +182,7 @@ test.each([
     ...{
       otherHolds: [],
       newNames: [],
-      erased: toTraceSet(new Uint8Array(0)),
+      tombstones: toTraceSet(new Uint8Array(0)),
       inheritedLogs: [],
       inheritedAtMs: 10,
       nowMs: 30,
@@ -202,7 +202,14 @@ test.for([
   const { addedHolds } = planCompliance({
     published: [{ kind: 'holds', holds: [hold], asOf: { epoch: 'aaaaaaaa', term: 3, index: 40 } }],
     inheritedLogs: [end],
-    ...{ holds: [], otherHolds: [], newNames: [], erased: toTraceSet(new Uint8Array(0)), inheritedAtMs: 10, nowMs: 30 },
+    ...{
+      holds: [],
+      otherHolds: [],
+      newNames: [],
+      tombstones: toTraceSet(new Uint8Array(0)),
+      inheritedAtMs: 10,
+      nowMs: 30,
+    },
   });
   expect(addedHolds).toEqual(isAdded ? [hold] : []);
 });

@@ -12,12 +12,12 @@ const createFile = (days: number, lastMs: number): ArchivedFile =>
 test('advances from the newest span at a limited rate, and never passes the safe time', () => {
   const clock = new ArchiveExpiryClock();
   const files = (): ArchivedFile[] => [createFile(30, startMs - dayMs), createFile(30, startMs)];
-  expect(clock.timeMs(0, startMs + 500 * dayMs, files)).toBe(startMs);
-  expect(clock.timeMs(1_000, startMs + 500 * dayMs, files)).toBe(startMs + 1_000 * limits.expiryPaceMax);
-  expect(clock.timeMs(2_000, startMs, files)).toBe(startMs);
+  expect(clock.advance(0, startMs + 500 * dayMs, files)).toBe(startMs);
+  expect(clock.advance(1_000, startMs + 500 * dayMs, files)).toBe(startMs + 1_000 * limits.expiryPaceMax);
+  expect(clock.advance(2_000, startMs, files)).toBe(startMs);
   // Nothing expires without a safe time, and the unused allowance does not carry over.
-  expect(clock.timeMs(dayMs, null, files)).toBeNull();
-  expect(clock.timeMs(dayMs + 1_000, startMs + 500 * dayMs, files)).toBe(startMs + 2_000 * limits.expiryPaceMax);
+  expect(clock.advance(dayMs, null, files)).toBeNull();
+  expect(clock.advance(dayMs + 1_000, startMs + 500 * dayMs, files)).toBe(startMs + 2_000 * limits.expiryPaceMax);
 });
 
 test('expires only the oldest file immediately if the log also has timestamps from the wrong clock', () => {
@@ -26,9 +26,9 @@ test('expires only the oldest file immediately if the log also has timestamps fr
     createFile(30, startMs + dayMs),
     createFile(30, startMs + 500 * dayMs),
   ];
-  expect(new ArchiveExpiryClock().timeMs(0, startMs + 500 * dayMs, files)).toBe(startMs + 30 * dayMs);
+  expect(new ArchiveExpiryClock().advance(0, startMs + 500 * dayMs, files)).toBe(startMs + 30 * dayMs);
 });
 
 test('returns null if there are no files', () => {
-  expect(new ArchiveExpiryClock().timeMs(0, startMs, () => [])).toBeNull();
+  expect(new ArchiveExpiryClock().advance(0, startMs, () => [])).toBeNull();
 });

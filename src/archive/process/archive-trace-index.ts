@@ -115,7 +115,7 @@ export class ArchiveTraceIndex {
   }
 
   /** Makes the next lookup fetch the filter of a previously faulty file. */
-  retry({ name }: ArchivedFile): void {
+  clearFault({ name }: ArchivedFile): void {
     if (!this.#faultyFiles.has(name)) return;
     this.#faultyFiles = new Map(this.#faultyFiles);
     this.#faultyFiles.delete(name);
@@ -132,7 +132,7 @@ export class ArchiveTraceIndex {
       .sort((a, b) => getRetryAtMs(a) - getRetryAtMs(b));
     for (const file of dueFiles.slice(0, fetchConcurrency))
       await this.#fetchFilter(file).then(
-        () => this.retry(file),
+        () => this.clearFault(file),
         (error: unknown) =>
           this.#recordFault(file, listSkippedFiles(error)[0] ?? this.#faultyFiles.get(file.name)?.fault),
       );
@@ -211,7 +211,7 @@ export class ArchiveTraceIndex {
         if (filterPrefix === null) return;
         const filter = new FilterReader(filterPrefix, `the filter ${file.name}`);
         filters.set(file.name, filter);
-        bytes += filter.bytes;
+        bytes += filter.prefixBytes;
       };
       const failure = (await Promise.allSettled(batch.map(loadFilter))).find((result) => result.status === 'rejected');
       // Fail early, or every file would be tried while the archive is unreachable.

@@ -75,7 +75,7 @@ export async function buildEntries(
 ): Promise<BucketedEntries> {
   const ends = new Uint32Array(bucketCount);
   for (const filter of filters) {
-    for (const [fingerprint] of filter.traces())
+    for (const [fingerprint] of filter.listTraces())
       ends[getBucket(fingerprint)] = (ends[getBucket(fingerprint)] as number) + 1;
     await nextTurn();
   }
@@ -86,7 +86,7 @@ export async function buildEntries(
   const bytes = new Uint8Array(entryBytes * (ends[bucketCount - 1] as number));
   const view = toDataView(bytes);
   for (const [filterIndex, filter] of filters.entries()) {
-    for (const [fingerprint, group] of filter.traces()) {
+    for (const [fingerprint, group] of filter.listTraces()) {
       const entry = cursors[getBucket(fingerprint)] as number;
       cursors[getBucket(fingerprint)] = entry + 1;
       view.setUint32(entryBytes * entry, getLowBits(fingerprint));

@@ -100,7 +100,9 @@ async function requireHeldTraces(
   if (heldTraceIds.length === 0) return;
   const listTraces = (filter: Uint8Array | null | undefined): ReadonlySet<unknown> =>
     new Set(
-      filter == null ? [] : Array.from(new FilterReader(filter, 'a filter').traces(), ([fingerprint]) => fingerprint),
+      filter == null
+        ? []
+        : Array.from(new FilterReader(filter, 'a filter').listTraces(), ([fingerprint]) => fingerprint),
     );
   const originalTraces = listTraces(await verifiedFiles.readAll(toFilterObject(file)).catch(ignoreLostFile));
   const remainingTraces = listTraces(written?.filter);

@@ -69,7 +69,7 @@ export class ReadingProcess implements ArchiveReader {
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
     const faults = await this.#request<readonly FileFault[]>({ kind: 'verify', file });
     // Either the Parquet file or its filter is enough to list the file's traces.
-    if (faults.length < 2) this.#index.retry(file);
+    if (faults.length < 2) this.#index.clearFault(file);
     return faults;
   }
 

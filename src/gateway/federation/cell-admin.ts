@@ -11,7 +11,7 @@ import { parseCellError } from './fan-out.ts';
 export interface CellDirectory {
   readonly all: readonly Pick<Cell, 'name' | 'state' | 'request'>[];
   /** Names of the cells in the state `gone`. */
-  readonly gone: readonly string[];
+  readonly goneNames: readonly string[];
 }
 
 export interface AdminRequest {
@@ -73,7 +73,7 @@ export class AdminCellClient {
     throw error.code === 'no-such-path' ? createOldVersionError('does not support this request') : error;
   }
 
-  async json<Body>(request: AdminRequest): Promise<Body> {
+  async requestJson<Body>(request: AdminRequest): Promise<Body> {
     return (await json(await this.requestStream(request))) as Body;
   }
 }
@@ -82,11 +82,11 @@ export class AdminCellClient {
 export class CellAdmin {
   readonly cells: readonly AdminCellClient[];
   /** One failure for each cell in the state `gone`. */
-  readonly gone: readonly CellFailure[];
+  readonly goneFailures: readonly CellFailure[];
 
-  constructor({ all, gone }: CellDirectory, credentials: Credentials) {
+  constructor({ all, goneNames }: CellDirectory, credentials: Credentials) {
     this.cells = all.map((cell) => new AdminCellClient(cell, credentials));
-    this.gone = gone.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
+    this.goneFailures = goneNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
   }
 
   /** Runs `operation` on the cells concurrently, and waits for all of them. */

@@ -58,7 +58,7 @@ export class DeletionPlan {
     const [latestDeletion] = this.#unfinishedDeletions;
     if (latestDeletion === undefined) return {};
     const traceCount = new Set(this.#unfinishedDeletions.flatMap(({ traceIds }) => traceIds)).size;
-    const cells = [...new Set(this.#unfinishedDeletions.flatMap(({ missing }) => [...missing.keys()]))];
+    const cells = [...new Set(this.#unfinishedDeletions.flatMap(({ missingByCell }) => [...missingByCell.keys()]))];
     return {
       unfinished: { traces: traceCount, cells, confirm: matchingTraceIds.union(new Set(latestDeletion.traceIds)).size },
     };
@@ -69,8 +69,8 @@ export class DeletionPlan {
    * no longer find those traces, because the spans that matched it may be the deleted ones.
    */
   findGapsCausedByHolds(): DeletionGap[] {
-    const heldTraces = this.#unfinishedDeletions.flatMap(({ missing }) =>
-      [...missing].flatMap(([cell, traceIds]) =>
+    const heldTraces = this.#unfinishedDeletions.flatMap(({ missingByCell }) =>
+      [...missingByCell].flatMap(([cell, traceIds]) =>
         traceIds.filter((traceId) => this.#heldIds.has(traceId)).map((traceId) => ({ cell, traceId })),
       ),
     );
@@ -119,11 +119,11 @@ export class DeletionPlan {
    * `nextRequest`. Deletions are batched, because a new cell lacks every past deletion.
    */
   listCatchUpRequests(cell: string, nextRequest: CellDeletionRequest): CellDeletionRequest[] {
-    if (!this.#unfinishedDeletions.some(({ missing }) => missing.has(cell))) return [];
+    if (!this.#unfinishedDeletions.some(({ missingByCell }) => missingByCell.has(cell))) return [];
     const nextIds = new Set(formatTraceIds(nextRequest.traceIds));
     const batches: { traceIds: string[]; spans: number; ticket: string | null }[] = [];
-    for (const { missing, spans, ticket } of this.#unfinishedDeletions) {
-      const traceIds = (missing.get(cell) ?? []).filter((id) => !this.#heldIds.has(id) && !nextIds.has(id));
+    for (const { missingByCell, spans, ticket } of this.#unfinishedDeletions) {
+      const traceIds = (missingByCell.get(cell) ?? []).filter((id) => !this.#heldIds.has(id) && !nextIds.has(id));
       if (traceIds.length === 0) continue;
       const batch = batches.at(-1);
       if (batch === undefined || batch.traceIds.length + traceIds.length > limits.deletionTracesMax) {

@@ -76,7 +76,7 @@ export interface FanOutOptions {
   readonly cells: () => readonly ReadTarget[];
   readonly clock: Clock;
   /** Limits concurrent reads of large traces, which bounds the gateway's memory. */
-  readonly largeLookups: Semaphore;
+  readonly largeLookupSemaphore: Semaphore;
   /** Defaults to the client set by `runWithClient`. */
   readonly client?: ClientContext;
 }
@@ -123,7 +123,7 @@ export class CellFanOut {
     return this.#client?.isPartialAllowed === true && !this.#client.hasSentHeaders;
   }
 
-  get names(): string[] {
+  get cellNames(): string[] {
     return this.#cells.map(({ name }) => name);
   }
 
@@ -145,7 +145,7 @@ export class CellFanOut {
     accept = 'application/json',
   ): Promise<CellResponse[]> {
     const responses = await Promise.all(
-      this.names.map(async (cell) => {
+      this.cellNames.map(async (cell) => {
         const parameters = getParameters(cell);
         return parameters === null ? null : this.fetchOne(cell, path, parameters, accept);
       }),
@@ -166,7 +166,7 @@ export class CellFanOut {
     optionalParameters: CellParameters,
   ): Promise<Body[]> {
     const responses = await Promise.all(
-      this.names.map(async (cell) => {
+      this.cellNames.map(async (cell) => {
         try {
           return await this.fetchOne(cell, path, { ...parameters, ...optionalParameters });
         } catch (error) {
@@ -240,8 +240,8 @@ export class CellFanOut {
 
   /** While this waits, backpressure keeps the rest of `body` on the node. */
   async #acquirePermit(body: Readable): Promise<void> {
-    const { clock, largeLookups } = this.#options;
-    this.#permit ??= largeLookups.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    const { clock, largeLookupSemaphore } = this.#options;
+    this.#permit ??= largeLookupSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     try {
       await this.#permit;
     } catch (error) {

@@ -122,7 +122,7 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
 
     async list(client) {
       const lists = await createAdmin(client).runOnAllOrThrow('the list of deletions is incomplete', (cell) =>
-        cell.json<{ readonly deletions: readonly Deletion[] }>({ path }),
+        cell.requestJson<{ readonly deletions: readonly Deletion[] }>({ path }),
       );
       return lists
         .flatMap(({ cell, value }) => value.deletions.map((deletion) => qualifyWithCell(cell.name, deletion)))
@@ -171,7 +171,7 @@ async function deleteInCell(
   const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
   for (;;) {
     try {
-      return await cell.json<DeletionResult>({ method: 'POST', path: `${path}?${query}`, body: traceIds });
+      return await cell.requestJson<DeletionResult>({ method: 'POST', path: `${path}?${query}`, body: traceIds });
     } catch (error) {
       const isPermanent = error instanceof QuorateError && !errorCodes[error.code].retryable;
       if (isPermanent || clock.monotonicMs() >= deadlineMs) throw error;
@@ -196,8 +196,8 @@ function createPartialError(
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
   readGaps(response).map((gap) => ({ ...gap, cell }));
 
-const listGoneGaps = ({ gone }: CellAdmin): DeletionGap[] =>
-  gone.map(({ cell }) => ({
+const listGoneGaps = ({ goneFailures }: CellAdmin): DeletionGap[] =>
+  goneFailures.map(({ cell }) => ({
     ...createGap(
       'cell',
       [cell],

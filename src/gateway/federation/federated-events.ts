@@ -114,12 +114,14 @@ export async function federatedEventRoutes(
   ): Promise<FastifyReply | void> {
     const cursors = new Map(await resolveCursors(request, fanOut));
     // A cell rejects an invalid or expired cursor immediately. An unavailable cell is retried later.
-    const streams = await Promise.all(fanOut.names.map((cell) => tryOpenStream(cell, fanOut, cursors, subscription)));
+    const streams = await Promise.all(
+      fanOut.cellNames.map((cell) => tryOpenStream(cell, fanOut, cursors, subscription)),
+    );
     const unavailableError = streams.find((stream) => stream instanceof QuorateError);
     if (unavailableError !== undefined && streams.every((stream) => stream instanceof QuorateError))
       throw unavailableError;
     const sources = streams.map((stream, i) =>
-      followCell(fanOut.names[i] as string, stream instanceof QuorateError ? null : stream, cursors),
+      followCell(fanOut.cellNames[i] as string, stream instanceof QuorateError ? null : stream, cursors),
     );
     const updates = toUpdates(mergeStreams(sources), cursors, subscription.transform);
     if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => updates);
@@ -152,7 +154,7 @@ export async function federatedEventRoutes(
 }
 
 async function resolveCursors(request: FastifyRequest, fanOut: CellFanOut): Promise<EventCursors> {
-  const cursors = parseCursors(getEventCursor(request), fanOut.names);
+  const cursors = parseCursors(getEventCursor(request), fanOut.cellNames);
   if (cursors !== null) return cursors;
   const responses = await fanOut.fetchAll('/api/v1/events', () => ({}));
   return new Map(responses.map(({ cell, headers }) => [cell, parseNextCursor(headers)]));
@@ -228,13 +230,13 @@ async function pollEvents(
     nextCursors.set(cell, parseNextCursor(headers));
     return events;
   };
-  const events = (await Promise.all(fanOut.names.map((cell) => pollCell(cell, '0ms')))).flat();
+  const events = (await Promise.all(fanOut.cellNames.map((cell) => pollCell(cell, '0ms')))).flat();
   if (events.length > 0 || timeoutMs === 0) return { events, cursors: nextCursors };
   const longPollCell = async function* (cell: string): AsyncGenerator<string[], void, void> {
     yield await pollCell(cell, `${timeoutMs}ms`);
   };
   try {
-    for await (const batch of mergeStreams(fanOut.names.map(longPollCell)))
+    for await (const batch of mergeStreams(fanOut.cellNames.map(longPollCell)))
       if (batch.length > 0) return { events: batch, cursors: new Map(nextCursors) };
     return { events, cursors: nextCursors };
   } finally {

@@ -28,12 +28,12 @@ const path = '/api/v1/cluster/holds';
 
 /** Includes every hold that the cell committed before the call. */
 export const fetchHolds = (cell: AdminCellClient): Promise<HoldList> =>
-  cell.json({ path: `${path}?consistency=linearizable` });
+  cell.requestJson({ path: `${path}?consistency=linearizable` });
 
 export async function listHolds(admin: CellAdmin): Promise<HoldList<FederatedHold>> {
   const { results, failures } = await admin.runOnCells(fetchHolds);
   const holds = mergeHolds(results);
-  const allFailures = [...failures, ...admin.gone];
+  const allFailures = [...failures, ...admin.goneFailures];
   if (allFailures.length > 0) throw createCellsError('the list of holds is incomplete', allFailures, { holds });
   return { holds };
 }
@@ -42,9 +42,9 @@ export async function placeHold(
   admin: CellAdmin,
   body: Pick<Hold, 'traceId' | 'ticket'>,
 ): Promise<HoldList<FederatedHold>> {
-  const firstRound = await admin.runOnCells((cell) => cell.json<HoldList>({ method: 'POST', path, body }));
+  const firstRound = await admin.runOnCells((cell) => cell.requestJson<HoldList>({ method: 'POST', path, body }));
   if (firstRound.results.length === 0) {
-    const allFailures = [...firstRound.failures.filter((failure) => !hasNoSpans(failure)), ...admin.gone];
+    const allFailures = [...firstRound.failures.filter((failure) => !hasNoSpans(failure)), ...admin.goneFailures];
     if (allFailures.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, allFailures);
     throw new QuorateError(
       'not-found',
@@ -70,7 +70,7 @@ export async function placeHold(
     [...firstRound.results, ...secondRound.results].filter((result) => result.cell === cell),
   );
   const holds = mergeHolds(results);
-  const allFailures = [...remainingFailures, ...admin.gone];
+  const allFailures = [...remainingFailures, ...admin.goneFailures];
   if (allFailures.length === 0) return { holds };
   const heldIn = formatCells(results.map(({ cell }) => cell.name));
   throw createCellsError(`trace ${body.traceId} is held only in ${heldIn}`, allFailures, { holds });
@@ -82,7 +82,7 @@ const hasNoSpans = ({ error }: CellFailure): boolean =>
 
 async function holdWithoutSpans(cell: AdminCellClient, body: object): Promise<HoldList> {
   try {
-    return await cell.json({ method: 'POST', path: `${path}?allowMissing=true`, body });
+    return await cell.requestJson({ method: 'POST', path: `${path}?allowMissing=true`, body });
   } catch (error) {
     const isIgnored = error instanceof QuorateError && error.code === 'not-found';
     throw isIgnored ? createOldVersionError('cannot hold spans that arrive later') : error;
@@ -98,17 +98,18 @@ export async function releaseHold(
   // Each cell might have a different single hold, so the ticket is resolved against all of them.
   const lists = await admin.runOnAllOrThrow('no hold was released', fetchHolds);
   const holds = mergeHolds(lists).filter((hold) => hold.traceId === traceId);
-  if (holds.length === 0 && admin.gone.length > 0) throw createCellsError('no hold was released', admin.gone);
+  if (holds.length === 0 && admin.goneFailures.length > 0)
+    throw createCellsError('no hold was released', admin.goneFailures);
   const releasedHold = selectHold(holds, traceId, ticket);
   const request = {
     method: 'DELETE',
     path: `${path}/${traceId}?ticket=${encodeURIComponent(releasedHold.ticket)}`,
   } as const;
   const { results, failures } = await admin.runOnCells(
-    (cell) => cell.json<HoldList>(request),
+    (cell) => cell.requestJson<HoldList>(request),
     admin.cells.filter(({ name }) => releasedHold.cells.includes(name)),
   );
-  const allFailures = [...failures, ...admin.gone];
+  const allFailures = [...failures, ...admin.goneFailures];
   if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== releasedHold) };
   const releasedIn = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));
   throw createCellsError(`the hold was released in ${releasedIn}, and may remain in others`, allFailures);

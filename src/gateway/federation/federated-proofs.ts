@@ -33,10 +33,10 @@ const isNotFound = ({ error }: CellFailure): boolean => error.code === 'not-foun
 
 export async function createCheckpoint(admin: CellAdmin): Promise<FederatedCheckpoint> {
   const { results, failures } = await admin.runOnCells((cell) =>
-    cell.json<Pick<FederatedCheckpoint, 'checkpoint'>>({ path: '/api/v1/cluster/checkpoint' }),
+    cell.requestJson<Pick<FederatedCheckpoint, 'checkpoint'>>({ path: '/api/v1/cluster/checkpoint' }),
   );
   const checkpoint = results.map(({ value }) => value.checkpoint).join('\n');
-  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.goneFailures];
   // The lines of the other cells are valid, and an auditor should not lose them.
   if (allFailures.length > 0) throw createCellsError('the checkpoint is incomplete', allFailures, { checkpoint });
   if (results.length === 0)
@@ -49,9 +49,9 @@ export async function createCheckpoint(admin: CellAdmin): Promise<FederatedCheck
 
 export async function proveTrace(admin: CellAdmin, traceId: string, signal: AbortSignal): Promise<FederatedProof> {
   const { results, failures } = await admin.runOnCells((cell) =>
-    cell.json<Proof>({ path: `/api/v1/cluster/proofs/${traceId}`, signal }),
+    cell.requestJson<Proof>({ path: `/api/v1/cluster/proofs/${traceId}`, signal }),
   );
-  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.goneFailures];
   if (allFailures.length > 0) throw createCellsError(`a proof of trace ${traceId} could omit spans`, allFailures);
   if (results.length === 0)
     throw new QuorateError(

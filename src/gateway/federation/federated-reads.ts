@@ -20,7 +20,7 @@ import { createFederatedStatistics } from './federated-statistics.ts';
 import { type PageCursors, readTracePage } from './trace-pages.ts';
 
 export interface FederationOptions extends FederatedSearchOptions {
-  readonly names: CalleeResolver;
+  readonly calleeResolver: CalleeResolver;
   /** The targets to query for a trace lookup; see `Cell.lookupTargets`. */
   readonly getLookupTargets: () => readonly ReadTarget[];
 }
@@ -34,8 +34,8 @@ export function createFederationOptions(
   return {
     ...options,
     searchSemaphore: new Semaphore({ clock, permits: limits.searchesAtOnce, timeoutMessage }),
-    largeLookups: createLargeLookupSemaphore(clock),
-    names: new CalleeResolver(clock),
+    largeLookupSemaphore: createLargeLookupSemaphore(clock),
+    calleeResolver: new CalleeResolver(clock),
   };
 }
 

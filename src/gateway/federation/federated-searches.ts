@@ -77,7 +77,7 @@ interface SearchState {
   /** Whether part of the time range has expired in any cell. */
   hasExpired: boolean;
   /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
-  readonly archived: Set<string> | null;
+  readonly archivedTraceIds: Set<string> | null;
   /** Archive files that a cell could not read. */
   readonly skippedFiles: Map<string, FileFault>;
 }
@@ -119,7 +119,7 @@ export class FederatedSearches implements NodeSearches {
     const parameters = { from: formatNsParameter(fromNs), to: formatNsParameter(toNs) };
     const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
       Promise.all(
-        fanOut.names.map((cell) =>
+        fanOut.cellNames.map((cell) =>
           fanOut.fetchOne(cell, '/api/v1/traces/archived', parameters).catch((error: unknown) => {
             if (!isArchiveUnsupported(error)) throw error;
             return null;
@@ -186,7 +186,7 @@ export class FederatedSearches implements NodeSearches {
         this.#createSearchOptions(fanOut, budgetMs, {
           snapshot: new Map(),
           hasExpired: false,
-          archived: null,
+          archivedTraceIds: null,
           skippedFiles: new Map(),
         }),
       );
@@ -203,7 +203,7 @@ export class FederatedSearches implements NodeSearches {
     const state: SearchState = {
       snapshot: continuation?.snapshot ?? new Map<string, LogIndex>(),
       hasExpired: false,
-      archived: request.archive === undefined ? null : new Set(),
+      archivedTraceIds: request.archive === undefined ? null : new Set(),
       skippedFiles: new Map(),
     };
     const time = continuation?.time ?? request.time;
@@ -216,7 +216,7 @@ export class FederatedSearches implements NodeSearches {
           ...(request.visit === undefined ? {} : { visit: request.visit }),
         },
       );
-      const { next, ...pageResult } = yield* markArchived(results, state.archived ?? new Set());
+      const { next, ...pageResult } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
       const skippedFiles = [...state.skippedFiles.values()];
       const end = { ...pageResult, ...(skippedFiles.length > 0 && { skippedFiles }) };
       if (next === null) return { ...end, next, hasExpired: state.hasExpired };
@@ -245,11 +245,16 @@ export class FederatedSearches implements NodeSearches {
       logs: [],
       deadlineMs: toDeadlineMs(workMs),
       remote: {
-        finders: fanOut.names.map(
+        finders: fanOut.cellNames.map(
           (cell) => (spans, time) => findCandidatesInCell(cell, { spans, time }, fanOut, state),
         ),
         read: async (traceId) => {
-          const { slices, skippedFiles } = await readAllPages(fanOut, traceId, state.snapshot, state.archived !== null);
+          const { slices, skippedFiles } = await readAllPages(
+            fanOut,
+            traceId,
+            state.snapshot,
+            state.archivedTraceIds !== null,
+          );
           for (const fault of skippedFiles) state.skippedFiles.set(fault.name, fault);
           return skippedFiles.length === 0 || isPartialTraceAllowed ? slices : [];
         },
@@ -288,7 +293,7 @@ async function* findCandidatesInCell(
     if (!state.snapshot.has(cell)) state.snapshot.set(cell, applied);
     state.hasExpired ||= expired === true;
     for (const fault of addCellToFaults(cell, skippedFiles)) state.skippedFiles.set(fault.name, fault);
-    for (const { traceId, archived } of traces) if (archived === true) state.archived?.add(traceId);
+    for (const { traceId, archived } of traces) if (archived === true) state.archivedTraceIds?.add(traceId);
     yield {
       traces: traces.map(({ traceId, rankNs }) => ({
         id: Buffer.from(traceId, 'hex').toString('latin1'),
@@ -306,11 +311,11 @@ async function fetchPage(
   cell: string,
   parameters: CellParameters,
   fanOut: CellFanOut,
-  { archived }: SearchState,
+  { archivedTraceIds }: SearchState,
 ): Promise<CellResponse | null> {
   const fetchWith = (extraParameters: CellParameters): Promise<CellResponse | null> =>
     fanOut.fetchOne(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
-  if (archived === null) return fetchWith({});
+  if (archivedTraceIds === null) return fetchWith({});
   return fetchWith({ archive: 'true' }).catch((error: unknown) => {
     if (!isArchiveUnsupported(error)) throw error;
     return fetchWith({});

@@ -45,7 +45,7 @@ const maxExactMapTraces = 500;
 type NodeStatistics = TraceReads['statistics'];
 
 export function createFederatedStatistics(
-  options: FanOutOptions & { readonly names: CalleeResolver; readonly visibility: Visibility },
+  options: FanOutOptions & { readonly calleeResolver: CalleeResolver; readonly visibility: Visibility },
   searches: FederatedSearches,
 ): NodeStatistics {
   const runAggregation = <Result extends object>(
@@ -108,8 +108,8 @@ export function createFederatedStatistics(
     serviceMap: (consistency, time, focus) => {
       const clientKey = getClientCacheKey(options.client);
       const clientResolver: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
-        getCached: (name, ...rest) => options.names.getCached(`${clientKey} ${name}`, ...rest),
-        resolve: (name, ...rest) => options.names.resolve(`${clientKey} ${name}`, ...rest),
+        getCached: (name, ...rest) => options.calleeResolver.getCached(`${clientKey} ${name}`, ...rest),
+        resolve: (name, ...rest) => options.calleeResolver.resolve(`${clientKey} ${name}`, ...rest),
       };
       return readServiceMap(
         { statistics, searches, calleeResolver: clientResolver, visibility: options.visibility },

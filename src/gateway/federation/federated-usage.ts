@@ -41,7 +41,7 @@ export async function computeFederatedUsage(
   };
   const { responses, freshness } = await CellFanOut.run(options, consistency, async (fanOut) => {
     // Releases before 0.7.0 reject this parameter, and count no totals.
-    const optionalParameters = fanOut.names.length > 1 ? { deferTotals: 'true' } : {};
+    const optionalParameters = fanOut.cellNames.length > 1 ? { deferTotals: 'true' } : {};
     return {
       responses: await fanOut.fetchJsonWithOptional<UsageResponse>('/api/v1/usage', parameters, optionalParameters),
       freshness: fanOut.freshness,

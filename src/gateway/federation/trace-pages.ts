@@ -48,7 +48,7 @@ export async function readTracePage(
       return null;
     }
   };
-  const targets = fanOut.names.filter((cell) => cursors?.has(cell) !== false);
+  const targets = fanOut.cellNames.filter((cell) => cursors?.has(cell) !== false);
   const responses = (await Promise.all(targets.map(fetchPage))).filter((response) => response !== null);
   const skippedFiles = deduplicateFaults(faults);
   if (responses.length === 0 && skippedFiles.length > 0)

@@ -16,7 +16,7 @@ export interface UnfinishedDeletion {
    * The traces that each cell has not deleted, keyed by cell name. A trace is listed only under the newest deletion
    * that contains it.
    */
-  readonly missing: ReadonlyMap<string, readonly string[]>;
+  readonly missingByCell: ReadonlyMap<string, readonly string[]>;
 }
 
 /** Returns the unfinished deletions, newest first. Yields periodically. */
@@ -57,7 +57,7 @@ export function* findUnfinishedDeletions(
     const [firstPart] = parts;
     if (firstPart === undefined || missingByCell.size === 0) continue;
     const traceIds = parts.flatMap((part) => formatTraceIds(part.traceIds));
-    unfinished.push({ traceIds, spans: firstPart.spans, ticket: firstPart.ticket, missing: missingByCell });
+    unfinished.push({ traceIds, spans: firstPart.spans, ticket: firstPart.ticket, missingByCell });
   }
   return unfinished;
 }

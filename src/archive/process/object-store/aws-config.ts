@@ -12,7 +12,7 @@ export interface AwsConfig {
   /** A nested setting has a dot in its name: `s3.addressing_style`. */
   readonly getProfileSetting: (name: string) => string | undefined;
   /** A setting in the `services` section that the profile refers to. */
-  readonly service: (name: string) => string | undefined;
+  readonly getServiceSetting: (name: string) => string | undefined;
 }
 
 /**
@@ -38,5 +38,11 @@ export async function loadAwsConfig(environment: Environment): Promise<AwsConfig
   const settings = { ...configFile[profileName], ...credentialsFile[profileName] };
   const getProfileSetting = (name: string): string | undefined => normalizeValue(settings[name]);
   const services = configFile[`services.${getProfileSetting('services')}`];
-  return { profileName, files, getEnv, getProfileSetting, service: (name) => normalizeValue(services?.[name]) };
+  return {
+    profileName,
+    files,
+    getEnv,
+    getProfileSetting,
+    getServiceSetting: (name) => normalizeValue(services?.[name]),
+  };
 }

@@ -22,7 +22,7 @@ export interface BucketRequest {
   readonly query?: string;
   readonly signal?: AbortSignal | undefined;
   /** Error statuses that the caller handles. */
-  readonly allowed?: readonly number[];
+  readonly allowedStatuses?: readonly number[];
 }
 
 export interface BucketResponse extends Pick<Response, 'ok' | 'status' | 'headers'> {
@@ -49,7 +49,7 @@ export class BucketClient {
 
   /** `key` is empty for the bucket itself. Throws `ObjectStoreError` for a status that is neither 2xx nor allowed. */
   async send(key: string, request: BucketRequest = {}): Promise<BucketResponse> {
-    const { allowed: allowedStatuses = [], method, signal } = request;
+    const { allowedStatuses = [], method, signal } = request;
     const backoff = new Backoff(firstBackoffMs, Infinity, 4);
     for (let attempt = 1; ; attempt += 1) {
       const delayMs = backoff.next();
@@ -76,7 +76,7 @@ export class BucketClient {
       if (method === 'HEAD') {
         // A HEAD response has no body, so fetch the reason with a GET. If the GET succeeds, it has renewed the
         // credentials.
-        await this.send(key, { headers: { range: 'bytes=0-0' }, allowed: [416] });
+        await this.send(key, { headers: { range: 'bytes=0-0' }, allowedStatuses: [416] });
         if (attempt === 1) continue;
       }
       const secrets = [credentials.secretAccessKey, credentials.sessionToken ?? ''];

@@ -56,7 +56,7 @@ function parseChoice<Choice extends string>(
 }
 
 function resolveBaseUrl(bucket: string, region: string, config: AwsConfig): string {
-  const { getEnv, getProfileSetting, service } = config;
+  const { getEnv, getProfileSetting, getServiceSetting } = config;
   const addressingStyle = parseChoice(
     'AWS_S3_ADDRESSING_STYLE',
     getEnv('AWS_S3_ADDRESSING_STYLE') ?? getProfileSetting('s3.addressing_style'),
@@ -65,7 +65,7 @@ function resolveBaseUrl(bucket: string, region: string, config: AwsConfig): stri
   const customEndpoint =
     getEnv('AWS_ENDPOINT_URL_S3') ??
     getEnv('AWS_ENDPOINT_URL') ??
-    service('s3.endpoint_url') ??
+    getServiceSetting('s3.endpoint_url') ??
     getProfileSetting('endpoint_url');
   const url = customEndpoint === undefined ? buildAwsEndpoint(region, config) : parseEndpoint(customEndpoint);
   const path = url.pathname.replace(/\/+$/, '');

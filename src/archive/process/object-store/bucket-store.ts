@@ -81,7 +81,7 @@ export class BucketStore implements ObjectStore {
     const { status, body } = await this.#send(key, {
       headers: { range: `bytes=${start}-${end - 1}` },
       signal,
-      allowed: [404, 416],
+      allowedStatuses: [404, 416],
     });
     if (status === 404) return null;
     if (status === 416) return new Uint8Array(0);
@@ -106,7 +106,7 @@ export class BucketStore implements ObjectStore {
   }
 
   async remove(key: string): Promise<void> {
-    await this.#send(key, { method: 'DELETE', allowed: [404] });
+    await this.#send(key, { method: 'DELETE', allowedStatuses: [404] });
   }
 
   removeVersions(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void> {
@@ -157,7 +157,11 @@ export class BucketStore implements ObjectStore {
   async #deleteVersion({ key, selector }: ObjectVersion): Promise<number | null> {
     if (selector === null) return null;
     const query = `?${String(new URLSearchParams(selector))}`;
-    const response = await this.#send(key, { method: 'DELETE', query, allowed: [400, 403, 404, 405, 409, 501] });
+    const response = await this.#send(key, {
+      method: 'DELETE',
+      query,
+      allowedStatuses: [400, 403, 404, 405, 409, 501],
+    });
     return response.status;
   }
 
@@ -165,7 +169,7 @@ export class BucketStore implements ObjectStore {
     const versions = listAllPages(this.name, async (cursor) => {
       const query = `?${String(new URLSearchParams({ versions: '', prefix: this.#prefix + prefix, ...cursor }))}`;
       // Some stores do not support versioning, and some credentials are not allowed to list versions.
-      const response = await this.#send('', { query, allowed: [400, 403, 405, 501] });
+      const response = await this.#send('', { query, allowedStatuses: [400, 403, 405, 501] });
       const xml = Buffer.from(response.body).toString();
       if (response.ok) return parseVersionPage(xml, this.name);
       if (Object.keys(cursor).length === 0 && !(await mayHaveVersions(response.status))) return null;
@@ -182,7 +186,7 @@ export class BucketStore implements ObjectStore {
   }
 
   async #hasVersion(key: string): Promise<boolean> {
-    const { headers } = await this.#send(key, { method: 'HEAD', allowed: [404] });
+    const { headers } = await this.#send(key, { method: 'HEAD', allowedStatuses: [404] });
     // Cloud Storage gives every object a generation, so its buckets may always be versioned.
     return (headers.get('x-amz-version-id') ?? 'null') !== 'null' || headers.has('x-goog-generation');
   }

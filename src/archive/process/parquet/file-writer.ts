@@ -78,29 +78,29 @@ export async function writeParquetFile(
   } finally {
     await file?.close();
   }
-  if (tableBuilder.spans === 0) {
+  if (tableBuilder.spanCount === 0) {
     await rm(path, { force: true });
     return null;
   }
-  const { earliestNanos, latestNanos, filter } = tableBuilder;
+  const { earliestNanos, latestNanos, filterBuilder } = tableBuilder;
   const hashes = { sha256: sha256.digest('hex'), md5: md5.digest('hex') };
   return {
-    spans: tableBuilder.spans,
+    spans: tableBuilder.spanCount,
     bytes,
     ...hashes,
     earliestNanos,
     latestNanos,
-    filter: filter.finish(),
-    leaves: tableBuilder.leaves?.finish() ?? null,
+    filter: filterBuilder.finish(),
+    leaves: tableBuilder.leafBuilder?.finish() ?? null,
   };
 }
 
 class TableBuilder {
-  spans = 0;
+  spanCount = 0;
   earliestNanos = 2n ** 64n;
   latestNanos = 0n;
-  readonly filter = new FilterBuilder();
-  readonly leaves: LeafBuilder | null;
+  readonly filterBuilder = new FilterBuilder();
+  readonly leafBuilder: LeafBuilder | null;
   readonly #spans = new SpanColumns();
   readonly #scopes = new ScopeColumns();
   readonly #form = new ArrowStringColumn();
@@ -109,17 +109,17 @@ class TableBuilder {
   readonly #rebuilder = new SpanRebuilder();
 
   constructor(leaves: LeafBuilder | null) {
-    this.leaves = leaves;
+    this.leafBuilder = leaves;
   }
 
   *buildTables(group: RowGroup): Generator<Uint8Array, void, undefined> {
     const scopes = group.scopes.map(toScopeValues);
     for (const { resource, attributes } of scopes)
-      for (const [key, value] of [...resource, ...attributes]) this.filter.addAttribute(key, value);
+      for (const [key, value] of [...resource, ...attributes]) this.filterBuilder.addAttribute(key, value);
     for (const rows of splitIntoBatches(group)) yield this.#buildTable(rows, scopes);
-    this.filter.endGroup(group.rows);
-    this.leaves?.addGroup(group);
-    this.spans += group.rows.length;
+    this.filterBuilder.endGroup(group.rows);
+    this.leafBuilder?.addGroup(group);
+    this.spanCount += group.rows.length;
   }
 
   #buildTable(rows: readonly Row[], scopes: readonly ScopeValues[]): Uint8Array {
@@ -129,7 +129,7 @@ class TableBuilder {
     spans.sanitizeUtf8();
     for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
       const { keys, values } = column;
-      for (let i = 0; i < keys.length; i += 1) this.filter.addAttribute(keys.at(i), values.at(i));
+      for (let i = 0; i < keys.length; i += 1) this.filterBuilder.addAttribute(keys.at(i), values.at(i));
       // Rename repeated keys after adding them to the filter, which needs the original keys, and before
       // `#addFormOrRawBytes`, which then stores the span's raw bytes.
       column.makeKeysUnique();

@@ -94,6 +94,7 @@ export class RowGroupJoiner {
   }
 }
 
+/** Appends a page index to the joined file, and returns its offset. */
 type AppendPageIndex = (index: Uint8Array) => number;
 
 /** Shifts the offsets of a column chunk, and appends its column index. */

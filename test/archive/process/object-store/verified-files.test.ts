@@ -176,7 +176,7 @@ test('a filter that is derived from a file has the same row groups as the stored
   const written = (await writeParquetFile(path, toSpanBatches(blocks), { maxGroupSpans: 3 })) as WrittenFile;
   const grouped = await storeFile(store, { ...file, name: 'grouped' }, { path, written });
   const listFilterTraces = async (): Promise<(readonly [unknown, number])[]> => [
-    ...new FilterReader(await createReader(open()).readFilterPrefix(grouped), 'the filter').traces(),
+    ...new FilterReader(await createReader(open()).readFilterPrefix(grouped), 'the filter').listTraces(),
   ];
   const original = await listFilterTraces();
   expect(original.at(-1)?.[1]).toBeGreaterThan(1);
