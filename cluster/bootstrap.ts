@@ -23,7 +23,7 @@ import {
   runNodes,
   readSharedSettings,
 } from './run-nodes.ts';
-import { formatQuickStart, formatNodeTable, formatTrustAdvice } from './start-advice.ts';
+import { formatQuickStart, formatNodeTable, formatTrustInstructions } from './startup-messages.ts';
 
 function parseIntegerFlag(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
@@ -37,36 +37,36 @@ function parseIntegerFlag(name: string, text: string, min: number, max: number):
  * Creates the nodes' certificates, and returns their directory. They are reissued at every start, so that they never
  * expire.
  */
-async function createNodeCertificates(ids: readonly string[], data: string): Promise<string> {
-  const ca = join(data, 'certificates');
-  await createCertificates({ ca, nodes: new Map(ids.map((id) => [id, []])), clients: [] });
+async function createNodeCertificates(ids: readonly string[], dataDir: string): Promise<string> {
+  const certificatesDir = join(dataDir, 'certificates');
+  await createCertificates({ ca: certificatesDir, nodes: new Map(ids.map((id) => [id, []])), clients: [] });
   // This process must trust the CA, because it polls the nodes for readiness.
-  setDefaultCACertificates([...getCACertificates(), readFileSync(join(ca, 'ca.crt'), 'utf8')]);
-  return ca;
+  setDefaultCACertificates([...getCACertificates(), readFileSync(join(certificatesDir, 'ca.crt'), 'utf8')]);
+  return certificatesDir;
 }
 
 /** Runs several clusters behind a gateway. */
 async function runCells(
-  count: number,
+  cellCount: number,
   flags: { data: string; nodes: string | undefined; 'base-port': string },
 ): Promise<void> {
-  const size = flags.nodes === undefined ? null : parseIntegerFlag('nodes', flags.nodes, 1, 5);
-  const basePort = parseIntegerFlag('base-port', flags['base-port'], 1, 65_535 - 100 * (count + 1));
-  const data = resolve(flags.data);
-  const nodes = await Promise.all(
-    Array.from({ length: count }, async (_, index) => {
-      const members = await readMembers(join(data, `c${index + 1}`), size);
-      return members?.ids ?? createNodeIds(size ?? 3);
+  const nodeCount = flags.nodes === undefined ? null : parseIntegerFlag('nodes', flags.nodes, 1, 5);
+  const basePort = parseIntegerFlag('base-port', flags['base-port'], 1, 65_535 - 100 * (cellCount + 1));
+  const dataDir = resolve(flags.data);
+  const nodeIdsByCell = await Promise.all(
+    Array.from({ length: cellCount }, async (_, index) => {
+      const members = await readMembers(join(dataDir, `c${index + 1}`), nodeCount);
+      return members?.ids ?? createNodeIds(nodeCount ?? 3);
     }),
   );
-  for (const port of listCellPorts(basePort, nodes))
+  for (const port of listCellPorts(basePort, nodeIdsByCell))
     if (await isPortTaken(port))
       throw new CommandError(
         `Port ${port} is in use by another program. Stop that program, or choose another --base-port.`,
       );
   const cells = await LocalCells.prepare({
-    data,
-    nodes,
+    data: dataDir,
+    nodes: nodeIdsByCell,
     basePort,
     environment: readSharedSettings(),
     onLine: printLine,
@@ -148,11 +148,11 @@ async function main(): Promise<void> {
       throw new CommandError('--cells does not work with --tls and --mode. Leave them out.');
     return runCells(parseIntegerFlag('cells', flags.cells, 2, 5), flags);
   }
-  const size = flags.nodes === undefined ? null : parseIntegerFlag('nodes', flags.nodes, 3, 5);
-  const basePort = parseIntegerFlag('base-port', flags['base-port'], 1, 65_535 - 10 * (size ?? 3));
-  const data = resolve(flags.data);
-  const layout = await resolveClusterLayout(data, size, basePort);
-  const certificates = flags.tls === true ? await createNodeCertificates(layout.ids, data) : null;
+  const nodeCount = flags.nodes === undefined ? null : parseIntegerFlag('nodes', flags.nodes, 3, 5);
+  const basePort = parseIntegerFlag('base-port', flags['base-port'], 1, 65_535 - 10 * (nodeCount ?? 3));
+  const dataDir = resolve(flags.data);
+  const layout = await resolveClusterLayout(dataDir, nodeCount, basePort);
+  const certificates = flags.tls === true ? await createNodeCertificates(layout.ids, dataDir) : null;
   const accessFlags = certificates === null ? '' : ` --ca-file ${join(certificates, 'ca.crt')}`;
   return runNodes({
     ...layout,
@@ -167,7 +167,7 @@ async function main(): Promise<void> {
 
 The cluster is ready. Ctrl-C stops it and keeps the data.
 
-${await formatQuickStart(cluster, accessFlags)}${formatTrustAdvice(certificates, cluster)}`,
+${await formatQuickStart(cluster, accessFlags)}${formatTrustInstructions(certificates, cluster)}`,
   });
 }
 

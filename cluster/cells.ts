@@ -24,12 +24,12 @@ export const getCellBasePort = (basePort: number, index: number): number => base
 export class LocalCells {
   readonly clusters: readonly LocalCluster[];
   readonly gateway: LocalGateway;
-  readonly #file: string;
+  readonly #cellsFile: string;
 
-  private constructor(clusters: readonly LocalCluster[], gateway: LocalGateway, file: string) {
+  private constructor(clusters: readonly LocalCluster[], gateway: LocalGateway, cellsFile: string) {
     this.clusters = clusters;
     this.gateway = gateway;
-    this.#file = file;
+    this.#cellsFile = cellsFile;
   }
 
   /** Creates the clusters and the gateway, without starting them. */
@@ -44,21 +44,21 @@ export class LocalCells {
           data: join(data, `c${index + 1}`),
           basePort: getCellBasePort(basePort, index),
           onLine: (id, line) => onLine(`c${index + 1} ${id}`, line),
-          onDeath: ({ id }, exitStatus) => reportExit(`c${index + 1} ${id}`, exitStatus),
+          onUnexpectedExit: ({ id }, exitStatus) => reportExit(`c${index + 1} ${id}`, exitStatus),
         }),
       ),
     );
-    const file = join(data, 'cells.json');
+    const cellsFile = join(data, 'cells.json');
     const gateway = new LocalGateway({
       id: 'gateway',
-      backendFlags: ['--cells', file],
+      backendFlags: ['--cells', cellsFile],
       grpc: `localhost:${basePort}`,
       http: `localhost:${basePort + 1}`,
       environment: { QUORATE_LOG_LEVEL: 'warn' },
       onLine,
-      onDeath: ({ id }, exitStatus) => reportExit(id, exitStatus),
+      onUnexpectedExit: ({ id }, exitStatus) => reportExit(id, exitStatus),
     });
-    return new LocalCells(clusters, gateway, file);
+    return new LocalCells(clusters, gateway, cellsFile);
   }
 
   /** Starts the cells sequentially, because many nodes starting at once would delay each other's elections. */
@@ -68,8 +68,8 @@ export class LocalCells {
       state: 'write',
       urls: nodes.map(({ http }) => http),
     }));
-    mkdirSync(join(this.#file, '..'), { recursive: true });
-    writeFileSync(this.#file, `${JSON.stringify({ cells }, null, 2)}\n`);
+    mkdirSync(join(this.#cellsFile, '..'), { recursive: true });
+    writeFileSync(this.#cellsFile, `${JSON.stringify({ cells }, null, 2)}\n`);
     for (const cluster of this.clusters) await cluster.startAll();
     await this.gateway.start();
   }
@@ -95,12 +95,12 @@ export class LocalCells {
 
 The gateway makes them look like one: send to ${http}/v1/traces or http://${grpc}, and open ${http}/
 To kill cell c1 whole: kill -9 ${(this.clusters[0]?.nodes ?? []).map(({ process: child }) => child?.pid).join(' ')}
-To let c1 take no more exports, give it the state "read" in ${this.#file}`;
+To let c1 take no more exports, give it the state "read" in ${this.#cellsFile}`;
   }
 }
 
 /** Returns all ports that the gateway and these nodes need. */
 export function listCellPorts(basePort: number, nodes: readonly (readonly string[])[]): number[] {
-  const cells = nodes.flatMap((ids, index) => assignPorts(getCellBasePort(basePort, index), ids));
-  return [basePort, basePort + 1, ...cells.flatMap(({ grpc, http, peer }) => [grpc, http, peer])];
+  const nodePorts = nodes.flatMap((ids, index) => assignPorts(getCellBasePort(basePort, index), ids));
+  return [basePort, basePort + 1, ...nodePorts.flatMap(({ grpc, http, peer }) => [grpc, http, peer])];
 }

@@ -8,7 +8,7 @@ import { runSteadyLoad } from './sample/sample-load.ts';
 import { createSampleShop } from './sample/sample-traces.ts';
 import { SeededRandom } from './sample/seeded-random.ts';
 import { SupportAgent } from './sample/support-agent.ts';
-import { formatQuickStart } from './start-advice.ts';
+import { formatQuickStart } from './startup-messages.ts';
 
 const nodeCountPhrases: Readonly<Record<number, string>> = {
   1: 'One node is',
@@ -37,7 +37,7 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
     );
   }
   const layout = await resolveClusterLayout(data, nodes, basePort);
-  const { length: count } = layout.ids;
+  const { length: nodeCount } = layout.ids;
   return runNodes({
     ...layout,
     listenHost: host,
@@ -46,9 +46,9 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
       ...readSharedSettings(),
       ...(mode !== null && { QUORATE_MODE: mode }),
     },
-    restartsKilledNodes: true,
+    shouldRestartKilledNodes: true,
     describe: async (cluster) =>
-      `${nodeCountPhrases[count] ?? `${count} nodes are`} running. Press Ctrl-C to stop. The traces stay in ${data}.
+      `${nodeCountPhrases[nodeCount] ?? `${nodeCount} nodes are`} running. Press Ctrl-C to stop. The traces stay in ${data}.
 
 ${await formatQuickStart(cluster)}`,
     ...(sample && { onReady: startSampleLoad }),

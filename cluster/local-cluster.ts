@@ -8,7 +8,7 @@ const host = '127.0.0.1';
 
 export interface LocalClusterOptions extends Pick<
   LocalNodeOptions,
-  'onLine' | 'onDeath' | 'readyTimeoutMs' | 'listenHost'
+  'onLine' | 'onUnexpectedExit' | 'readyTimeoutMs' | 'listenHost'
 > {
   /** Added to the environment of each node. */
   readonly environment?: LocalNodeOptions['environment'] | ((id: string) => LocalNodeOptions['environment']);
@@ -36,17 +36,18 @@ export interface LocalClusterOptions extends Pick<
 type NodeDefaults = Omit<LocalClusterOptions, 'nodes' | 'basePort' | 'mapPeerAddress'>;
 
 /** Returns `n1`, `n2`, and so on. */
-export const createNodeIds = (size: number): string[] => Array.from({ length: size }, (_, index) => `n${index + 1}`);
+export const createNodeIds = (nodeCount: number): string[] =>
+  Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
 
 /**
  * Assigns ports above `basePort`. Node n<i> always gets the same ports, and nodes with other names get the following
  * ones.
  */
 export function assignPorts(basePort: number, ids: readonly string[]): NodePorts[] {
-  const numbers = ids.map((id) => Number(/^n([1-9]\d?)$/.exec(id)?.[1] ?? 0));
-  let highest = Math.max(...numbers);
-  return numbers.map((number) => {
-    const grpc = basePort + 10 * ((number || (highest += 1)) - 1);
+  const nodeNumbers = ids.map((id) => Number(/^n([1-9]\d?)$/.exec(id)?.[1] ?? 0));
+  let highestNumber = Math.max(...nodeNumbers);
+  return nodeNumbers.map((nodeNumber) => {
+    const grpc = basePort + 10 * ((nodeNumber || (highestNumber += 1)) - 1);
     return { grpc, http: grpc + 1, peer: grpc + 2 };
   });
 }

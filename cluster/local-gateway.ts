@@ -5,7 +5,7 @@ export interface LocalGatewayOptions extends LocalProcessOptions {
   /** The flags that select its backends, for example `['--members', 'http://localhost:4318']`. */
   readonly backendFlags: readonly string[];
   /** Called when the process exits unexpectedly. */
-  readonly onDeath?: (gateway: LocalGateway, exitStatus: string) => void;
+  readonly onUnexpectedExit?: (gateway: LocalGateway, exitStatus: string) => void;
 }
 
 export class LocalGateway extends LocalProcess<LocalGatewayOptions> {
@@ -15,6 +15,6 @@ export class LocalGateway extends LocalProcess<LocalGatewayOptions> {
   }
 
   protected override onUnexpectedExit(exitStatus: string): void {
-    this.options.onDeath?.(this, exitStatus);
+    this.options.onUnexpectedExit?.(this, exitStatus);
   }
 }

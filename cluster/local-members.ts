@@ -18,35 +18,35 @@ export interface DataDirectoryInfo {
   /** The replica that owns this data. A directory that was wiped belongs to a new replica, which is not a member. */
   readonly replica: ReplicaId | null;
   /** The newest committed configuration in the directory, or null if it never belonged to a cluster. */
-  readonly newest: IndexedConfiguration | null;
+  readonly newestConfiguration: IndexedConfiguration | null;
 }
 
 export interface LocalMembers {
   /** All members, including those without data. */
   readonly ids: readonly string[];
-  readonly withData: readonly string[];
-  readonly withoutData: readonly string[];
+  readonly idsWithData: readonly string[];
+  readonly idsWithoutData: readonly string[];
   /** Whether the members with data form a quorum, and can therefore restore the others. */
-  readonly hasMajority: boolean;
+  readonly hasQuorum: boolean;
 }
 
 /** Returns the members of the cluster that these directories belong to, or null if they belong to none. */
 export function deriveMembers(directories: readonly DataDirectoryInfo[]): LocalMembers | null {
-  const configurations = directories.flatMap(({ newest }) => newest ?? []);
+  const configurations = directories.flatMap(({ newestConfiguration }) => newestConfiguration ?? []);
   const [newest] = configurations.toSorted((a, b) => b.index - a.index);
   if (newest === undefined) return null;
   const { configuration } = newest;
-  const present = new Set(directories.map(({ replica }) => replica));
+  const presentReplicas = new Set(directories.map(({ replica }) => replica));
   const replicas = listReplicas(configuration);
   const toNodeIds = (subset: readonly ReplicaId[]): string[] => [...new Set(subset.map(toNodeId))].toSorted();
-  const withData = toNodeIds(replicas.filter((replica) => present.has(replica)));
+  const idsWithData = toNodeIds(replicas.filter((replica) => presentReplicas.has(replica)));
   const ids = toNodeIds(replicas);
   return {
     ids,
-    withData,
-    withoutData: ids.filter((id) => !withData.includes(id)),
-    hasMajority: getVoterSets(configuration).every(
-      (voters) => voters.filter((voter) => present.has(voter)).length >= getQuorumSize(voters.length),
+    idsWithData,
+    idsWithoutData: ids.filter((id) => !idsWithData.includes(id)),
+    hasQuorum: getVoterSets(configuration).every(
+      (voters) => voters.filter((voter) => presentReplicas.has(voter)).length >= getQuorumSize(voters.length),
     ),
   };
 }
@@ -66,12 +66,15 @@ async function readDataDirectory(id: string, dataDir: string): Promise<DataDirec
     const state = await readStoredHardState(disk);
     const record = await log.get(baseKey);
     const base = record === undefined ? null : decodeBaseRecord(record);
-    const inBase = base && { index: base.configurationIndex, configuration: base.configuration };
-    const inHardState = state?.configuration ?? null;
+    const baseConfiguration = base && { index: base.configurationIndex, configuration: base.configuration };
+    const hardStateConfiguration = state?.configuration ?? null;
     return {
       id,
       replica: state && toReplicaId(asNodeId(id), state.incarnation),
-      newest: inHardState !== null && inHardState.index > (inBase?.index ?? 0) ? inHardState : inBase,
+      newestConfiguration:
+        hardStateConfiguration !== null && hardStateConfiguration.index > (baseConfiguration?.index ?? 0)
+          ? hardStateConfiguration
+          : baseConfiguration,
     };
   } finally {
     await log.close();

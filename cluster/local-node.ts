@@ -11,7 +11,7 @@ export interface LocalNodeOptions extends LocalProcessOptions {
   /** The value of `--cluster`, or that of `--join` for a node that joins a running cluster. */
   readonly members: { readonly cluster: string } | { readonly join: string };
   /** Called when the process exits unexpectedly. */
-  readonly onDeath?: (node: LocalNode, exitStatus: string) => void;
+  readonly onUnexpectedExit?: (node: LocalNode, exitStatus: string) => void;
 }
 
 export class LocalNode extends LocalProcess<LocalNodeOptions> {
@@ -47,6 +47,6 @@ export class LocalNode extends LocalProcess<LocalNodeOptions> {
   }
 
   protected override onUnexpectedExit(exitStatus: string): void {
-    this.options.onDeath?.(this, exitStatus);
+    this.options.onUnexpectedExit?.(this, exitStatus);
   }
 }

@@ -17,19 +17,19 @@ export interface NodePorts {
  * The ranges lie below the ephemeral ports, which start at 32768, so a port is still free when its node restarts. They
  * lie above 10080, which `fetch` blocks.
  */
-const ranges = { first: 10_100, size: 300, count: 72 } as const;
+const portRanges = { first: 10_100, size: 300, count: 72 } as const;
 
 /** The first port of the range that this program has reserved. */
 let reservedRange: Promise<number> | undefined;
 let lastOffset = 0;
 
 async function reserveRange(): Promise<number> {
-  const start = Math.floor(Math.random() * ranges.count);
-  for (let attempt = 0; attempt < ranges.count; attempt += 1) {
-    const first = ranges.first + ranges.size * ((start + attempt) % ranges.count);
-    if (await tryListen(first, true)) return first;
+  const firstRangeIndex = Math.floor(Math.random() * portRanges.count);
+  for (let attempt = 0; attempt < portRanges.count; attempt += 1) {
+    const firstPort = portRanges.first + portRanges.size * ((firstRangeIndex + attempt) % portRanges.count);
+    if (await tryListen(firstPort, true)) return firstPort;
   }
-  throw new Error(`Other programs hold all ports from ${ranges.first} on. Stop some of them.`);
+  throw new Error(`Other programs hold all ports from ${portRanges.first} on. Stop some of them.`);
 }
 
 /** Whether listening on the port succeeds. With `keepListening`, the port stays bound until this program exits. */
@@ -50,13 +50,13 @@ export const isPortTaken = async (port: number): Promise<boolean> => !(await try
  * Returns an unused local port. Ports are allocated round-robin, so one is reused only after all others in the range.
  */
 export async function allocatePort(): Promise<number> {
-  const first = await (reservedRange ??= reserveRange());
-  for (let attempt = 1; attempt < ranges.size; attempt += 1) {
-    lastOffset = (lastOffset % (ranges.size - 1)) + 1;
-    const port = first + lastOffset;
+  const firstPort = await (reservedRange ??= reserveRange());
+  for (let attempt = 1; attempt < portRanges.size; attempt += 1) {
+    lastOffset = (lastOffset % (portRanges.size - 1)) + 1;
+    const port = firstPort + lastOffset;
     if (await tryListen(port)) return port;
   }
-  throw new Error(`All local ports from ${first} to ${first + ranges.size - 1} are taken.`);
+  throw new Error(`All local ports from ${firstPort} to ${firstPort + portRanges.size - 1} are taken.`);
 }
 
 export async function allocateNodePorts(nodeCount: number): Promise<NodePorts[]> {

@@ -7,13 +7,13 @@ import { createLinePrettifier } from '../src/cli/log.ts';
 import { CommandError } from '../src/cli/command.ts';
 import { shouldUseColor } from '../src/cli/output/terminal-text.ts';
 import { waitForSignal } from '../src/cli/shutdown.ts';
-import { manualPage } from '../src/common/program-files.ts';
+import { getManualPagePath } from '../src/common/program-files.ts';
 import { DiskError } from '../src/platform/disk-error.ts';
 import { createNodeIds, LocalCluster, type LocalClusterOptions, assignPorts } from './local-cluster.ts';
 import { isPortTaken } from './local-ports.ts';
 import { type LocalMembers, deriveMembers, readDataDirectories } from './local-members.ts';
 import type { LocalNode } from './local-node.ts';
-import { formatLostQuorumAdvice, getKillLeaderCommand, formatNodeTable } from './start-advice.ts';
+import { formatLostQuorumInstructions, getKillLeaderCommand, formatNodeTable } from './startup-messages.ts';
 
 const restartDelaySeconds = 10;
 
@@ -22,14 +22,14 @@ const prettify = createLinePrettifier(useColor);
 
 /** Prints `n1 | line`, in a different color for each node. */
 export function printLine(id: string, line: string): void {
-  const hue = 31 + ((Number(id.slice(1)) || 0) % 6);
-  process.stdout.write(`${useColor ? `\u001B[${hue}m${id} |\u001B[0m` : `${id} |`} ${prettify(line)}\n`);
+  const colorCode = 31 + ((Number(id.slice(1)) || 0) % 6);
+  process.stdout.write(`${useColor ? `\u001B[${colorCode}m${id} |\u001B[0m` : `${id} |`} ${prettify(line)}\n`);
 }
 
 function reportUnexpectedExit(node: LocalNode, exitStatus: string): void {
   const lines = node.lastLines.slice(-5).map((line) => `  ${prettify(line)}\n`);
-  const last = lines.length === 0 ? '' : ` Its last lines:\n${lines.join('')}`.trimEnd();
-  process.stdout.write(`${node.id} stopped by itself (${exitStatus}). The other nodes go on.${last}\n`);
+  const lastLinesText = lines.length === 0 ? '' : ` Its last lines:\n${lines.join('')}`.trimEnd();
+  process.stdout.write(`${node.id} stopped by itself (${exitStatus}). The other nodes go on.${lastLinesText}\n`);
 }
 
 /** Settings that differ between nodes. The cluster sets them, so they are not inherited from the environment. */
@@ -53,11 +53,11 @@ export function readSharedSettings(): Record<string, string> {
  */
 export async function resolveClusterLayout(
   data: string,
-  size: number | null,
+  nodeCount: number | null,
   basePort: number,
 ): Promise<Pick<RunOptions, 'data' | 'ids' | 'members' | 'basePort'>> {
-  const members = await readMembers(data, size);
-  const ids = members?.ids ?? createNodeIds(size ?? 3);
+  const members = await readMembers(data, nodeCount);
+  const ids = members?.ids ?? createNodeIds(nodeCount ?? 3);
   for (const [index, ports] of assignPorts(basePort, ids).entries()) {
     for (const [purpose, port] of Object.entries<number>({ ...ports })) {
       if (!(await isPortTaken(port))) continue;
@@ -70,7 +70,7 @@ export async function resolveClusterLayout(
 }
 
 /** Returns the members of the cluster in `data`, or null if there is none yet. */
-export async function readMembers(data: string, size: number | null): Promise<LocalMembers | null> {
+export async function readMembers(data: string, nodeCount: number | null): Promise<LocalMembers | null> {
   const directories = await readDataDirectories(data).catch((error: unknown) => {
     if (!(error instanceof DiskError && error.code === 'locked')) throw error;
     throw new CommandError(
@@ -79,12 +79,12 @@ export async function readMembers(data: string, size: number | null): Promise<Lo
   });
   const members = deriveMembers(directories);
   if (members === null) return null;
-  const { ids, withData } = members;
-  if (size !== null && size !== ids.length)
+  const { ids, idsWithData } = members;
+  if (nodeCount !== null && nodeCount !== ids.length)
     throw new CommandError(
-      `${data} holds a cluster of ${ids.length} (${ids.join(', ')}). Leave out --nodes to start it, or choose another --data. ${manualPage('members')} explains how to add and remove nodes.`,
+      `${data} holds a cluster of ${ids.length} (${ids.join(', ')}). Leave out --nodes to start it, or choose another --data. ${getManualPagePath('members')} explains how to add and remove nodes.`,
     );
-  if (withData.length > 0) return members;
+  if (idsWithData.length > 0) return members;
   throw new CommandError(
     `${data} holds no data of the members of its cluster (${ids.join(', ')}). Put their directories back, or choose another --data.`,
   );
@@ -106,7 +106,7 @@ async function reportWhenRecovered(node: LocalNode): Promise<void> {
     await node.waitUntilReady(Infinity);
     process.stdout.write(`${node.id} has its data back.\n`);
   } catch {
-    // The node exited before it was ready, which `onDeath` reports.
+    // The node exited before it was ready, which `onUnexpectedExit` reports.
   }
 }
 
@@ -133,7 +133,7 @@ export interface RunOptions extends Pick<LocalClusterOptions, 'environment' | 'l
   readonly basePort: number;
   /** Returns the text to print once the nodes are ready. */
   readonly describe: (cluster: LocalCluster) => Promise<string>;
-  readonly restartsKilledNodes?: boolean;
+  readonly shouldRestartKilledNodes?: boolean;
   /** Called once the nodes are ready, to start background work. */
   readonly onReady?: (cluster: LocalCluster) => void;
 }
@@ -152,7 +152,7 @@ export async function runNodes(options: RunOptions): Promise<never> {
       // During shutdown, every node warns about losing its peers, so suppress warnings and lower levels.
       if (!isStopping || !/"level":[1-4]0\b/.test(line)) printLine(id, line);
     },
-    onDeath: (node, exitStatus) => {
+    onUnexpectedExit: (node, exitStatus) => {
       if (!isServing) return;
       reportUnexpectedExit(node, exitStatus);
       if (cluster.nodes.every((other) => other.process === null)) {
@@ -160,7 +160,7 @@ export async function runNodes(options: RunOptions): Promise<never> {
         process.exit(1);
       }
       // Restart only after a signal. A node that exited with a code has logged the reason, and would fail again.
-      if (options.restartsKilledNodes === true && exitStatus.startsWith('SIG'))
+      if (options.shouldRestartKilledNodes === true && exitStatus.startsWith('SIG'))
         void restartKilledNode(node, cluster, () => !isServing);
     },
   });
@@ -169,11 +169,11 @@ export async function runNodes(options: RunOptions): Promise<never> {
   const stopRequested = waitForStopRequest(() => {
     for (const node of cluster.nodes) node.killWithoutWaiting();
   }).finally(() => (isStopping = true));
-  const nodesWithData = cluster.nodes.filter(({ id }) => members?.withData.includes(id) ?? true);
-  const canServe = members?.hasMajority ?? true;
-  const started = canServe ? cluster.nodes : nodesWithData;
+  const nodesWithData = cluster.nodes.filter(({ id }) => members?.idsWithData.includes(id) ?? true);
+  const canServe = members?.hasQuorum ?? true;
+  const startedNodes = canServe ? cluster.nodes : nodesWithData;
   try {
-    for (const node of started) node.spawn();
+    for (const node of startedNodes) node.spawn();
     const ready = canServe ? Promise.all(nodesWithData.map((node) => node.waitUntilReady())) : Promise.resolve();
     const outcome = await Promise.race([ready.then(() => 'serving' as const), stopRequested]);
     if (outcome === 'serving') {
@@ -181,9 +181,9 @@ export async function runNodes(options: RunOptions): Promise<never> {
       const text =
         members === null || canServe
           ? await options.describe(cluster)
-          : `${formatNodeTable(started)}\n\n${formatLostQuorumAdvice(members, cluster)}`;
+          : `${formatNodeTable(startedNodes)}\n\n${formatLostQuorumInstructions(members, cluster)}`;
       process.stdout.write(`\n${text}\n\n`);
-      for (const node of started) if (!nodesWithData.includes(node)) void reportWhenRecovered(node);
+      for (const node of startedNodes) if (!nodesWithData.includes(node)) void reportWhenRecovered(node);
       if (canServe) options.onReady?.(cluster);
       await stopRequested;
       isServing = false;

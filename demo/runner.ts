@@ -50,10 +50,10 @@ export async function runDemo(
   process.exitCode = 1;
   try {
     const discrepancies = await demonstrate(async (options = {}) => {
-      const onDeath = (node: LocalNode): void => {
+      const onUnexpectedExit = (node: LocalNode): void => {
         if (shouldKeepRunning) void restartNode(node, prepared, () => cleanup !== undefined);
       };
-      const prepared = await LocalCluster.prepare({ ...options, data: directory, onDeath });
+      const prepared = await LocalCluster.prepare({ ...options, data: directory, onUnexpectedExit });
       cluster = prepared;
       return prepared;
     });

@@ -55,11 +55,11 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const metrics = new ServerMetrics();
   const warnings = new ClientWarnings({ clock, logger });
   const auth = await openAuth(config, { clock, logger, metrics, warnings });
-  const { tls, files } = await openCertificates(
+  const { tls, files: certificateFiles } = await openCertificates(
     { id: 'gateway', tls: config.tls, peerTls: null },
     { clock, logger, metrics },
   );
-  const watchedFiles: Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[] = [...files, ...auth.files];
+  const watchedFiles: Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[] = [...certificateFiles, ...auth.files];
   const executor = openRealExecutor();
   const json = new JsonCodec({ clock, executor, logger });
   const cells = new Cells(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
@@ -69,11 +69,13 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     access,
   });
   if (config.cells !== null) {
-    const load = (text: string): void => cells.reconfigure(parseCellsFile(text));
-    watchedFiles.push(await WatchedFile.open(config.cells, { clock, logger, metrics, flag: 'cells', load }));
+    const loadCellsFile = (text: string): void => cells.reconfigure(parseCellsFile(text));
+    watchedFiles.push(
+      await WatchedFile.open(config.cells, { clock, logger, metrics, flag: 'cells', load: loadCellsFile }),
+    );
   }
   const token = auth.authorizer === null ? null : access.token;
-  const store = new ExportSender({
+  const exportSender = new ExportSender({
     clock,
     token,
     cells,
@@ -92,8 +94,8 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     getLookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new AuditLog({ clock, logger });
-  const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, warnings });
-  const common = createServerOptions(config, {
+  const ingestPipeline = new IngestPipeline({ store: exportSender, json, limits, metrics, warnings });
+  const baseOptions = createServerOptions(config, {
     audit,
     auth,
     clock,
@@ -106,13 +108,13 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     warnings,
   });
   const options: ServerOptions = {
-    ...common,
-    authorizer: createGatewayAuthorizer(common.authorizer, auth.userResolver),
+    ...baseOptions,
+    authorizer: createGatewayAuthorizer(baseOptions.authorizer, auth.userResolver),
   };
-  const signals = new SignalProxy(config.signals);
+  const signalProxy = new SignalProxy(config.signals);
   const httpServer = await createHttpServer(options, async (server) => {
     closeUnauthorizedStreams(server, options);
-    await server.register(signals.routes);
+    await server.register(signalProxy.routes);
     await server.register(zipkinIngestRoutes, { ...options, executor, prefix: '/zipkin' });
     const hasMultipleCells = config.cells !== null;
     const federationOptions: FederatedRoutesOptions = {
@@ -142,7 +144,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const grpcServer = createGrpcServer({
     ...options,
     executor,
-    signals: signals.grpcHandlers,
+    signals: signalProxy.grpcHandlers,
     store: {
       get ready() {
         return cells.all.some((cell) => cell.isReachable);
@@ -166,7 +168,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   });
   const close = async (): Promise<void> => {
     await Promise.all([httpServer.close(), grpcServer.close()]);
-    await Promise.all([json.close(), signals.close(), cells.close()]);
+    await Promise.all([json.close(), signalProxy.close(), cells.close()]);
   };
   try {
     const { http, grpc } = await bindServers({ http: httpServer, grpc: grpcServer }, config, options);

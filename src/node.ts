@@ -1,7 +1,7 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
 import { toListenError } from './api/http/listen-errors.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
-import { localStores } from './replication/ap/local-log.ts';
+import { localStoreNames } from './replication/ap/local-log.ts';
 import type { NodeConfig } from './config/node-flags.ts';
 import type { Logger } from './common/logger.ts';
 import { Redactor } from './otlp/redaction/redactor.ts';
@@ -22,6 +22,7 @@ import {
 } from './archive/process/archive-processes.ts';
 
 export interface RunningNode {
+  /** The addresses on which the node listens for HTTP, gRPC and peer connections. */
   readonly http: Address;
   readonly grpc: Address;
   readonly peer: Address;
@@ -66,29 +67,29 @@ async function verifyTablesAfterCrashLoop(
   { config, platform, logger }: { config: NodeConfig; platform: Platform; logger: Logger },
 ): Promise<void> {
   logger.warn(
-    { ends: crashDetector.recentCrashes },
+    { ends: crashDetector.recentCrashCount },
     'this node crashed several times in the last ten minutes, so it checks all its files before it opens them',
   );
-  for (const index of ['index', localStores.index] as const) {
-    const [indexDamage] = await crashDetector.findCorruptTables(index);
-    if (indexDamage === undefined) continue;
+  for (const indexStoreName of ['index', localStoreNames.index] as const) {
+    const [indexProblem] = await crashDetector.findCorruptTables(indexStoreName);
+    if (indexProblem === undefined) continue;
     logger.warn(
       {},
-      `the index is rebuilt from the log, because its file ${indexDamage.file} is damaged (${indexDamage.what}); no action is needed`,
+      `the index is rebuilt from the log, because its file ${indexProblem.file} is damaged (${indexProblem.what}); no action is needed`,
     );
-    await platform.disk.destroyKeyValue(index);
+    await platform.disk.destroyKeyValue(indexStoreName);
   }
-  const [logDamage] = await crashDetector.findCorruptTables('log');
-  if (logDamage !== undefined)
+  const [logProblem] = await crashDetector.findCorruptTables('log');
+  if (logProblem !== undefined)
     throw new Error(
-      `the log in ${config.data} is damaged (${logDamage.what} in file ${logDamage.file}), and this node crashes when it reads it. ` +
+      `the log in ${config.data} is damaged (${logProblem.what} in file ${logProblem.file}), and this node crashes when it reads it. ` +
         'If the other nodes run, start this node with an empty --data: they send it all spans. `quorate verify --data DIR` shows the damage.',
     );
-  const [localLogDamage] = await crashDetector.findCorruptTables(localStores.log);
-  if (localLogDamage !== undefined)
+  const [localLogProblem] = await crashDetector.findCorruptTables(localStoreNames.log);
+  if (localLogProblem !== undefined)
     throw new Error(
-      `the log of spans that only this node may have is damaged (${localLogDamage.what} in file ${localLogDamage.file}), and this node crashes when it reads it. ` +
-        `Move ${config.data}/${localStores.log} elsewhere and start the node: it goes on without the spans that had not been copied.`,
+      `the log of spans that only this node may have is damaged (${localLogProblem.what} in file ${localLogProblem.file}), and this node crashes when it reads it. ` +
+        `Move ${config.data}/${localStoreNames.log} elsewhere and start the node: it goes on without the spans that had not been copied.`,
     );
 }
 
@@ -123,7 +124,7 @@ async function startOnPlatform(
     platform,
     transport,
     node: self,
-    http: `${tls === null ? 'http' : 'https'}://${formatAddress(config.advertised.http)}`,
+    httpUrl: `${tls === null ? 'http' : 'https'}://${formatAddress(config.advertised.http)}`,
     address: formatAddress(config.advertised.peer),
     mode: config.mode,
     members: new Map([...config.cluster].map(([id, address]) => [asNodeId(id), formatAddress(address)])),

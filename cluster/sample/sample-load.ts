@@ -21,12 +21,12 @@ export async function sendSpans(url: string, spansByService: ReadonlyMap<string,
 }
 
 /**
- * Stores one trace with `spans` spans, and resolves with its ID. Each export has at most 4,000 spans, like those of
+ * Stores one trace with `spanCount` spans, and resolves with its ID. Each export has at most 4,000 spans, like those of
  * real applications.
  */
-export async function sendLargeTrace(url: string, shop: SampleShop, spans: number): Promise<string> {
+export async function sendLargeTrace(url: string, shop: SampleShop, spanCount: number): Promise<string> {
   const spansByService: SampleSpans = new Map();
-  const traceId = shop.encode(shop.large(spans), Date.now(), spansByService);
+  const traceId = shop.encodeTrace(shop.createLargeTrace(spanCount), Date.now(), spansByService);
   for (const [service, serviceSpans] of spansByService)
     for (let offset = 0; offset < serviceSpans.length; offset += 4_000)
       await sendSpans(url, new Map([[service, serviceSpans.slice(offset, offset + 4_000)]]));
@@ -42,15 +42,16 @@ export async function runSteadyLoad(
   random: SeededRandom,
   { urls, tracesPerSecond, agent, onFailure }: SteadyLoadOptions,
 ): Promise<never> {
-  let traces = 0;
+  let traceCount = 0;
   const nextTrace = (): Call => {
-    traces += 1;
-    if (agent !== undefined && traces % tracesPerAgentTrace === 1) return agent.nextTurn();
-    return random.below(3) === 0 ? shop.checkout() : shop.product();
+    traceCount += 1;
+    if (agent !== undefined && traceCount % tracesPerAgentTrace === 1) return agent.nextTurn();
+    return random.below(3) === 0 ? shop.createCheckoutTrace() : shop.createProductTrace();
   };
-  for (let requestCount = 0, due = 0; ; due += tracesPerSecond / exportsPerSecond) {
+  for (let requestCount = 0, dueTraceCount = 0; ; dueTraceCount += tracesPerSecond / exportsPerSecond) {
     const spansByService: SampleSpans = new Map();
-    for (; due >= 1; due -= 1) shop.encode(nextTrace(), Date.now() - random.below(200), spansByService);
+    for (; dueTraceCount >= 1; dueTraceCount -= 1)
+      shop.encodeTrace(nextTrace(), Date.now() - random.below(200), spansByService);
     for (const _ of spansByService.size === 0 ? [] : urls) {
       requestCount += 1;
       const failure = await sendSpans(urls[requestCount % urls.length] ?? '', spansByService).then(

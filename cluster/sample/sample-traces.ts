@@ -3,6 +3,7 @@ import { bytesField, type Encoded, fixed64Field, messageField, varintField } fro
 import type { SeededRandom } from './seeded-random.ts';
 import { encodeAttribute, spanKindCodes } from './span-fields.ts';
 
+/** A span of a sample trace, with its child spans in `calls`. */
 export interface Call {
   readonly service: string;
   readonly name: string;
@@ -20,27 +21,27 @@ export type SampleSpans = Map<string, Encoded[]>;
 
 export interface SampleShop {
   /** Generates an order. Some orders are slow, with many small queries, and some fail. */
-  readonly checkout: (isDeclined?: boolean) => Call;
-  readonly product: () => Call;
-  /** Generates a tree of `spans` calls among twelve services. */
-  readonly large: (spans: number) => Call;
+  readonly createCheckoutTrace: (isDeclined?: boolean) => Call;
+  readonly createProductTrace: () => Call;
+  /** Generates a tree of `spanCount` calls among twelve services. */
+  readonly createLargeTrace: (spanCount: number) => Call;
   /** Adds the spans of a trace that ends at `endMs`, and returns its id. */
-  readonly encode: (root: Call, endMs: number, spansByService: SampleSpans) => string;
+  readonly encodeTrace: (root: Call, endMs: number, spansByService: SampleSpans) => string;
 }
 
 export function createSampleShop(random: SeededRandom): SampleShop {
-  const sqlCall = (statement: string, ownMs: number, pool = 'main'): Call => ({
+  const createSqlCall = (statement: string, medianMs: number, pool = 'main'): Call => ({
     service: 'postgres',
     name: statement,
     kind: spanKindCodes.server,
-    selfMs: random.logNormal(ownMs, 0.4),
+    selfMs: random.logNormal(medianMs, 0.4),
     attributes: { 'db.system': 'postgresql', 'db.statement': `${statement} WHERE id = $1`, 'db.pool': pool },
   });
   const repeat = (count: number, make: () => Call): Call[] => Array.from({ length: count }, make);
 
-  function checkout(isDeclined = random.below(12) === 0): Call {
+  function createCheckoutTrace(isDeclined = random.below(12) === 0): Call {
     const isSlow = random.below(10) === 0;
-    const failed = isDeclined ? { failure: 'card declined' } : {};
+    const failureFields = isDeclined ? { failure: 'card declined' } : {};
     // Correlate the pool with slowness, so that nearly all slow orders share this attribute.
     const pool = isSlow === random.below(12) > 0 ? 'orders' : 'main';
     const user = `u${random.below(4_000)}`;
@@ -50,7 +51,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
       kind: spanKindCodes.server,
       selfMs: random.logNormal(isSlow ? 400 : 60, 0.4),
       attributes: { 'payment.provider': random.pick(['acme', 'zeta']), 'payment.cents': random.below(90_000) },
-      ...failed,
+      ...failureFields,
     };
     return {
       service: 'frontend',
@@ -63,14 +64,14 @@ export function createSampleShop(random: SeededRandom): SampleShop {
         'user.id': user,
         'http.status_code': isDeclined ? 402 : 200,
       },
-      ...failed,
+      ...failureFields,
       calls: [
         {
           service: 'cart',
           name: 'GetCart',
           kind: spanKindCodes.server,
           selfMs: 3,
-          calls: [sqlCall('SELECT cart_items', 2)],
+          calls: [createSqlCall('SELECT cart_items', 2)],
         },
         {
           service: 'checkout',
@@ -78,14 +79,16 @@ export function createSampleShop(random: SeededRandom): SampleShop {
           kind: spanKindCodes.server,
           selfMs: random.logNormal(12, 0.3),
           attributes: { 'order.items': 1 + random.below(9), 'user.id': user },
-          ...failed,
+          ...failureFields,
           calls: [
-            ...repeat(isSlow ? 40 + random.below(80) : 2 + random.below(8), () => sqlCall('SELECT orders', 3, pool)),
+            ...repeat(isSlow ? 40 + random.below(80) : 2 + random.below(8), () =>
+              createSqlCall('SELECT orders', 3, pool),
+            ),
             payment,
             ...(isDeclined
               ? []
               : [
-                  sqlCall('INSERT orders', 5),
+                  createSqlCall('INSERT orders', 5),
                   { service: 'email', name: 'Send', kind: spanKindCodes.producer, selfMs: 2 },
                 ]),
           ],
@@ -94,7 +97,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
     };
   }
 
-  function product(): Call {
+  function createProductTrace(): Call {
     return {
       service: 'frontend',
       name: 'GET /products/{id}',
@@ -107,14 +110,14 @@ export function createSampleShop(random: SeededRandom): SampleShop {
           name: 'GetProduct',
           kind: spanKindCodes.server,
           selfMs: 2,
-          calls: [sqlCall('SELECT products', 2)],
+          calls: [createSqlCall('SELECT products', 2)],
         },
         { service: 'recommend', name: 'List', kind: spanKindCodes.server, selfMs: random.logNormal(14, 0.8) },
       ],
     };
   }
 
-  function large(spans: number): Call {
+  function createLargeTrace(spanCount: number): Call {
     const services =
       'frontend checkout cart payment inventory shipping ledger auth email recommend worker postgres'.split(' ');
     const names = [
@@ -129,15 +132,15 @@ export function createSampleShop(random: SeededRandom): SampleShop {
       'SELECT orders',
       'Render',
     ];
-    let remaining = spans - 1;
-    const grow = (depth: number, service: string): Call => {
-      const count = depth > 10 ? 0 : Math.min(remaining, depth === 0 ? spans : random.below(depth < 4 ? 22 : 5));
+    let remaining = spanCount - 1;
+    const createSubtree = (depth: number, service: string): Call => {
+      const count = depth > 10 ? 0 : Math.min(remaining, depth === 0 ? spanCount : random.below(depth < 4 ? 22 : 5));
       const calls: Call[] = [];
       for (let index = 0; index < count && remaining > 0; index += 1) {
         remaining -= 1;
-        calls.push(grow(depth + 1, random.below(4) === 0 ? service : random.pickSkewed(services)));
+        calls.push(createSubtree(depth + 1, random.below(4) === 0 ? service : random.pickSkewed(services)));
       }
-      const failed = random.below(300) === 0 ? { failure: 'deadline exceeded' } : {};
+      const failureFields = random.below(300) === 0 ? { failure: 'deadline exceeded' } : {};
       const attributes = {
         'user.id': `u${random.below(900)}`,
         region: random.pick(['eu', 'us']),
@@ -152,22 +155,22 @@ export function createSampleShop(random: SeededRandom): SampleShop {
         selfMs: random.logNormal(0.05, 1),
         calls,
         attributes,
-        ...failed,
+        ...failureFields,
       };
     };
-    return { ...grow(0, 'frontend'), name: 'POST /orders' };
+    return { ...createSubtree(0, 'frontend'), name: 'POST /orders' };
   }
 
-  function encode(root: Call, endMs: number, spansByService: SampleSpans): string {
+  function encodeTrace(root: Call, endMs: number, spansByService: SampleSpans): string {
     const traceId = random.bytes(16);
     const toNs = (ms: number): bigint => BigInt(Math.round(ms * 1e3)) * 1_000n;
     const getDurationMs = (call: Call): number =>
       call.selfMs + (call.calls ?? []).reduce((sum, child) => sum + getDurationMs(child), 0);
-    const write = (call: Call, parent: Uint8Array | null, startMs: number): number => {
+    const encodeCall = (call: Call, parent: Uint8Array | null, startMs: number): number => {
       const id = random.bytes(8);
       const { calls = [], attributes = {}, failure } = call;
       let cursorMs = startMs + call.selfMs / 2;
-      for (const child of calls) cursorMs = write(child, id, cursorMs);
+      for (const child of calls) cursorMs = encodeCall(child, id, cursorMs);
       const doneMs = cursorMs + call.selfMs / 2;
       const event = messageField(11, [
         fixed64Field(1, toNs(doneMs)),
@@ -186,16 +189,16 @@ export function createSampleShop(random: SeededRandom): SampleShop {
         ...Object.entries(attributes).map(([key, value]) => encodeAttribute(9, key, value)),
         ...(failure === undefined ? [] : [event, messageField(15, [bytesField(2, failure), varintField(3, 2)])]),
       ]);
-      const spans = spansByService.get(call.service) ?? [];
-      spansByService.set(call.service, spans);
-      spans.push(span);
+      const serviceSpans = spansByService.get(call.service) ?? [];
+      spansByService.set(call.service, serviceSpans);
+      serviceSpans.push(span);
       return doneMs;
     };
-    write(root, null, endMs - getDurationMs(root));
+    encodeCall(root, null, endMs - getDurationMs(root));
     return traceId.toString('hex');
   }
 
-  return { checkout, product, large, encode };
+  return { createCheckoutTrace, createProductTrace, createLargeTrace, encodeTrace };
 }
 
 const resources = new Map<string, Encoded>();
@@ -214,8 +217,11 @@ function encodeResource(service: string): Encoded {
 /** Encodes the spans as a protobuf ExportTraceServiceRequest. */
 export function encodeSampleExport(spansByService: ReadonlyMap<string, readonly Encoded[]>): Buffer {
   return Buffer.concat(
-    [...spansByService].map(([service, spans]) =>
-      messageField(1, [encodeResource(service), messageField(2, [messageField(1, [bytesField(1, 'shop')]), ...spans])]),
+    [...spansByService].map(([service, spanCount]) =>
+      messageField(1, [
+        encodeResource(service),
+        messageField(2, [messageField(1, [bytesField(1, 'shop')]), ...spanCount]),
+      ]),
     ),
   );
 }

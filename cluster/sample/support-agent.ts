@@ -12,7 +12,7 @@ const model = 'opal-4';
 const instructions =
   'You help the customers of a shop.\nFind their order first. Order nothing that they did not ask for.';
 const products = ['espresso machine', 'milk jug', 'grinder', 'scale'];
-/** The card is declined in the first conversation, and then at this interval. */
+/** The card is declined in every Nth conversation, starting with the first. */
 const conversationsPerDecline = 3;
 
 interface Message {
@@ -29,12 +29,12 @@ interface ToolUse {
 }
 
 export class SupportAgent {
-  readonly #shop: Pick<SampleShop, 'checkout' | 'product'>;
+  readonly #shop: Pick<SampleShop, 'createCheckoutTrace' | 'createProductTrace'>;
   readonly #random: SeededRandom;
   #conversationCount = 0;
   #remainingTurns: (() => Call)[] = [];
 
-  constructor(shop: Pick<SampleShop, 'checkout' | 'product'>, random: SeededRandom) {
+  constructor(shop: Pick<SampleShop, 'createCheckoutTrace' | 'createProductTrace'>, random: SeededRandom) {
     this.#shop = shop;
     this.#random = random;
   }
@@ -51,25 +51,30 @@ export class SupportAgent {
     const order = 4_000 + this.#random.below(5_000);
     const item = this.#random.pick(products);
     const conversation = new Conversation(`c-${order}`, this.#random);
-    const findOrder = { tool: 'find_order', args: { order }, result: { order, item }, shopCall: this.#shop.product() };
-    const placeOrder = (card: string, fails: boolean): ToolUse => ({
+    const findOrder = {
+      tool: 'find_order',
+      args: { order },
+      result: { order, item },
+      shopCall: this.#shop.createProductTrace(),
+    };
+    const placeOrder = (card: string, shouldFail: boolean): ToolUse => ({
       tool: 'place_order',
       args: { item, card },
       result: { order: order + 1, state: 'paid' },
-      shopCall: this.#shop.checkout(fails),
+      shopCall: this.#shop.createCheckoutTrace(shouldFail),
     });
     const confirmation = `Done: the ${item} is on its way. Your order has the number ${order + 1}.`;
-    const first = (): Call =>
+    const createFirstTurn = (): Call =>
       conversation.addTurn(
         `Please send me the same as in my order ${order}, and take the same card.`,
         [findOrder, placeOrder('the same', isDeclined)],
         isDeclined ? `I found the ${item}, but the bank declined your card. Do you have another one?` : confirmation,
       );
-    const second = (): Call =>
+    const createSecondTurn = (): Call =>
       isDeclined
         ? conversation.addTurn('Yes, take my new card.', [placeOrder('new', false)], confirmation)
         : conversation.addTurn('Thanks!', [], 'You are welcome.');
-    return [first, second];
+    return [createFirstTurn, createSecondTurn];
   }
 }
 
@@ -86,9 +91,9 @@ class Conversation {
     this.#random = random;
   }
 
-  addTurn(question: string, uses: readonly ToolUse[], reply: string): Call {
+  addTurn(question: string, toolUses: readonly ToolUse[], reply: string): Call {
     this.#history.push({ role: 'user', parts: [{ type: 'text', content: question }] });
-    const calls = uses.flatMap((use) => this.#callTool(use));
+    const calls = toolUses.flatMap((use) => this.#callTool(use));
     return {
       service,
       name: `invoke_agent ${service}`,

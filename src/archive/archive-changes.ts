@@ -40,7 +40,7 @@ export async function proposeArchiveChange(
   change: ArchiveChange,
 ): Promise<ArchiveChangeResult> {
   const { group, context } = node;
-  const { journal, log, logger } = context;
+  const { archiveJournal, log, logger } = context;
   if (group?.replica.status.role !== 'leader') return noLeaderRejection;
   const archive = getArchiveState(group.metadata.current, log.clusterId);
   const isTakeOver = change.what === 'take-over';
@@ -64,15 +64,15 @@ export async function proposeArchiveChange(
         : 'nothing is archived, so there is nothing to give up',
     );
   try {
-    await journal.loadUpTo(archive);
+    await archiveJournal.loadUpTo(archive);
   } catch {
     return createRejection('unavailable', 'the leader still copies the list of archived files: retry');
   }
   const { to, holdsBack, newest: latestEntry, epoch } = archive;
   let step: ArchiveStep;
-  let { links } = journal;
+  let { links } = archiveJournal;
   if (isHoldChange) {
-    const holdChange = planHoldChange(journal, change, context.platform.clock.nowMs());
+    const holdChange = planHoldChange(archiveJournal, change, context.platform.clock.nowMs());
     if (holdChange === null) return { outcome: 'begun', index: latestEntry.index };
     if ('outcome' in holdChange) return holdChange;
     const { isSnapshot, ...changes } = holdChange;
@@ -87,11 +87,11 @@ export async function proposeArchiveChange(
     if ('outcome' in abandonment) return abandonment;
     const first = abandonment.what === 'skip' ? abandonment.first : asIndex(to + 1);
     const last = abandonment.what === 'skip' ? abandonment.to : group.replica.status.last;
-    const affectedHolds = await findHoldsInRange(group.index, journal.holds, { first, last });
+    const affectedHolds = await findHoldsInRange(group.index, archiveJournal.holds, { first, last });
     if (affectedHolds.length > 0) return createRejection('conflict', formatHoldConflict(change.what, affectedHolds));
     step = abandonment.what === 'skip' ? abandonment : { what: 'stop', to };
   }
-  const settings = journal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
+  const settings = archiveJournal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
   // The checks above are valid only if the journal has not advanced since, so the proposal is conditional on its latest
   // entry (rule J2 in docs/protocol.md).
   const result = group.replica.control.proposeArchive({ ...step, ...links, epoch, settings }, latestEntry.index);

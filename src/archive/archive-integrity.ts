@@ -14,7 +14,7 @@ import type { ArchiveReader, StoredContents } from './archive-reader.ts';
 import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { FileAcceptance } from './file-acceptance.ts';
-import { type ArchiveEvent, type FileFault, maskHeldTrace } from '../common/archive-faults.ts';
+import { type ArchiveEvent, type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
 import { toFilterKey, toSpansKey } from './file-name.ts';
 
 export interface IntegrityOptions {
@@ -87,7 +87,7 @@ export class ArchiveIntegrity {
     const { faults } = this;
     return {
       faultyFiles: faults.length,
-      faults: faults.slice(0, maxListedFaults).map(maskHeldTrace),
+      faults: faults.slice(0, maxListedFaults).map(maskHeldTraceId),
       versionsWarning: this.#versionsWarning,
     };
   }

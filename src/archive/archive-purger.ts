@@ -98,7 +98,7 @@ export class ArchivePurger {
    * `nextFileLastIndex`.
    */
   async runStep(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<PurgeStep | null> {
-    if (group.tombstoneTracker.rebuilding) return null;
+    if (group.tombstoneTracker.isRebuilding) return null;
     const acceptanceStep = await this.#rewriteAcceptedFile(group, archive);
     if (acceptanceStep !== null || group.tombstones.isEmpty) return acceptanceStep;
     // A new deletion does not wait for the backoff that a faulty file has caused.
@@ -133,7 +133,7 @@ export class ArchivePurger {
     try {
       // Apply all deletions, because the contents may come from an old copy.
       const traceIds = collectDeletedIds(await this.#loadDeletions(group), { after: emptyLog.index, upTo: cleanTo });
-      const heldTraceIds = node.context.journal.holds.map(({ traceId }) => traceId);
+      const heldTraceIds = node.context.archiveJournal.holds.map(({ traceId }) => traceId);
       const files = await worker.purge({ file, traceIds, cleanTo, accepted: { sha256, heldTraceIds } });
       this.#retryAtMs = 0;
       const atMs = node.context.platform.clock.nowMs();
@@ -157,8 +157,8 @@ export class ArchivePurger {
   }
 
   async #purgeOrSweep(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<PurgeStep | null> {
-    const { journal, platform } = this.#options.node.context;
-    const { entries } = journal;
+    const { archiveJournal, platform } = this.#options.node.context;
+    const { entries } = archiveJournal;
     const deletionIndex = group.tombstones.newest;
     const watermark = getPurgeWatermark(entries);
     const unpurgedFiles = listUnpurgedFiles(entries, deletionIndex);
@@ -285,7 +285,7 @@ export class ArchivePurger {
   }
 
   async #sweep({ epoch, to, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {
-    const { entries } = this.#options.node.context.journal;
+    const { entries } = this.#options.node.context.archiveJournal;
     const files = listLiveFiles(entries);
     const adopted = findAdoptedFiles(entries, epoch);
     const names = new Set(files.map(({ name }) => name));

@@ -93,7 +93,7 @@ export class Archive {
    * `loadFiles`.
    */
   get files(): readonly ArchivedFile[] {
-    const { entries } = this.#node.context.journal;
+    const { entries } = this.#node.context.archiveJournal;
     if (this.#filesCache.entries !== entries) this.#filesCache = { entries, files: listLiveFiles(entries) };
     return this.#filesCache.files;
   }
@@ -103,15 +103,15 @@ export class Archive {
    * supplies it.
    */
   async loadFiles(): Promise<readonly ArchivedFile[]> {
-    const { journal, log } = this.#node.context;
+    const { archiveJournal, log } = this.#node.context;
     const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
-    if (archive !== null) await journal.loadUpTo(archive);
+    if (archive !== null) await archiveJournal.loadUpTo(archive);
     return archive === null ? [] : this.files;
   }
 
   /** The legal holds known to this node. Call `loadFiles` first to make sure that the list is complete. */
   get holds(): readonly Hold[] {
-    return this.#node.context.journal.holds;
+    return this.#node.context.archiveJournal.holds;
   }
 
   /** The index of the latest `archive` entry that this node has applied. */
@@ -127,7 +127,7 @@ export class Archive {
     if (group === null || (archive === null && this.#location === null)) return null;
     const { files } = this;
     const progress = this.#getProgress(group, archive);
-    const { entries } = context.journal;
+    const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
     const isBlocked = ownership === 'inherited' && this.#archiver !== null;
     const sumOverFiles = (getValue: (file: ArchivedFile) => number): number =>
@@ -160,8 +160,8 @@ export class Archive {
   getPurgeProgress(deletionIndex: LogIndex): (ArchivePurgeProgress & { readonly failure: string | null }) | null {
     // While archiving is active, the object store may contain a file that the log does not list yet.
     const pendingSweep = this.status?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
-    const progress = computePurgeProgress(this.#node.context.journal.entries, deletionIndex) ?? pendingSweep;
-    const isInherited = getOwnership(this.#node.context.journal.entries) === 'inherited';
+    const progress = computePurgeProgress(this.#node.context.archiveJournal.entries, deletionIndex) ?? pendingSweep;
+    const isInherited = getOwnership(this.#node.context.archiveJournal.entries) === 'inherited';
     const failure = isInherited ? notTakenOverMessage : (this.#archiver?.purgeFailure ?? null);
     return progress && { ...progress, failure: progress.sinceMs === null ? failure : null };
   }
@@ -170,14 +170,14 @@ export class Archive {
     if (this.#archiver !== null) return this.#archiver.progress;
     if (archive?.holdsBack !== true || replica.status.role !== 'leader') return idleProgress;
     const waitingSinceMs = index.windows.find(({ last }) => last > archive.to)?.timeMs;
-    const nowMs = expiry.entryTimeMs(this.#node.context.log.lastTimeMs);
+    const nowMs = expiry.computeEntryTimeMs(this.#node.context.log.lastTimeMs);
     return createStalledProgress(waitingSinceMs === undefined ? 0 : Math.max(0, Math.round(nowMs - waitingSinceMs)));
   }
 
   #estimateTimeToDiskFullMs({ index, expiry }: LogGroup): number | null {
-    const { log, space } = this.#node.context;
-    const { freeBytes, lowMarkBytes } = space.status;
-    return estimateTimeToFillMs(index.windows, expiry.entryTimeMs(log.lastTimeMs), freeBytes - lowMarkBytes);
+    const { log, diskMonitor } = this.#node.context;
+    const { freeBytes, lowMarkBytes } = diskMonitor.status;
+    return estimateTimeToFillMs(index.windows, expiry.computeEntryTimeMs(log.lastTimeMs), freeBytes - lowMarkBytes);
   }
 
   /**
@@ -193,7 +193,7 @@ export class Archive {
 
   async #submitChange(change: ArchiveChange): Promise<void> {
     const group = this.#node.requireGroup();
-    await group.requests.change<ArchiveChangeResult>(
+    await group.requests.requestChange<ArchiveChangeResult>(
       {
         executeLocally: () => proposeArchiveChange(this.#node, this.#archiver, change),
         createMessage: (requestId) => ({ kind: 'change-archive', requestId, change }),

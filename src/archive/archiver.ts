@@ -139,8 +139,8 @@ export class Archiver {
       worker: options.worker,
       onWritten: (range, files, writer, elapsedMs) => this.#recordWritten(range, files, writer, elapsedMs),
     });
-    const { journal, log } = node.context;
-    options.worker.control?.guard(() => buildClaim(journal.entries, log.clusterId ?? ''));
+    const { archiveJournal, log } = node.context;
+    options.worker.control?.guard(() => buildClaim(archiveJournal.entries, log.clusterId ?? ''));
   }
 
   /** Starts the background loop. Call this once the node is running. */
@@ -185,7 +185,7 @@ export class Archiver {
     const lagMs =
       nextDueRange === null
         ? platform.clock.monotonicMs() - (this.#failingSinceMs ?? Infinity)
-        : group.expiry.entryTimeMs(log.lastTimeMs) - nextDueRange.dueMs;
+        : group.expiry.computeEntryTimeMs(log.lastTimeMs) - nextDueRange.dueMs;
     return {
       nextMs: this.#splitter?.periodEndMs ?? null,
       lagMs: Math.max(0, Math.round(lagMs)),
@@ -260,11 +260,11 @@ export class Archiver {
     }
     const archive = getArchiveState(group.metadata.current, this.#node.context.log.clusterId);
     if (archive?.holdsBack !== true) {
-      if (archive !== null) await this.#node.context.journal.loadUpTo(archive);
+      if (archive !== null) await this.#node.context.archiveJournal.loadUpTo(archive);
       this.#proposeBegin(group, archive);
       return;
     }
-    const ownership = getOwnership(await this.#node.context.journal.loadUpTo(archive));
+    const ownership = getOwnership(await this.#node.context.archiveJournal.loadUpTo(archive));
     if (ownership !== 'owned')
       this.#options.acceptance?.pending?.fail(
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
@@ -274,7 +274,7 @@ export class Archiver {
     if (ownership === 'owned') await this.#publishState(group);
     const splitter = await this.#scanLog(group, archive);
     // The journal may have advanced in the meantime.
-    if (getOwnership(this.#node.context.journal.entries) !== 'owned') return;
+    if (getOwnership(this.#node.context.archiveJournal.entries) !== 'owned') return;
     const [range] = splitter.dueRanges;
     const nextFileLastIndex = range?.last ?? asIndex(splitter.nextIndex - 1);
     this.#didPurgeLast =
@@ -321,7 +321,7 @@ export class Archiver {
 
   async #takeOver(): Promise<void> {
     const { settings, worker } = this.#options;
-    const request = this.#node.context.journal.entries.findLast((entry) => entry.what === 'take-over');
+    const request = this.#node.context.archiveJournal.entries.findLast((entry) => entry.what === 'take-over');
     if (request === undefined || worker.control === undefined) throw new Error('this archive cannot be taken over');
     // Discard the purger and the publisher, because their backoff and cached state predate the take-over.
     this.#purger = null;
@@ -382,9 +382,14 @@ export class Archiver {
     const archive = group && getArchiveState(group.metadata.current, context.log.clusterId);
     // Unapplied entries may still change, and an archived range is never written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
-    const settings = findArchiveSettings(await context.journal.loadUpTo(archive).catch(() => []), first);
+    const settings = findArchiveSettings(await context.archiveJournal.loadUpTo(archive).catch(() => []), first);
     const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#groupIfLeader === null;
-    if (settings === null || !isAvailable || this.#isNewArchive || getOwnership(context.journal.entries) !== 'owned')
+    if (
+      settings === null ||
+      !isAvailable ||
+      this.#isNewArchive ||
+      getOwnership(context.archiveJournal.entries) !== 'owned'
+    )
       return null;
     return this.#write({ first, last, seenTo, settings }, true).catch(() => null);
   }
@@ -403,7 +408,7 @@ export class Archiver {
   }
 
   #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
-    const { links } = this.#node.context.journal;
+    const { links } = this.#node.context.archiveJournal;
     const { proofs = false, ...settings } = this.#options.settings;
     // Older nodes would write the same files without a Merkle tree.
     const hasProofs = proofs && replica.status.formatLevel >= formatLevelOfProofs;
@@ -418,17 +423,17 @@ export class Archiver {
 
   /** Feeds the entries applied since the last poll to the range splitter. */
   async #scanLog({ replica }: LogGroup, archive: ArchiveState): Promise<RangeSplitter> {
-    const { journal, limits: nodeLimits, platform } = this.#node.context;
+    const { archiveJournal, limits: nodeLimits, platform } = this.#node.context;
     // Read the applied index first: the journal loaded below has the settings only for files that start at or before
     // this index.
     const { applied } = replica.status;
-    await journal.loadUpTo(archive);
+    await archiveJournal.loadUpTo(archive);
     let splitter = this.#splitter;
     if (splitter === null || (this.#archivedTo !== archive.to && !splitter.dropArchived(archive.to)))
       splitter = new RangeSplitter({
         // Entries that expired before they were archived are lost, so continue with the first remaining one.
         first: asIndex(Math.max(archive.to, replica.base.position.index) + 1),
-        getSettings: (first) => findArchiveSettings(journal.entries, first) ?? this.#options.settings,
+        getSettings: (first) => findArchiveSettings(archiveJournal.entries, first) ?? this.#options.settings,
         maxRawBytes: nodeLimits.archiveRawBytesMax,
         marginMs: nodeLimits.archiveAroundMs,
         getRawBytes: ({ payload }) => new BlockReader(payload, platform.codec).rawBytes,
@@ -453,21 +458,21 @@ export class Archiver {
    * the deletion, in case its predecessor crashed in between.
    */
   async #expireFiles(group: LogGroup, archive: ArchiveState): Promise<void> {
-    const { journal, limits: nodeLimits, platform } = this.#node.context;
-    const { entries } = journal;
+    const { archiveJournal, limits: nodeLimits, platform } = this.#node.context;
+    const { entries } = archiveJournal;
     if (this.#removedUpTo !== archive.newest.index) {
       const files = listFilesToDelete(entries, this.#removedUpTo);
-      if (files.length > 0) await this.#options.worker.remove(files, listHeldCopies(journal));
+      if (files.length > 0) await this.#options.worker.remove(files, listHeldCopies(archiveJournal));
       const skippedRanges = listSkippedRanges(entries);
       if (skippedRanges.length > 0) await this.#options.worker.removeRanges(skippedRanges);
       this.#removedUpTo = archive.newest.index;
     }
     const nowMs = platform.clock.monotonicMs();
     const timeMs = this.#expiryClock.advance(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
-    const { holds } = journal;
+    const { holds } = archiveJournal;
     // A change of holds bypasses the interval, so that released traces expire immediately.
     if (timeMs === null || (nowMs < this.#nextExpiryAtMs && this.#holdsAtLastExpiry === holds)) return;
-    const { names, held: heldCopies } = await this.#copyHeldTraces(listExpiredFiles(journal, timeMs), holds);
+    const { names, held: heldCopies } = await this.#copyHeldTraces(listExpiredFiles(archiveJournal, timeMs), holds);
     // If the journal has advanced in the meantime, the proposal fails and the next poll retries (rule J2).
     if (names.length > 0 && !this.#propose(group, archive, { what: 'expire', to: archive.to, names, held: heldCopies }))
       return;
@@ -510,12 +515,12 @@ export class Archiver {
   #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { nextIndex, awaitedTimeMs }: RangeSplitter): void {
     const { lastTimeMs } = this.#node.context.log;
     const isIdle = nextIndex > replica.status.last && awaitedTimeMs !== null && lastTimeMs < awaitedTimeMs;
-    if (isIdle && expiry.entryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeNoop();
+    if (isIdle && expiry.computeEntryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeNoop();
   }
 
   /** Whether the log has never listed a file. */
   get #isNewArchive(): boolean {
-    return !hasEverListedFiles(this.#node.context.journal.entries);
+    return !hasEverListedFiles(this.#node.context.archiveJournal.entries);
   }
 
   #write(range: Omit<ArchiveRange, 'dueMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
@@ -547,7 +552,7 @@ export class Archiver {
   }
 
   #readAdjacentBlocks(range: Omit<ArchiveRange, 'dueMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
-    const { journal, limits: nodeLimits, log } = this.#node.context;
+    const { archiveJournal, limits: nodeLimits, log } = this.#node.context;
     const { metadata: currentMetadata, index, replica } = this.#node.requireGroup();
     // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
     // assigned to different files. The log's base is checked too, because it can be ahead of what this node has
@@ -561,7 +566,7 @@ export class Archiver {
       );
     return readAdjacentBlocks(range, {
       marginMs: nodeLimits.archiveAroundMs,
-      archiveStart: journal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
+      archiveStart: archiveJournal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
       base: replica.base.position.index,
       windows: index.windows,
       readEntries: (from, last) => this.#readEntries(from, last),

@@ -102,6 +102,8 @@ export class FileAcceptance {
 
   /** Returns the entry that removed the file from the archive, if any. */
   #findRemovalEntry({ name }: ArchivedFile): JournalEntry | undefined {
-    return this.#node.context.journal.entries.findLast((entry) => 'names' in entry && entry.names.includes(name));
+    return this.#node.context.archiveJournal.entries.findLast(
+      (entry) => 'names' in entry && entry.names.includes(name),
+    );
   }
 }

@@ -36,8 +36,8 @@ export class Prover {
         'not-found',
         'no file of the archive has proofs yet: start all nodes with --archive and --archive-proofs, and wait for the next file',
       );
-    const { journal, log, platform } = this.#node.context;
-    const payloads = await journal.readPayloads();
+    const { archiveJournal, log, platform } = this.#node.context;
+    const payloads = await archiveJournal.readPayloads();
     const hash = payloads.reduce<Buffer>(
       (previous, payload) => extendChainHash(previous, fullSha256(payload)),
       initialChainHash,
@@ -53,7 +53,7 @@ export class Prover {
   /** The caller must ensure that the trace has not been deleted. */
   async prove(traceId: Uint8Array): Promise<ProofResult & { readonly provableFromMs: number | null }> {
     const files = await this.#loadFiles();
-    const payloads = await this.#node.context.journal.readPayloads();
+    const payloads = await this.#node.context.archiveJournal.readPayloads();
     const result =
       this.#reader === null ? noProof : await buildProof(traceId, { files, payloads, reader: this.#reader });
     return { ...result, provableFromMs: this.#provableFromMs };
@@ -64,9 +64,10 @@ export class Prover {
    * Merkle tree.
    */
   get #provableFromMs(): number | null {
-    const { journal, log, platform } = this.#node.context;
+    const { archiveJournal, log, platform } = this.#node.context;
     const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
-    const settings = archive?.holdsBack === true ? findArchiveSettings(journal.entries, asIndex(archive.to + 1)) : null;
+    const settings =
+      archive?.holdsBack === true ? findArchiveSettings(archiveJournal.entries, asIndex(archive.to + 1)) : null;
     if (settings?.proofs !== true) return null;
     return (Math.floor(platform.clock.nowMs() / settings.everyMs) + 1) * settings.everyMs;
   }

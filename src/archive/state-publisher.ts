@@ -40,7 +40,7 @@ export class StatePublisher {
   async publish(group: LogGroup): Promise<void> {
     const { logger, platform } = this.#node.context;
     // The presence of published state also signals to a take-over that every member respects the fence.
-    if (group.replica.status.formatLevel < formatLevelOfTakeOver || group.tombstoneTracker.rebuilding) return;
+    if (group.replica.status.formatLevel < formatLevelOfTakeOver || group.tombstoneTracker.isRebuilding) return;
     if (platform.clock.monotonicMs() < this.#retryAtMs) return;
     try {
       await this.#publishChanges(group);
@@ -55,8 +55,8 @@ export class StatePublisher {
   }
 
   async #publishChanges({ tombstones, metadata, replica }: LogGroup): Promise<void> {
-    const { tombstoneJournal, journal, log } = this.#node.context;
-    const { entries, holds, holdsEntries } = journal;
+    const { tombstoneJournal, archiveJournal, log } = this.#node.context;
+    const { entries, holds, holdsEntries } = archiveJournal;
     const clusterId = log.clusterId ?? '';
     // A new location stays untouched until there is something to store.
     if (holdsEntries.length === 0 && tombstones.isEmpty && !hasEverListedFiles(entries)) return;

@@ -3,7 +3,7 @@ import { QuorateError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
-import { formatLevelOfTakeOver, formatReleases } from '../raft/format-level.ts';
+import { formatLevelOfTakeOver, firstReleaseByFormatLevel } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
@@ -27,15 +27,15 @@ export async function planTakeOver(
   survey: LocationSurvey,
   { from: previousOwner, inPlace }: { readonly from: string | null; readonly inPlace: boolean },
 ): Promise<TakeOverPlan> {
-  const { journal, log, platform } = node.context;
+  const { archiveJournal, log, platform } = node.context;
   const group = node.requireGroup();
   const clusterId = log.clusterId ?? '';
   const archive = getArchiveState(group.metadata.current, clusterId);
-  if (archive !== null) await journal.loadUpTo(archive);
-  const abandonedJournal = await journal.findAbandoned();
-  if (group.tombstoneTracker.rebuilding)
+  if (archive !== null) await archiveJournal.loadUpTo(archive);
+  const abandonedJournal = await archiveJournal.findAbandoned();
+  if (group.tombstoneTracker.isRebuilding)
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
-  const { entries, holds } = journal;
+  const { entries, holds } = archiveJournal;
   const nowMs = platform.clock.nowMs();
   const adoption = planAdoption({
     entries,
@@ -109,12 +109,12 @@ export async function previewTakeOver(
   survey: LocationSurvey,
   { inPlace, acceptLoss }: TakeOverOptions,
 ): Promise<TakeOverPreview> {
-  const { journal, log } = node.context;
+  const { archiveJournal, log } = node.context;
   const owner = survey.owner?.cluster ?? null;
   const plan = await planTakeOver(node, survey, { from: owner, inPlace });
   const { adoptions, addedHolds, endedHolds, warnings } = plan;
   const getNames = (files: readonly { readonly name: string }[]): readonly string[] => files.map(({ name }) => name);
-  const lastTakeOver = journal.entries.findLast((entry) => entry.what === 'taken-over');
+  const lastTakeOver = archiveJournal.entries.findLast((entry) => entry.what === 'taken-over');
   return {
     owner,
     isOwner: owner === log.clusterId,
@@ -145,9 +145,9 @@ function findRejectionReason(
   plan: TakeOverPlan,
   acceptLoss: boolean,
 ): string | null {
-  const { journal, log } = node.context;
+  const { archiveJournal, log } = node.context;
   if (node.requireGroup().replica.status.formatLevel < formatLevelOfTakeOver)
-    return `a take-over needs Quorate ${formatReleases[formatLevelOfTakeOver]} or newer on every member: upgrade them first`;
+    return `a take-over needs Quorate ${firstReleaseByFormatLevel[formatLevelOfTakeOver]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')
     return 'this location was written by `quorate archive write`, and cannot be taken over: choose another one for --archive';
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))
@@ -155,7 +155,7 @@ function findRejectionReason(
   if (owner !== null || acceptLoss) return null;
   if (plan.missing.length > 0)
     return `the location has no quorate-archive.json and lacks ${plan.missing.length} of the archived files: mount its disk or correct --archive, or drop these files with --accept-loss`;
-  if (names.length > 0 && listLiveFiles(journal.entries).length === 0)
+  if (names.length > 0 && listLiveFiles(archiveJournal.entries).length === 0)
     return "the location has no quorate-archive.json, so its files may be an unrelated cluster's: check --archive, and add --accept-loss to adopt them";
   return null;
 }

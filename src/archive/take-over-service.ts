@@ -32,9 +32,9 @@ export class TakeOverService {
    * an archive.
    */
   async copyJournal(): Promise<Uint8Array> {
-    const { journal, log } = this.#node.context;
+    const { archiveJournal, log } = this.#node.context;
     const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
-    return encodeJournal(archive && (await journal.readChain(archive)));
+    return encodeJournal(archive && (await archiveJournal.readChain(archive)));
   }
 
   /** Rejects with `conflict` without --archive, and with `unavailable` if the location cannot be read. */

@@ -70,9 +70,9 @@ export class TakeOver {
 
   async run(request: JournalEntry & { readonly what: 'take-over' }): Promise<void> {
     const { node, control } = this.#deps;
-    const { journal, log, logger } = node.context;
+    const { archiveJournal, log, logger } = node.context;
     const epoch = this.#epoch;
-    const previousEpochs = journal.entries.flatMap((entry) =>
+    const previousEpochs = archiveJournal.entries.flatMap((entry) =>
       entry.what === 'inherit' ? [getClusterEpoch(entry.cluster)] : [],
     );
     const epochs = [...previousEpochs, ...listEpochs((await control.survey({ epoch })).names)];
@@ -87,7 +87,7 @@ export class TakeOver {
     const skipped = [...plan.skipped, ...this.#skippedFiles];
     const warnings = [...plan.warnings, ...this.#warnings];
     await this.#commit(() => {
-      if (journal.entries.findLast(({ what }) => what === 'take-over')?.index !== request.index)
+      if (archiveJournal.entries.findLast(({ what }) => what === 'take-over')?.index !== request.index)
         throw new Error('the take-over was requested again, so it starts over');
       return { what: 'taken-over', skipped, warnings };
     });
@@ -100,23 +100,23 @@ export class TakeOver {
 
   async #changeHolds({ addedHolds: added, endedHolds: ended }: TakeOverPlan): Promise<void> {
     if (added.length === 0 && ended.length === 0) return;
-    const { journal } = this.#deps.node.context;
+    const { archiveJournal } = this.#deps.node.context;
     await this.#commit(() => ({
       what: 'holds',
       holdsBack: true,
-      ...createHoldsUpdate(journal.holdsEntries, { added, ended }),
+      ...createHoldsUpdate(archiveJournal.holdsEntries, { added, ended }),
     }));
   }
 
   async #proposeDeletion(deletion: InheritedDeletion): Promise<void> {
-    const { tombstoneJournal, journal } = this.#deps.node.context;
+    const { tombstoneJournal, archiveJournal } = this.#deps.node.context;
     const { metadata, replica } = this.#group;
     const traces = toTraceSet(deletion.traceIds);
     await this.#append(async () => {
       const { erased } = metadata.current;
       const latestTombstone = erased === undefined ? undefined : (await tombstoneJournal.loadUpTo(erased)).at(-1);
       await this.#readJournal();
-      if (journal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
+      if (archiveJournal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
         throw new Error('a hold was placed during the take-over, so it starts over');
       const { index, hash } = latestTombstone ?? emptyLog;
       const record = {
@@ -169,7 +169,7 @@ export class TakeOver {
           `renaming ${adoption.name} failed, so the previous cluster may still be able to change it: ${toError(error).message}`,
         );
       }
-    const everyMs = Math.max(settings.everyMs, node.context.journal.entries.at(-1)?.settings.everyMs ?? 0);
+    const everyMs = Math.max(settings.everyMs, node.context.archiveJournal.entries.at(-1)?.settings.everyMs ?? 0);
     return buildAdoptedFile(adoption, {
       name,
       contents,
@@ -195,7 +195,7 @@ export class TakeOver {
    * again.
    */
   #findResumeIndex(archivedTo: LogIndex, missingFiles: readonly ArchivedFile[]): LogIndex {
-    const { entries } = this.#deps.node.context.journal;
+    const { entries } = this.#deps.node.context.archiveJournal;
     // Do not rewind past files that this cluster wrote, because they would get the same names again.
     if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return archivedTo;
     const base = this.#group.replica.base.position.index;
@@ -210,12 +210,12 @@ export class TakeOver {
    * the previous entry ended (rule J2).
    */
   #commit(buildStep: (archive: ArchiveState) => TakeOverStep): Promise<void> {
-    const { journal } = this.#deps.node.context;
+    const { archiveJournal } = this.#deps.node.context;
     return this.#append(async () => {
       const archive = await this.#readJournal();
-      const settings = journal.entries.at(-1)?.settings ?? this.#deps.settings;
+      const settings = archiveJournal.entries.at(-1)?.settings ?? this.#deps.settings;
       const { isSnapshot = false, ...step } = buildStep(archive);
-      const links = isSnapshot ? { previous: journal.links.previous } : journal.links;
+      const links = isSnapshot ? { previous: archiveJournal.links.previous } : archiveJournal.links;
       const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };
       return this.#group.replica.control.proposeArchive(record, archive.newest.index) === 'appended';
     });
@@ -239,12 +239,12 @@ export class TakeOver {
   }
 
   async #readJournal(): Promise<ArchiveState> {
-    const { journal, log } = this.#deps.node.context;
+    const { archiveJournal, log } = this.#deps.node.context;
     for (;;) {
       const archive = getArchiveState(this.#group.metadata.current, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
-      if (journal.hasLoaded(archive)) return archive;
-      await journal.loadUpTo(archive);
+      if (archiveJournal.hasLoaded(archive)) return archive;
+      await archiveJournal.loadUpTo(archive);
     }
   }
 

@@ -4,7 +4,7 @@
 import type { CommandModule, Options } from 'yargs';
 import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
-import { manualPage } from '../common/program-files.ts';
+import { getManualPagePath } from '../common/program-files.ts';
 
 /** An error that the operator can correct. It is printed without a stack trace, and the exit code is 1. */
 export class CommandError extends Error {
@@ -58,7 +58,7 @@ export function toYargsOptions(table: Settings): Record<string, Options> {
     Object.entries(table).map(([name, setting]) => {
       const { placeholder, description } = setting;
       // The descriptions also appear in docs/, where page names are relative links.
-      const text = description.replaceAll(/\b([a-z-]+)\.md\b/g, (_, page: string) => manualPage(page));
+      const text = description.replaceAll(/\b([a-z-]+)\.md\b/g, (_, page: string) => getManualPagePath(page));
       const help = `${placeholder}  ${text} ${formatDefault(setting)}`;
       // Not global, so that a subcommand such as `backup verify` does not inherit the flags.
       return [name, { type: 'string', description: help.trim(), global: false }];

@@ -16,6 +16,7 @@ export interface TraceOverview {
     /** Omitted by nodes before version 0.4.0. */
     readonly durationNs?: string;
   } | null;
+  /** The number of spans. `errors` is the number of failed spans. */
   readonly spans: number;
   readonly errors: number;
   readonly services: readonly (readonly [name: string, startNs: string, durationNs: string])[];
@@ -78,7 +79,8 @@ export interface MatchingSpan {
 export interface UsageTotals {
   readonly calls: number;
   /**
-   * Input tokens, including the `cached` ones that the provider served from its cache. `written` counts output tokens.
+   * `read` counts input tokens, including the `cached` ones that the provider served from its cache. `written` counts
+   * output tokens.
    */
   readonly read: number;
   readonly cached: number;
@@ -100,6 +102,7 @@ export interface ModelUsage extends UsageTotals {
   readonly value: string | null;
   readonly model: string | null;
   readonly errors: number;
+  /** The total duration of the calls. */
   readonly tookNs: number;
   /** The cost of the priced calls in US dollars, or null if none has a price. */
   readonly cost: number | null;
@@ -125,13 +128,12 @@ export interface UsageResponse {
   readonly more?: true;
 }
 
-/** A model's price per token, in US dollars. */
+/**
+ * A model's prices per token, in US dollars: `read` for input, `cached` for input that the provider served from its
+ * cache, and `written` for output.
+ */
 export interface Price {
   readonly read: number;
-  /**
-   * The price of input tokens that the provider served from its cache. `read` is for other input, and `written` for
-   * output.
-   */
   readonly cached: number;
   readonly written: number;
 }
@@ -181,7 +183,10 @@ export interface MapEdge {
   readonly fineDurations: DurationHistogram;
 }
 
-/** The accuracy of a count: exact, between two bounds, or estimated from a sampled share of the spans. */
+/**
+ * The accuracy of a count: exact (`all`), between two bounds, or estimated from a sampled fraction of the spans
+ * (`share`).
+ */
 export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number } | { readonly share: number };
 
 /** A group of spans in `GET /api/v1/groups`. */
@@ -221,10 +226,12 @@ export interface ChangeAlternative {
   readonly attribute: { readonly key: string; readonly value: string } | null;
   readonly caller: string | null;
   /**
-   * Of the `of` calls with this property that the node examined during the change, the number that failed or were slow.
+   * `of` is the number of calls with this property that the node examined during the change. `spans` is how many of
+   * them failed or were slow.
    */
   readonly spans: number;
   readonly of: number;
+  /** The typical duration of the calls with this property. */
   readonly tookMs: number;
 }
 
@@ -245,18 +252,21 @@ export interface DetectedChange {
   /** Null if the change is ongoing. */
   readonly untilMs: number | null;
   /**
-   * A query that matches `spans` spans within `time`: the failed ones, the slow ones, or all calls, depending on
-   * `kind`.
+   * `q` is a query for the affected spans within `time`: the failed ones, the slow ones, or all calls, depending on
+   * `kind`. `spans` is their number, the numerator of the change's ratio.
    */
   readonly q: string;
   readonly time: { readonly from: string; readonly to: string };
   readonly spans: number;
-  /** A query that matches `of` spans within `time`: all calls or, if `kind` is `calls`, the requests that made them. */
+  /**
+   * `qOf` is a query for the ratio's denominator within `time`: all calls or, if `kind` is `calls`, the requests that
+   * made them. `of` is their number.
+   */
   readonly qOf: string;
   readonly of: number;
   /** The accuracy of `spans` and `of`. See `GET /api/v1/traces/histogram`. */
   readonly counted: CountAccuracy;
-  /** The baseline: the share of other calls that fail or are slow, or the normal number of calls per request. */
+  /** The baseline: the fraction of other calls that fail or are slow, or the normal number of calls per request. */
   readonly usual: number;
   /** The geometric mean duration of the calls. `usualMs` is its baseline. */
   readonly tookMs: number;
@@ -334,7 +344,7 @@ export interface DeletionPreview extends Partial<DeletionCoverage> {
   readonly unfinished?: {
     readonly traces: number;
     readonly cells: readonly string[];
-    /** The number that the interrupted request confirmed: its traces plus the current matches. */
+    /** The trace count that the interrupted request confirmed: the traces that it deleted plus the current matches. */
     readonly confirm: number;
   };
 }
@@ -378,7 +388,10 @@ export interface ArchivePurgeStatus {
 /** Whether a node has purged the deleted traces from its disk. */
 export interface NodePurgeStatus {
   readonly id: string;
-  /** `away` means that the node is disconnected and still has the traces. */
+  /**
+   * `clean` means that the purge is complete, and `cleaning` that it is in progress. `away` means that the node is
+   * disconnected and still has the traces.
+   */
   readonly state: 'clean' | 'cleaning' | 'away';
   readonly sinceMs: number | null;
 }

@@ -4,8 +4,8 @@
  */
 import { QuorateError } from './errors.ts';
 
-const problems = ['corrupt', 'truncated', 'missing', 'cold', 'unreadable'] as const;
-export type FileProblem = (typeof problems)[number];
+const fileProblems = ['corrupt', 'truncated', 'missing', 'cold', 'unreadable'] as const;
+export type FileProblem = (typeof fileProblems)[number];
 
 export interface FileFault {
   /** The object key relative to the archive's root: `spans/….parquet` or `filters/….filter`. */
@@ -39,8 +39,8 @@ export const describeFault = ({ name, problem, reason }: FileFault): string =>
   `archive file ${name} ${problemDescriptions[problem]}${reason === '' ? '' : ` (${reason})`}`;
 
 export function describeFaults(faults: readonly FileFault[]): string {
-  const more = faults.length > maxListedFiles ? [`and ${faults.length - maxListedFiles} more`] : [];
-  return [...faults.slice(0, maxListedFiles).map(describeFault), ...more].join('; ');
+  const overflowNote = faults.length > maxListedFiles ? [`and ${faults.length - maxListedFiles} more`] : [];
+  return [...faults.slice(0, maxListedFiles).map(describeFault), ...overflowNote].join('; ');
 }
 
 export const deduplicateFaults = (faults: Iterable<FileFault>): readonly FileFault[] => [
@@ -48,7 +48,7 @@ export const deduplicateFaults = (faults: Iterable<FileFault>): readonly FileFau
 ];
 
 /** The name of a held copy ends with its trace ID, which only clients that may list holds are allowed to see. */
-export const maskHeldTrace = (fault: FileFault): FileFault => {
+export const maskHeldTraceId = (fault: FileFault): FileFault => {
   const mask = (text: string): string => text.replaceAll(/-[\da-f]{32}\./g, '-*.');
   return { ...fault, name: mask(fault.name), reason: mask(fault.reason) };
 };
@@ -65,11 +65,11 @@ export class ArchiveFileError extends QuorateError {
 
 /** Returns the files that caused an error, even if it came from another process or node. Empty for any other error. */
 export function listSkippedFiles(error: unknown): readonly FileFault[] {
-  const listed = error instanceof QuorateError ? error.details['skippedFiles'] : undefined;
-  return Array.isArray(listed) ? (listed as readonly FileFault[]) : [];
+  const skippedFiles = error instanceof QuorateError ? error.details['skippedFiles'] : undefined;
+  return Array.isArray(skippedFiles) ? (skippedFiles as readonly FileFault[]) : [];
 }
 
-/** The value of the `Quorate-Skipped-OidcFiles` header: `NAME; problem=corrupt, …`, for the first few files. */
+/** The value of the `Quorate-Skipped-Files` header: `NAME; problem=corrupt, …`, for the first few files. */
 export const formatSkippedHeader = (faults: readonly FileFault[]): string =>
   faults
     .slice(0, maxListedFiles)
@@ -79,7 +79,7 @@ export const formatSkippedHeader = (faults: readonly FileFault[]): string =>
 export function parseSkippedHeader(value: string | null | undefined): readonly FileFault[] {
   return Array.from(value?.matchAll(/([^\s,;]+); problem=(\w+)/g) ?? [], ([, name = '', reported]) => ({
     name,
-    problem: problems.find((problem) => problem === reported) ?? 'unreadable',
+    problem: fileProblems.find((problem) => problem === reported) ?? 'unreadable',
     reason: '',
   }));
 }

@@ -82,20 +82,20 @@ export function computeQuantileNs({ longestNs, buckets, counts }: DurationHistog
 
 /** Counts the durations that are certainly shorter than `ns`, namely those in lower buckets. */
 export function countShorterThan({ buckets, counts }: DurationHistogram, ns: number): number {
-  const ownBucket = toFineBucket(ns);
-  let shorter = 0;
-  for (let index = 0; index < buckets.length && (buckets[index] as number) < ownBucket; index += 1)
-    shorter += counts[index] as number;
-  return shorter;
+  const thresholdBucket = toFineBucket(ns);
+  let shorterCount = 0;
+  for (let index = 0; index < buckets.length && (buckets[index] as number) < thresholdBucket; index += 1)
+    shorterCount += counts[index] as number;
+  return shorterCount;
 }
 
-/** Returns the highest bucket boundary that at least `calls` durations exceed, or 0 if there are fewer durations. */
-export function findTailThresholdNs({ buckets, counts }: DurationHistogram, calls: number): number {
-  let longer = 0;
+/** Returns the highest bucket boundary that at least `minCount` durations exceed, or 0 if there are fewer durations. */
+export function findTailThresholdNs({ buckets, counts }: DurationHistogram, minCount: number): number {
+  let longerCount = 0;
   for (let index = buckets.length - 1; index >= 0; index -= 1) {
-    longer += counts[index] as number;
+    longerCount += counts[index] as number;
     const bucket = buckets[index] as number;
-    if (longer >= calls) return bucket === 0 ? 0 : getBucketUpperBoundNs(bucket - 1);
+    if (longerCount >= minCount) return bucket === 0 ? 0 : getBucketUpperBoundNs(bucket - 1);
   }
   return 0;
 }

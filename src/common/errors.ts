@@ -90,7 +90,7 @@ export const badRequest = (message: string, options: QuorateErrorOptions = {}): 
   new QuorateError('bad-request', message, options);
 
 /** Creates the error for a state that only a bug in Quorate can cause, which the operator can only report. */
-export function bug(description: string): Error {
+export function createBugError(description: string): Error {
   return new Error(`${description}. This is a bug in Quorate: please report it, with the log of this node.`);
 }
 

@@ -14,8 +14,8 @@ export function formatDuration(ns: bigint): string {
     [1e6, 'ms'],
     [1e3, 'µs'],
   ] as const;
-  const [size, unit] = units.find(([threshold]) => Math.abs(value) >= threshold) ?? [1, 'ns'];
-  const scaled = value / size;
+  const [unitSize, unit] = units.find(([threshold]) => Math.abs(value) >= threshold) ?? [1, 'ns'];
+  const scaled = value / unitSize;
   const digits = unit === 'ns' || Math.abs(scaled) >= 100 ? 0 : Math.abs(scaled) >= 10 ? 1 : 2;
   return `${scaled.toFixed(digits)} ${unit}`;
 }
@@ -33,15 +33,15 @@ export function formatLongDuration(seconds: number): string {
 export const minBaselineCalls = 20;
 
 /** Rounds down, so that it never overstates. Example: `slower than 98 % of 4,987 such calls in that hour` */
-export function formatPercentileRank(shorterCalls: number, calls: number): string {
-  const perMille = Math.floor((1_000 * shorterCalls) / Math.max(1, calls));
+export function formatPercentileRank(shorterCount: number, totalCount: number): string {
+  const perMille = Math.floor((1_000 * shorterCount) / Math.max(1, totalCount));
   const percent = perMille >= 990 ? perMille / 10 : Math.floor(perMille / 10);
-  return `slower than ${percent} % of ${formatCount(calls)} such calls in that hour`;
+  return `slower than ${percent} % of ${formatCount(totalCount)} such calls in that hour`;
 }
 
-function formatTwoUnits(value: number, size: number, largeUnit: string, smallUnit: string): string {
-  const remainder = value % size;
-  return `${Math.floor(value / size)} ${largeUnit}${remainder === 0 ? '' : ` ${remainder} ${smallUnit}`}`;
+function formatTwoUnits(value: number, unitSize: number, largeUnit: string, smallUnit: string): string {
+  const remainder = value % unitSize;
+  return `${Math.floor(value / unitSize)} ${largeUnit}${remainder === 0 ? '' : ` ${remainder} ${smallUnit}`}`;
 }
 
 /** Describes the accuracy of a count. Returns an empty string if the count is exact. */

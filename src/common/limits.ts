@@ -4,7 +4,7 @@
  * milliseconds, unless the name indicates otherwise.
  *
  * docs/limits.md is generated from the first sentence of the comment on each limit in `documentedLimits`, so each
- * comment in the table must stay on one line.
+ * comment in the table must stay on one line. The rules that the comments cite are defined in docs/protocol.md.
  */
 import { KiB, MiB } from './units.ts';
 
@@ -264,7 +264,7 @@ export const limits = {
   sharedBytesTarget: 1 * MiB,
   /** Minimum time that a batch waits for the senders of the previous batch to send again. */
   returnMsMin: 4,
-  /** Maximum time that a batch waits for those senders. Within these bounds, it waits twice as long as they recently took, and it does not wait for slower senders. 48 ms would save 13% of CPU time at full load, but double the latency at a fixed rate. */
+  /** Maximum time that a batch waits for the senders of the previous batch. Between the minimum and the maximum, it waits twice as long as they recently took, and it does not wait for slower senders. 48 ms would save 13% of CPU time at full load, but double the latency at a fixed rate. */
   returnMsMax: 16,
   /** Capacity of the cache of recent log entries, which serves followers and lookups. */
   entryCacheBytesMax: 16 * MiB,
@@ -274,7 +274,7 @@ export const limits = {
   heapGrowingPercent: 300,
   /** Replaces `heapGrowingPercent` on a node that is not ingesting spans, or is reading heavily from disk. */
   heapGrowingPercentReading: 40,
-  /** Number of bytes after which a node counts as read-heavy or write-heavy. */
+  /** For heap tuning, the number of bytes read from or written to disk after which a node counts as read-heavy or write-heavy. */
   heapBytesNoted: 2 * MiB,
   /** Time for which a node continues to count as read-heavy. */
   heapReadingMs: 2_000,
@@ -389,7 +389,7 @@ export const limits = {
   joinMsMax: 20,
   /** Size at which a batch of exports is sent immediately. */
   joinedBytesTarget: 256 * KiB,
-  /** After a node has not accepted a batch in full, the exports of the affected clients are sent individually for this long. */
+  /** If a node rejects part of a batch, a gateway sends the exports of the affected clients individually for this long. */
   apartMs: 60_000,
   /** Maximum number of tokens for which a gateway batches small exports at the same time. */
   joinersMax: 256,
@@ -572,12 +572,15 @@ export interface RetentionLimits {
 }
 
 /** The free disk space below which a node rejects exports. The smaller of the two thresholds applies. */
-export interface FreeSpaceMin {
+export interface FreeSpaceThreshold {
   /** Percentage of the disk's capacity. */
   readonly percent: number;
   readonly bytes: number;
 }
-export const defaultFreeSpaceMin: FreeSpaceMin = { percent: limits.spaceLowPercent, bytes: limits.spaceLowBytesMax };
+export const defaultFreeSpaceThreshold: FreeSpaceThreshold = {
+  percent: limits.spaceLowPercent,
+  bytes: limits.spaceLowBytesMax,
+};
 
 function assertOrdered(condition: boolean, message: string): void {
   if (condition) return;

@@ -5,25 +5,25 @@
 const isBuilt = !import.meta.url.endsWith('.ts');
 const resolveFile = (source: string, built: string): URL => new URL(isBuilt ? built : source, import.meta.url);
 
-export const jsonWorker = resolveFile('../api/json/json-worker.ts', 'json-worker.js');
-export const verifyWorker = resolveFile('../cli/commands/data/verify-worker.ts', 'verify-worker.js');
-export const archiveReader = resolveFile('../archive/process/reading-worker.ts', 'archive-reader.js');
-export const summarizeWasm = resolveFile('../store/blocks/wasm/summarise.wasm', 'summarise.wasm');
-export const archiveWriter = resolveFile('../archive/process/writing-worker.ts', 'archive-writer.js');
-export const parquetWasm = resolveFile('../../node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm', 'parquet.wasm');
-export const duckDbWorker = resolveFile('../archive/process/duckdb-worker.ts', 'duckdb-worker.js');
+export const jsonWorkerUrl = resolveFile('../api/json/json-worker.ts', 'json-worker.js');
+export const verifyWorkerUrl = resolveFile('../cli/commands/data/verify-worker.ts', 'verify-worker.js');
+export const archiveReaderUrl = resolveFile('../archive/process/reading-worker.ts', 'archive-reader.js');
+export const summarizeWasmUrl = resolveFile('../store/blocks/wasm/summarise.wasm', 'summarise.wasm');
+export const archiveWriterUrl = resolveFile('../archive/process/writing-worker.ts', 'archive-writer.js');
+export const parquetWasmUrl = resolveFile('../../node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm', 'parquet.wasm');
+export const duckDbWorkerUrl = resolveFile('../archive/process/duckdb-worker.ts', 'duckdb-worker.js');
 /** The npm package omits this library, because it is large and the package serves all platforms. */
-export const duckDbBinding = resolveFile(
+export const duckDbBindingUrl = resolveFile(
   `../../node_modules/@duckdb/node-bindings-${process.platform}-${process.arch}/duckdb.node`,
   'duckdb/duckdb.node',
 );
-export const builtUi = resolveFile('../../ui/dist/', 'ui/');
+export const builtUiUrl = resolveFile('../../ui/dist/', 'ui/');
 
 /** The command name as the user typed it (see bin/quorate). */
 export const programName = process.env['CALLED_AS'] ?? (isBuilt ? 'quorate' : 'bin/quorate');
 
 /** Returns a path to a manual page that the user can open. In a checkout, it is relative to the repository root. */
-export function manualPage(name: string): string {
+export function getManualPagePath(name: string): string {
   const page = `docs/${name}.md`;
   return isBuilt ? decodeURIComponent(new URL(`../${page}`, import.meta.url).pathname) : page;
 }

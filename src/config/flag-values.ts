@@ -1,5 +1,5 @@
 /** Parsers and formatters for flag values: sizes, durations, times, addresses and lists. */
-import { type FreeSpaceMin, limits } from '../common/limits.ts';
+import { type FreeSpaceThreshold, limits } from '../common/limits.ts';
 import { dayMs, hourMs, KiB, MiB, minuteMs } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
 import { type Address, parseHostPort } from '../platform/pipe.ts';
@@ -165,7 +165,7 @@ export function parseBytes(text: string): number | InvalidValue {
  * Parses a percentage of the disk or a byte count: `5%`, `500MB`. A byte count is capped at half of the disk, so that a
  * node on a small disk still accepts data.
  */
-export function parseFreeSpace(text: string): FreeSpaceMin | InvalidValue {
+export function parseFreeSpace(text: string): FreeSpaceThreshold | InvalidValue {
   const percent = /^\d{1,2}(?:\.\d+)?\s*%$/.test(text) ? Number.parseFloat(text) : null;
   if (percent !== null && percent <= 50) return { percent, bytes: Number.POSITIVE_INFINITY };
   const bytes = parseBytes(text);

@@ -3,7 +3,12 @@
  * validation, and docs/configuration.md.
  */
 import { resolve } from 'node:path';
-import { type ClientLimits, defaultFreeSpaceMin, type FreeSpaceMin, type RetentionLimits } from '../common/limits.ts';
+import {
+  type ClientLimits,
+  defaultFreeSpaceThreshold,
+  type FreeSpaceThreshold,
+  type RetentionLimits,
+} from '../common/limits.ts';
 import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import { hostsOverlap, isIpLiteral, isLoopback, isWildcard, toListenAddress } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';
@@ -47,7 +52,7 @@ import {
   resolvePeerTls,
   tlsSettings,
 } from './tls-flags.ts';
-import { manualPage } from '../common/program-files.ts';
+import { getManualPagePath } from '../common/program-files.ts';
 
 /** The validated settings of `quorate start`. */
 export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelCaseValues<typeof telemetrySettings> {
@@ -89,7 +94,7 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly retention: RetentionLimits;
   /** Null if this node was started without `--archive`. */
   readonly archive: ArchiveConfig | null;
-  readonly freeSpaceMin: FreeSpaceMin;
+  readonly freeSpaceMin: FreeSpaceThreshold;
   readonly limits: ClientLimits;
 }
 
@@ -469,13 +474,13 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
   if (values.auth === undefined && values['client-certificates'] !== 'required' && exposedListeners.length > 0) {
     const flags = exposedListeners.map(([name, address]) => `--${name} ${formatAddress(address)}`).join(' and ');
     warnings.push(
-      `Everybody who reaches ${flags} may read all spans, write, and change the cluster. Use --auth FILE to change that (${manualPage('security')}).`,
+      `Everybody who reaches ${flags} may read all spans, write, and change the cluster. Use --auth FILE to change that (${getManualPagePath('security')}).`,
     );
   }
   const hasClientSecurity = values.auth !== undefined || values.tls !== undefined;
   if (hasClientSecurity && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
     warnings.push(
-      `Everybody who reaches --peer ${formatAddress(peer)} can pass for a node, and so read and write all spans. Use --peer-tls DIR to prevent that (${manualPage('security')}).`,
+      `Everybody who reaches --peer ${formatAddress(peer)} can pass for a node, and so read and write all spans. Use --peer-tls DIR to prevent that (${getManualPagePath('security')}).`,
     );
   }
   const clusterSize = cluster?.size ?? 0;
@@ -515,7 +520,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },
     archive: resolveArchiveConfig(values),
-    freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceMin,
+    freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceThreshold,
     limits: resolveLimits(values),
   };
   return { config, warnings };
@@ -557,7 +562,9 @@ export function rejectOidcWithoutAuth({
   readonly oidc?: string | undefined;
 }): void {
   if (oidc !== undefined && auth === undefined)
-    throw new ConfigError(`--oidc needs --auth FILE, whose "people" say who may do what (${manualPage('sign-in')}).`);
+    throw new ConfigError(
+      `--oidc needs --auth FILE, whose "people" say who may do what (${getManualPagePath('sign-in')}).`,
+    );
 }
 
 export const resolveMaxConnectionAgeMs = (values: { readonly 'max-connection-age'?: number | undefined }): number =>

@@ -3,7 +3,7 @@
  * strings for 64-bit integers, and base64 for bytes. Defaults and unknown fields are omitted. As protobuf prescribes,
  * two occurrences of a singular message field are merged, and the last occurrence of a scalar wins.
  */
-import { bug } from '../common/errors.ts';
+import { createBugError } from '../common/errors.ts';
 import { getWireType, type FieldSchema, type MessageSchema } from './schema.ts';
 import { makeTag, WireError, WireReader, wireTypes } from './wire.ts';
 
@@ -128,7 +128,7 @@ function readScalar(field: FieldSchema, reader: WireReader): JsonValue {
     case 'message':
       break;
   }
-  throw bug(`The field ${field.name} is a message, not a single value`);
+  throw createBugError(`The field ${field.name} is a message, not a single value`);
 }
 
 function readBuffer(reader: WireReader): Buffer {

@@ -4,7 +4,7 @@
  *
  * Invariant: any protobuf parser can read a range that passed, down to the depth that was validated.
  */
-import { bug } from '../common/errors.ts';
+import { createBugError } from '../common/errors.ts';
 import { anyValue, keyValue, getWireType, type MessageSchema } from './schema.ts';
 import type { SpanRejectionReason, SpanLimits } from './span-limits.ts';
 import { boolTag, doubleTag, integerTag, keyTag, textTag, valueTag } from './span-tags.ts';
@@ -51,7 +51,8 @@ export function getTagTable(message: MessageSchema): TagTable {
   tables.set(message, table);
   for (const field of message.fields) {
     const tag = makeTag(field.number, getWireType(field));
-    if (tag >= tagTableSize) throw bug(`The field ${field.name} has a number too large for the table of tags`);
+    if (tag >= tagTableSize)
+      throw createBugError(`The field ${field.name} has a number too large for the table of tags`);
     actions.fill(actionWrongType, field.number * 8, field.number * 8 + 8);
     actions[tag] = chooseAction(field.message, tag);
     children[tag] = field.message && getTagTable(field.message);
@@ -98,7 +99,7 @@ export class StructureValidator {
 
   constructor(bytes: Uint8Array, limits: SpanLimits) {
     if (limits.anyValueDepthMax > maxSupportedDepth)
-      throw bug(
+      throw createBugError(
         `The nesting of values can be checked up to ${maxSupportedDepth}, not up to ${limits.anyValueDepthMax}`,
       );
     this.#bytes = bytes;

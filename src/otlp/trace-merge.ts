@@ -8,7 +8,7 @@
  * - Duplicates appear once, even if their attributes are in a different order.
  * - Spans with the same ID but different content, resource or scope are all kept.
  */
-import { bug } from '../common/errors.ts';
+import { createBugError } from '../common/errors.ts';
 import { KiB } from '../common/units.ts';
 import { sha256 } from '../platform/digest.ts';
 import { sortAttributes } from './attribute-order.ts';
@@ -51,7 +51,7 @@ export function* collectSpans(
   for (const message of messages) {
     // The spans were validated on ingest, possibly under higher limits, so a read must not apply the current ones.
     const { spanCount, rejected, scopes, spans } = yield* walkExport(message, noSpanLimits);
-    if (rejected.count > 0) throw bug(`A stored span cannot be read: ${rejected.firstMessage}`);
+    if (rejected.count > 0) throw createBugError(`A stored span cannot be read: ${rejected.firstMessage}`);
     const slice = collection.addSlice(message);
     const bytes = collection.slices[slice] as Buffer;
     const isScopeVisible = scopes.map((scope) => isVisible(scope));
@@ -307,6 +307,6 @@ export function* mergeSpans(collection: SpanCollection): Generator<void, Uint8Ar
       }
     }
   }
-  if (offset !== totalSize) throw bug(`A merged trace took ${offset} bytes instead of ${totalSize}`);
+  if (offset !== totalSize) throw createBugError(`A merged trace took ${offset} bytes instead of ${totalSize}`);
   return traces;
 }

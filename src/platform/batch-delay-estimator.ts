@@ -14,7 +14,7 @@ const historyLength = 4;
 export class BatchDelayEstimator {
   readonly #clock: Clock;
   /** The number of acknowledged senders that have not sent again yet. */
-  #outstanding = 0;
+  #outstandingCount = 0;
   #acknowledgedAtMs = 0;
   /** For each recent round, the time until all senders had sent again. */
   readonly #roundTripsMs: number[] = Array.from({ length: historyLength }, () => 0);
@@ -25,15 +25,15 @@ export class BatchDelayEstimator {
 
   /** Records that `count` senders have just been acknowledged. */
   recordAcknowledged(count: number): void {
-    if (this.#outstanding > 0) this.#recordRoundTrip();
-    this.#outstanding = count;
+    if (this.#outstandingCount > 0) this.#recordRoundTrip();
+    this.#outstandingCount = count;
     this.#acknowledgedAtMs = this.#clock.monotonicMs();
   }
 
   /** Records that one sender has sent again. */
   recordArrival(): void {
-    this.#outstanding -= 1;
-    if (this.#outstanding === 0) this.#recordRoundTrip();
+    this.#outstandingCount -= 1;
+    if (this.#outstandingCount === 0) this.#recordRoundTrip();
   }
 
   #recordRoundTrip(): void {
@@ -54,6 +54,6 @@ export class BatchDelayEstimator {
 
   /** The remaining time to wait for the outstanding senders, or 0 to proceed immediately. */
   get waitMs(): number {
-    return this.#outstanding > 0 ? Math.max(0, this.timeoutMs - this.#elapsedMs) : 0;
+    return this.#outstandingCount > 0 ? Math.max(0, this.timeoutMs - this.#elapsedMs) : 0;
   }
 }

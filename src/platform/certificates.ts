@@ -31,10 +31,10 @@ const verificationErrors: Readonly<Record<string, string>> = {
   CERT_SIGNATURE_FAILURE: 'its signature is wrong',
 };
 /** The fallback: a chain that does not end at a trusted root yields one of many codes, depending on what was sent. */
-const untrustedIssuer = 'it is not signed by an authority (CA) that this side trusts';
+const untrustedIssuerMessage = 'it is not signed by an authority (CA) that this side trusts';
 
 /** Returns a clause that completes the message `the certificate is refused: ...`. */
-export const describeCertificateError = (code: string): string => verificationErrors[code] ?? untrustedIssuer;
+export const describeCertificateError = (code: string): string => verificationErrors[code] ?? untrustedIssuerMessage;
 
 /**
  * Truncates and sanitizes names for a message. An untrusted certificate may have hundreds of them, or contain terminal

@@ -1,4 +1,4 @@
-/** Abstracts the compression of a block's zstd frames (rules C5, I1). */
+/** Abstracts the compression of a block's zstd frames (rules C5, I1 in docs/protocol.md). */
 export interface Codec {
   /** Compresses one independent frame on the calling thread. Intended for inputs up to about 150 KB. */
   compress(raw: Uint8Array): Uint8Array;

@@ -1,16 +1,16 @@
 /** CRC-32C (Castagnoli), the checksum of LevelDB's files, using slicing-by-8. Node.js provides only zlib's CRC-32. */
 
 const polynomial = 0x82f63b78;
-const width = 8;
+const sliceBytes = 8;
 
 /** `tables[k][byte]` is the contribution of `byte` to the checksum when k more bytes follow it. */
-const tables = Array.from({ length: width }, () => new Int32Array(256));
+const tables = Array.from({ length: sliceBytes }, () => new Int32Array(256));
 for (let byte = 0; byte < 256; byte += 1) {
   let crc = byte;
   for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
   (tables[0] as Int32Array)[byte] = crc;
 }
-for (let k = 1; k < width; k += 1) {
+for (let k = 1; k < sliceBytes; k += 1) {
   for (let byte = 0; byte < 256; byte += 1) {
     const previous = (tables[k - 1] as Int32Array)[byte] as number;
     (tables[k] as Int32Array)[byte] = (previous >>> 8) ^ ((tables[0] as Int32Array)[previous & 255] as number);
@@ -32,7 +32,7 @@ export function crc32c(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let crc = -1;
   let offset = 0;
-  for (; offset + width <= bytes.length; offset += width) {
+  for (; offset + sliceBytes <= bytes.length; offset += sliceBytes) {
     const low = view.getInt32(offset, true) ^ crc;
     const high = view.getInt32(offset + 4, true);
     crc =

@@ -15,7 +15,7 @@ export type DiskErrorCode =
   | 'resources'
   /** LevelDB reports corruption. */
   | 'damaged'
-  /** A device failure or any other error, including every call after a failed write (rule A5). */
+  /** A device failure or any other error, including every call after a failed write (rule A5 in docs/protocol.md). */
   | 'io';
 
 export class DiskError extends Error {

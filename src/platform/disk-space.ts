@@ -1,6 +1,6 @@
 /**
  * Abstracts the data directory's disk space and its ballast file. The ballast is deleted when the disk is full, so that
- * the node can still open its data, vote, trim its log and leave the cluster (rule A5).
+ * the node can still open its data, vote, trim its log and leave the cluster (rule A5 in docs/protocol.md).
  */
 export interface DiskSpace {
   /** Returns the current usage. Rejects with a `DiskError`. */
@@ -22,6 +22,9 @@ export interface DiskUsage {
   readonly ballastBytes: number;
 }
 
-/** Ordered from most to least free space. The levels are defined in src/replication/maintenance/disk-watermarks.ts. */
+/**
+ * Ordered from most to least free space. At `low`, a node rejects exports. At `reserve`, it also stores no blocks from
+ * other nodes. See src/replication/maintenance/disk-watermarks.ts.
+ */
 export const spaceLevels = ['ample', 'low', 'reserve'] as const;
 export type SpaceLevel = (typeof spaceLevels)[number];

@@ -1,6 +1,6 @@
 /**
  * Runs long computations in time slices between turns of the event loop, so that they do not delay heartbeats (rules
- * F2, F4).
+ * F2, F4 in docs/protocol.md).
  */
 export interface Executor {
   /** Resolves in a later turn of the event loop, after pending I/O has been processed. */

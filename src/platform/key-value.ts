@@ -1,5 +1,6 @@
 /**
- * An ordered, persistent map from bytes to bytes. LevelDB implements it for the log and the index (rule I1).
+ * An ordered, persistent map from bytes to bytes. LevelDB implements it for the log and the index (rule I1 in
+ * docs/protocol.md).
  *
  * An implementation may exhibit the following faults, because LevelDB does (rule I2):
  * - After a power loss, any unsynced batch may be lost, though each batch is atomic.

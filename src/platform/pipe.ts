@@ -1,6 +1,6 @@
 /**
- * Abstracts byte streams between nodes, which use TCP in production (rule I1). Bytes arrive in order, or the pipe
- * closes.
+ * Abstracts byte streams between nodes, which use TCP in production (rule I1 in docs/protocol.md). Bytes arrive in
+ * order, or the pipe closes.
  */
 export interface PipeNetwork {
   /** Accepts pipes at `address`. Rejects if it cannot bind, with a code such as `EADDRINUSE` or `EACCES`. */

@@ -1,4 +1,4 @@
-/** Abstracts randomness, which is used for election timeouts, IDs and backoff (rule I1). */
+/** Abstracts randomness, which is used for election timeouts, IDs and backoff (rule I1 in docs/protocol.md). */
 export interface Random {
   /** A uniform integer in [0, bound). `bound` is at least 1 and at most 2^32. */
   below(bound: number): number;

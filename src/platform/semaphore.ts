@@ -21,17 +21,17 @@ export class Semaphore {
   readonly #clock: Clock;
   readonly #timeoutMessage: string;
   readonly #waiters = new Set<() => void>();
-  #available: number;
+  #availablePermits: number;
 
   constructor({ clock, permits, timeoutMessage = 'timed out waiting in a queue' }: SemaphoreOptions) {
     this.#clock = clock;
     this.#timeoutMessage = timeoutMessage;
-    this.#available = permits;
+    this.#availablePermits = permits;
   }
 
   /** Resolves with an idempotent function that releases the permit. Rejects if it is still queued at `deadlineMs`. */
   async acquire(deadlineMs: number): Promise<() => void> {
-    if (this.#available > 0) this.#available -= 1;
+    if (this.#availablePermits > 0) this.#availablePermits -= 1;
     else await this.#waitUntil(deadlineMs);
     let isReleased = false;
     return () => {
@@ -48,7 +48,7 @@ export class Semaphore {
    */
   limiter(deadlineMs = Infinity): Limiter {
     return async (task) => {
-      if (this.#available > 0) this.#available -= 1;
+      if (this.#availablePermits > 0) this.#availablePermits -= 1;
       else await new Promise<void>((resolve) => this.#waiters.add(resolve));
       try {
         if (this.#clock.monotonicMs() >= deadlineMs) throw new QuorateError('unavailable', this.#timeoutMessage);
@@ -76,7 +76,7 @@ export class Semaphore {
   #release(): void {
     const [grant] = this.#waiters;
     if (grant === undefined) {
-      this.#available += 1;
+      this.#availablePermits += 1;
       return;
     }
     this.#waiters.delete(grant);

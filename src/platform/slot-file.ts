@@ -1,5 +1,5 @@
 /**
- * A small file of fixed-size slots, which holds the hard state outside LevelDB (rule A1).
+ * A small file of fixed-size slots, which holds the hard state outside LevelDB (rule A1 in docs/protocol.md).
  *
  * Fault model: if power fails during a write, the affected slots may contain the old bytes, the new bytes or a mixture.
  * Other slots are unaffected. Later corruption can change or erase any slot.

@@ -36,36 +36,36 @@ function readLittleEndian(bytes: Uint8Array, position: number, length: number): 
 export function* snappyDecompressInto(block: Uint8Array, raw: Uint8Array): Generator<void, void, void> {
   const rawBytes = raw.length;
   let { dataOffset: position } = parseSnappyHeader(block);
-  let filled = 0;
+  let outputOffset = 0;
   let nextYieldAt = yieldIntervalBytes;
   while (position < block.length) {
-    if (filled >= nextYieldAt) {
-      nextYieldAt = filled + yieldIntervalBytes;
+    if (outputOffset >= nextYieldAt) {
+      nextYieldAt = outputOffset + yieldIntervalBytes;
       yield;
     }
     const tag = block[position] as number;
     position += 1;
-    const upper = tag >>> 2;
+    const upperBits = tag >>> 2;
     if ((tag & 3) === 0) {
-      const lengthBytes = Math.max(0, upper - 59);
-      const length = 1 + (lengthBytes === 0 ? upper : readLittleEndian(block, position, lengthBytes));
+      const lengthBytes = Math.max(0, upperBits - 59);
+      const length = 1 + (lengthBytes === 0 ? upperBits : readLittleEndian(block, position, lengthBytes));
       position += lengthBytes;
       if (position + length > block.length) throw new RangeError('a snappy block is cut');
-      raw.set(block.subarray(position, position + length), filled);
+      raw.set(block.subarray(position, position + length), outputOffset);
       position += length;
-      filled += length;
+      outputOffset += length;
       continue;
     }
     const isShort = (tag & 3) === 1;
     const offsetBytes = isShort ? 1 : (tag & 3) === 2 ? 2 : 4;
-    const length = isShort ? 4 + (upper & 7) : 1 + upper;
-    const offset = readLittleEndian(block, position, offsetBytes) + (isShort ? (upper >>> 3) * 256 : 0);
+    const length = isShort ? 4 + (upperBits & 7) : 1 + upperBits;
+    const offset = readLittleEndian(block, position, offsetBytes) + (isShort ? (upperBits >>> 3) * 256 : 0);
     position += offsetBytes;
-    if (offset === 0 || offset > filled || filled + length > rawBytes)
+    if (offset === 0 || offset > outputOffset || outputOffset + length > rawBytes)
       throw new RangeError('a snappy copy from nowhere');
     // Copy byte by byte, because the source and destination may overlap.
-    for (let k = 0; k < length; k += 1) raw[filled + k] = raw[filled + k - offset] as number;
-    filled += length;
+    for (let k = 0; k < length; k += 1) raw[outputOffset + k] = raw[outputOffset + k - offset] as number;
+    outputOffset += length;
   }
-  if (filled !== rawBytes) throw new RangeError('a snappy block is shorter than it says');
+  if (outputOffset !== rawBytes) throw new RangeError('a snappy block is shorter than it says');
 }

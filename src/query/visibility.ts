@@ -4,7 +4,7 @@
  * Every response must be the same as if the hidden spans had never been stored. That includes counts, sample sizes,
  * attribute names and progress, so reads apply the visibility before they match, count or join anything.
  */
-import { type FileFault, maskHeldTrace } from '../common/archive-faults.ts';
+import { type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
 import { nsPerMinute } from '../common/units.ts';
 import type { Services } from '../otlp/services.ts';
 import { readServiceName } from '../otlp/span-fields.ts';
@@ -102,7 +102,7 @@ export class Visibility {
 
   /** Masks the trace IDs in the names of unreadable archive files. */
   maskFaults(faults: readonly FileFault[]): readonly FileFault[] {
-    return this.isRestricted ? faults.map(maskHeldTrace) : faults;
+    return this.isRestricted ? faults.map(maskHeldTraceId) : faults;
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * Cluster membership, changed by joint consensus (thesis 4, rules B2, G4). A configuration is a log entry, and takes
- * effect as soon as it is appended. While `outgoing` is not empty, every decision needs a majority of both `voters` and
- * `outgoing`.
+ * Cluster membership, changed by joint consensus (thesis 4, rules B2, G4 in docs/protocol.md). A configuration is a log
+ * entry, and takes effect as soon as it is appended. While `outgoing` is not empty, every decision needs a majority of
+ * both `voters` and `outgoing`.
  *
  *   voters -> voters and a learner -> joint (the learner votes, a departing voter still does) -> voters
  *
@@ -54,20 +54,20 @@ export const hasMember = (configuration: Configuration, replica: ReplicaId): boo
   isVoter(configuration, replica) || configuration.learners.some((learner) => learner.replica === replica);
 
 /**
- * Returns the configuration that results from the change, or an error message if the change is invalid. `active` must
+ * Returns the configuration that results from the change, or an error message if the change is invalid. `current` must
  * not be joint.
  */
 export function applyConfigurationChange(
-  active: Configuration,
+  current: Configuration,
   change: ConfigurationChange,
   maxMembers: number,
 ): Configuration | string {
-  const { voters, learners, addresses } = active;
-  if (change.kind === 'move') return pruneAddresses({ ...active, addresses: { ...addresses, ...change.addresses } });
+  const { voters, learners, addresses } = current;
+  if (change.kind === 'move') return pruneAddresses({ ...current, addresses: { ...addresses, ...change.addresses } });
   const node = toNodeId(change.replica);
   if (change.kind === 'add') {
     const { replica, replaces } = change;
-    if (hasMember(active, replica)) return `${node} is a member already: no action is needed`;
+    if (hasMember(current, replica)) return `${node} is a member already: no action is needed`;
     if (replaces !== null && !voters.includes(replaces))
       return `${toNodeId(replaces)} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`;
     const voterOnSameNode = voters.find((voter) => toNodeId(voter) === node);
@@ -89,23 +89,28 @@ export function applyConfigurationChange(
     });
   }
   const { replica } = change;
-  if (!hasMember(active, replica))
+  if (!hasMember(current, replica))
     return `${node} is not a member of this cluster: \`quorate cluster status\` lists the members`;
-  const remaining = learners.filter((learner) => learner.replica !== replica && learner.replaces !== replica);
-  if (!voters.includes(replica)) return pruneAddresses({ ...active, learners: remaining });
+  const remainingLearners = learners.filter((learner) => learner.replica !== replica && learner.replaces !== replica);
+  if (!voters.includes(replica)) return pruneAddresses({ ...current, learners: remainingLearners });
   if (voters.length === 1) return `${node} is the last voter: add another node first`;
-  return { ...active, voters: voters.filter((voter) => voter !== replica), outgoing: voters, learners: remaining };
+  return {
+    ...current,
+    voters: voters.filter((voter) => voter !== replica),
+    outgoing: voters,
+    learners: remainingLearners,
+  };
 }
 
 /** Returns the joint configuration in which the given learners are voters. */
-export function promoteLearners(active: Configuration, caughtUp: readonly Learner[]): Configuration {
+export function promoteLearners(current: Configuration, caughtUp: readonly Learner[]): Configuration {
   const replaced = new Set(caughtUp.map(({ replaces }) => replaces));
-  const voters = active.voters.filter((voter) => !replaced.has(voter));
+  const voters = current.voters.filter((voter) => !replaced.has(voter));
   return {
-    ...active,
+    ...current,
     voters: [...voters, ...caughtUp.map(({ replica }) => replica)].toSorted(),
-    outgoing: active.voters,
-    learners: active.learners.filter((learner) => !caughtUp.includes(learner)),
+    outgoing: current.voters,
+    learners: current.learners.filter((learner) => !caughtUp.includes(learner)),
   };
 }
 

@@ -1,12 +1,12 @@
 /**
- * The format level (rule B4) defines which entries, messages and records every node of a cluster can read. Only a log
- * entry raises it, and only to a level that all members have announced.
+ * The format level (rule B4 in docs/protocol.md) defines which entries, messages and records every node of a cluster
+ * can read. Only a log entry raises it, and only to a level that all members have announced.
  *
  *   level = max(level at bootstrap, levels of the committed `format-level` entries)
  *
  * An entry of a newer kind appears in the log only after the corresponding `format-level` entry, so no node ever
- * receives an entry that it cannot read. A raise takes effect when it is committed. A leader that has not yet learned
- * of the commit uses the lower level.
+ * receives an entry that it cannot read. A new level takes effect when its entry is committed. A leader that has not
+ * yet learned of the commit uses the lower level.
  */
 import { invariant } from './invariant.ts';
 import { type Entry, entryKinds, type LogIndex } from './types.ts';
@@ -18,10 +18,10 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const formatRange: FormatRange = { oldest: 1, newest: 6 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 6 };
 
 /** The first release that can read each level (docs/upgrade.md). */
-export const formatReleases: Readonly<Record<number, string>> = {
+export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   1: '0.2.0',
   2: '0.3.0',
   3: '0.4.0',
@@ -67,6 +67,7 @@ export function decodeFormatLevel(payload: Uint8Array): number {
   return level;
 }
 
+/** A `format-level` entry: its index, and the level that it sets. */
 export interface FormatLevelRaise {
   readonly index: LogIndex;
   readonly level: number;
@@ -85,14 +86,14 @@ export interface StoredFormatLevel {
 /** Tracks the committed format level of a log, and the raises that are not yet committed. */
 export class FormatLevelTracker {
   #level: number;
-  #written: number;
+  #highestWritten: number;
   /** The uncommitted raises in the log, in ascending order. */
-  #pending: FormatLevelRaise[];
+  #pendingRaises: FormatLevelRaise[];
 
   constructor({ level, written, raises }: StoredFormatLevel) {
     this.#level = level;
-    this.#pending = [...raises];
-    this.#written = Math.max(level, written, ...raises.map((raise) => raise.level));
+    this.#pendingRaises = [...raises];
+    this.#highestWritten = Math.max(level, written, ...raises.map((raise) => raise.level));
   }
 
   /** The highest committed level. */
@@ -104,33 +105,33 @@ export class FormatLevelTracker {
    * still hold the entry.
    */
   get written(): number {
-    return this.#written;
+    return this.#highestWritten;
   }
   get hasPendingRaise(): boolean {
-    return this.#pending.length > 0;
+    return this.#pendingRaises.length > 0;
   }
 
   /** Records an entry that was appended to the log. */
   append(entry: Pick<Entry, 'index' | 'kind' | 'payload'>): void {
     const level = getRequiredFormatLevel(entry);
-    this.#written = Math.max(this.#written, level);
-    if (entry.kind === 'format-level') this.#pending.push({ index: entry.index, level });
+    this.#highestWritten = Math.max(this.#highestWritten, level);
+    if (entry.kind === 'format-level') this.#pendingRaises.push({ index: entry.index, level });
   }
 
   /** Discards the raises at or above index `from`, whose entries were truncated. */
   truncate(from: LogIndex): void {
-    this.#pending = this.#pending.filter(({ index }) => index < from);
+    this.#pendingRaises = this.#pendingRaises.filter(({ index }) => index < from);
   }
 
   /** Handles a snapshot that replaced all entries. The level of a snapshot is always committed. */
   install(level: number): void {
     this.#level = Math.max(this.#level, level);
-    this.#written = Math.max(this.#written, level);
-    this.#pending = [];
+    this.#highestWritten = Math.max(this.#highestWritten, level);
+    this.#pendingRaises = [];
   }
 
   commitTo(commit: LogIndex): void {
-    for (const { index, level } of this.#pending) if (index <= commit) this.#level = Math.max(this.#level, level);
-    this.#pending = this.#pending.filter(({ index }) => index > commit);
+    for (const { index, level } of this.#pendingRaises) if (index <= commit) this.#level = Math.max(this.#level, level);
+    this.#pendingRaises = this.#pendingRaises.filter(({ index }) => index > commit);
   }
 }

@@ -39,7 +39,7 @@ export class Leader {
   readonly #reads = new ReadQueue();
   /**
    * Removed replicas, each with its remaining number of heartbeats. Without these heartbeats, a replica would never
-   * learn that it may leave. They end early once the commit index of the removal has been sent to the replica.
+   * learn of its removal. The heartbeats end early once the commit index of the removal has been sent to the replica.
    */
   readonly #departing = new Map<ReplicaId, number>();
   /** The leadership transfer in progress. */
@@ -48,8 +48,8 @@ export class Leader {
   /** A learner counts as caught up once its log reaches this index. */
   #commitAtLastHeartbeat: LogIndex;
   /**
-   * Consecutive ticks in which pending entries did not commit, or the disk backlog was full and did not shrink (rule
-   * G2).
+   * Consecutive ticks in which pending entries did not commit, or the disk backlog was full and did not shrink (rule G2
+   * in docs/protocol.md).
    */
   #stalledTicks = 0;
   #commitAtLastTick: LogIndex;
@@ -81,8 +81,8 @@ export class Leader {
   #expireDeparting(): void {
     const { index } = this.#context.log.configuration;
     for (const [replica, heartbeatsLeft] of this.#departing) {
-      const knowsOfRemoval = (this.#progress.get(replica)?.sentCommit ?? 0) >= index;
-      if (knowsOfRemoval || heartbeatsLeft === 0) {
+      const wasSentRemoval = (this.#progress.get(replica)?.sentCommit ?? 0) >= index;
+      if (wasSentRemoval || heartbeatsLeft === 0) {
         this.#departing.delete(replica);
         this.#progress.delete(replica);
       } else this.#departing.set(replica, heartbeatsLeft - 1);
@@ -135,7 +135,7 @@ export class Leader {
       this.#sendBase(peer, progress);
       return;
     }
-    while (!progress.paused && (progress.next <= log.last.index || progress.state === 'probe')) {
+    while (!progress.isPaused && (progress.next <= log.last.index || progress.state === 'probe')) {
       let last = progress.next - 1;
       let bytes = 0;
       while (last < log.last.index && last - progress.next + 1 < this.#context.maxAppendEntries) {
@@ -154,7 +154,7 @@ export class Leader {
     const { log } = this.#context;
     // Reset the in-flight window even if it is full, because its appends may never be acknowledged.
     if (progress.state === 'replicate') progress.becomeProbe();
-    if (progress.paused) return;
+    if (progress.isPaused) return;
     this.#context.send({ ...this.#createEnvelope(peer), type: 'snapshot', session: progress.session, base: log.base });
     progress.onAppendSent(asIndex(progress.next - 1), 0);
   }
@@ -217,8 +217,8 @@ export class Leader {
   }
 
   /**
-   * Records which followers need immediate notification when the last entry commits: `senders`, or all of them if it is
-   * null.
+   * Records which followers must be notified as soon as the last entry commits: those in `senders`, or all followers if
+   * `senders` is null.
    */
   markAwaitingCommit(senders: ReadonlySet<ReplicaId> | null): void {
     const { index } = this.#context.log.last;
@@ -227,11 +227,10 @@ export class Leader {
 
   /**
    * Runs before each `Ready`. Starts a read round if reads are waiting for one, and sends the new commit index to the
-   * followers that are waiting for it (bug l14). Other followers learn it from the next append, heartbeat or ReadIndex
-   * reply.
+   * followers that are waiting for it. Other followers learn it from the next append, heartbeat or ReadIndex reply.
    */
   flush(): void {
-    if (this.#reads.needsRound) this.#broadcastHeartbeat();
+    if (this.#reads.shouldStartRound) this.#broadcastHeartbeat();
     for (const [peer, { sentCommit, match, awaitedIndex }] of this.#progress) {
       const commit = Math.min(match, this.#context.log.commit);
       if (sentCommit < Math.min(commit, awaitedIndex)) this.#sendHeartbeat(peer, true);
@@ -269,7 +268,7 @@ export class Leader {
 
   /**
    * Returns the sender's progress if the reply belongs to the current session. Starts a new session if the peer has
-   * restarted, because it may have lost entries that it acknowledged (rule B3, bug e12).
+   * restarted, because it may have lost entries that it acknowledged (rule B3).
    */
   #getSessionProgress(message: AppendReply | HeartbeatReply): Progress | undefined {
     const progress = this.#progress.get(message.from);
@@ -297,7 +296,7 @@ export class Leader {
 
   /**
    * The target of the leadership transfer in progress, or null. Proposals are rejected during a transfer, because
-   * otherwise the target might never catch up (bug l10).
+   * otherwise the target might never catch up.
    */
   get transferTarget(): ReplicaId | null {
     return this.#transfer?.target ?? null;
@@ -326,7 +325,7 @@ export class Leader {
       this.#context.send({ ...this.#createEnvelope(successor), type: 'timeout-now', lastIndex });
   }
 
-  /** The transfer deadline depends only on ticks. No other event may extend a failed transfer (bug l10). */
+  /** The transfer deadline depends only on ticks. No other event may extend a failed transfer. */
   #tickTransfer(): void {
     if (this.#transfer === null) return;
     this.#transfer.ticksLeft -= 1;
@@ -347,8 +346,8 @@ export class Leader {
   }
 
   /**
-   * Commits the entries that a majority holds durably. The leader counts itself only up to its own durable index
-   * (thesis 3.6.2, bugs e1, e10).
+   * Commits the entries that a majority holds durably, if the last of them belongs to the current term (thesis 3.6.2).
+   * The leader counts itself only up to its own durable index.
    */
   advanceCommit(): void {
     const { log, self, term } = this.#context;
@@ -387,17 +386,16 @@ export class Leader {
   checkQuorum(): boolean {
     const { self } = this.#context;
     const isQuorumActive = this.#voterSets.every((voters) => {
-      const active = voters.filter((voter) => voter === self || this.#progress.get(voter)?.recentlyActive === true);
-      return active.length >= getQuorumSize(voters.length);
+      const activeVoters = voters.filter(
+        (voter) => voter === self || this.#progress.get(voter)?.recentlyActive === true,
+      );
+      return activeVoters.length >= getQuorumSize(voters.length);
     });
     for (const progress of this.#progress.values()) progress.recentlyActive = false;
     return isQuorumActive;
   }
 
-  /**
-   * Fails every pending read with a null index when the leader steps down, so that none waits for its deadline (bug
-   * r8).
-   */
+  /** Fails every pending read with a null index when the leader steps down, so that none waits for its deadline. */
   abandonReads(): void {
     for (const read of this.#reads.abandon()) this.#context.respondToRead(read, null);
   }

@@ -5,8 +5,8 @@
  *   base <= commit <= last,  durable <= last
  *
  * The latest configuration in the log is in effect, whether or not it is committed. If it is truncated, the previous
- * one takes effect again (rule G4). On a follower, `commit` and the base may be ahead of `durable`, because a majority
- * can commit an entry before this replica has written it.
+ * one takes effect again (rule G4 in docs/protocol.md). On a follower, `commit` and the base may be ahead of `durable`,
+ * because a majority can commit an entry before this replica has written it.
  */
 import { FormatLevelTracker, type StoredFormatLevel } from './format-level.ts';
 import { InvariantError, invariant } from './invariant.ts';
@@ -43,7 +43,10 @@ export class RaftLog {
   readonly #recent = new Map<LogIndex, { readonly hash: EntryHash; readonly bytes: number }>();
   #sequence = 0;
   #writes: LogWrite[] = [];
-  /** Truncations that are not yet on disk. An earlier write must not make entries at or above them durable (bug e9). */
+  /**
+   * Truncations that are not yet on disk. When an earlier write completes, it must not mark the replacements of the
+   * truncated entries as durable.
+   */
   #truncations: { readonly sequence: number; readonly from: LogIndex }[] = [];
 
   /** Restores the log from its stored state. Every entry up to `last` is durable. */
@@ -73,7 +76,7 @@ export class RaftLog {
     invariant(this.termAt(this.#last.index) === this.#last.term, 'term runs must reach to the last entry');
   }
 
-  /** The first entry of the log follows the base. */
+  /** The snapshot metadata from which the log starts. The first entry follows it. */
   get base(): LogBase {
     return this.#base;
   }
@@ -119,15 +122,14 @@ export class RaftLog {
 
   /** Returns whether the entries above `index` total at least `bytes`. */
   hasBytesAbove(index: LogIndex, bytes: number): boolean {
-    let remaining = bytes;
-    for (let current = this.#last.index; current > index && remaining > 0; current = asIndex(current - 1))
-      remaining -= this.bytesAt(current);
-    return remaining <= 0;
+    let remainingBytes = bytes;
+    for (let current = this.#last.index; current > index && remainingBytes > 0; current = asIndex(current - 1))
+      remainingBytes -= this.bytesAt(current);
+    return remainingBytes <= 0;
   }
 
   /**
-   * Returns whether a log that ends at `candidate` is at least as up to date as one that ends at `tail` (thesis 3.6.1,
-   * bug e5).
+   * Returns whether a log that ends at `candidate` is at least as up to date as one that ends at `tail` (thesis 3.6.1).
    */
   static isUpToDate(candidate: { term: Term; index: LogIndex }, tail: { term: Term; index: LogIndex }): boolean {
     return candidate.term > tail.term || (candidate.term === tail.term && candidate.index >= tail.index);
@@ -154,7 +156,7 @@ export class RaftLog {
   /**
    * Appends entries on a follower (thesis 3.5). Returns the index up to which this log now matches the leader's, or
    * null if the log has no entry at `previousIndex` with `previousTerm`. Truncates only at an actual conflict, so a
-   * delayed append never removes entries (bug e13).
+   * delayed append never removes entries.
    */
   tryAppend(previousIndex: LogIndex, previousTerm: Term, entries: readonly Entry[]): LogIndex | null {
     entries.forEach((entry, offset) => {
@@ -168,14 +170,14 @@ export class RaftLog {
     if (previousIndex < base.index)
       return this.tryAppend(base.index, base.term, entries.slice(base.index - previousIndex));
     if (this.termAt(previousIndex) !== previousTerm) return null;
-    const matched = asIndex(previousIndex + entries.length);
+    const matchIndex = asIndex(previousIndex + entries.length);
     const firstNew = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
     if (firstNew >= 0) {
       const newEntries = entries.slice(firstNew);
       const from = asIndex(previousIndex + 1 + firstNew);
       this.#write(from <= this.#last.index ? from : null, newEntries);
     }
-    return matched;
+    return matchIndex;
   }
 
   #write(truncateFrom: LogIndex | null, entries: readonly Entry[]): void {
@@ -244,8 +246,7 @@ export class RaftLog {
 
   /**
    * Replaces the log with the leader's snapshot. The log either ends before `base` or has a conflicting entry there.
-   * Everything in the snapshot is committed. Uncommitted entries are discarded, along with their configurations (bug
-   * m8).
+   * Everything in the snapshot is committed. Uncommitted entries are discarded, along with their configurations.
    */
   install(base: LogBase): void {
     const { position, configuration, configurationIndex, formatLevel } = base;

@@ -1,4 +1,7 @@
-/** The messages between replicas. Every message is handled by `Raft.step`, with no separate fast path (bug e6). */
+/**
+ * The messages between replicas. Every message is handled by `Raft.step`. There is no fast path for heartbeats, which
+ * could change the term in the middle of an append.
+ */
 import type { BootId, Entry, LogBase, LogIndex, ReplicaId, Term } from './types.ts';
 
 interface Envelope {
@@ -6,7 +9,7 @@ interface Envelope {
   readonly to: ReplicaId;
   /** The sender's term. A message is sent only after this term and the sender's vote in it are durable. */
   readonly term: Term;
-  /** The sender's boot ID. A restarted peer starts a new replication session (rule B3). */
+  /** The sender's boot ID. A restarted peer starts a new replication session (rule B3 in docs/protocol.md). */
   readonly boot: BootId;
 }
 
@@ -23,7 +26,7 @@ export interface PreVote extends Envelope {
 export interface PreVoteReply extends Envelope {
   readonly type: 'pre-vote-reply';
   readonly granted: boolean;
-  /** The term of the proposed campaign, so that a delayed reply cannot count toward another campaign (bug l2). */
+  /** The term of the proposed campaign, so that a delayed reply cannot count toward another campaign. */
   readonly campaignTerm: Term;
 }
 export interface Vote extends Envelope {
@@ -46,10 +49,7 @@ export interface VoteReply extends Envelope {
  */
 export interface Append extends Envelope {
   readonly type: 'append';
-  /**
-   * The replication session, which replies echo. Acknowledgements from an earlier session are ignored (bug e12, rule
-   * B3).
-   */
+  /** The replication session, which replies echo. Acknowledgements from an earlier session are ignored (rule B3). */
   readonly session: number;
   readonly previousIndex: LogIndex;
   readonly previousTerm: Term;
@@ -61,9 +61,9 @@ export interface Append extends Envelope {
 export type AppendRange = Omit<Append, 'entries'> & { readonly lastIndex: LogIndex };
 
 /**
- * InstallSnapshot (thesis 5, rule E1), for a follower whose missing entries have been trimmed. The base contains no
- * spans, so it fits in one small message, and normal replication follows. The follower replies as it would to an append
- * that ends at the base.
+ * InstallSnapshot (thesis 5, rule E1), for a follower whose missing entries have been trimmed. The snapshot is only the
+ * log's base, which contains no spans, so it fits in one small message. The follower replies as it would to an append
+ * that ends at the base, and normal replication follows.
  */
 export interface Snapshot extends Envelope {
   readonly type: 'snapshot';
@@ -85,7 +85,10 @@ export interface AppendReply extends Envelope {
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
   readonly session: number;
-  /** The read round, which the leader chooses and the follower echoes unchanged (rule D1, bug r2). */
+  /**
+   * The read round, which the leader chooses and the follower echoes unchanged, so that a delayed reply cannot confirm
+   * a newer read (rule D1).
+   */
   readonly round: number;
   /** The minimum of the receiver's match index and the leader's commit index. */
   readonly commit: LogIndex;

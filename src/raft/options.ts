@@ -36,7 +36,7 @@ export interface RaftOptions {
   readonly maxMembers: number;
   /**
    * The durable tail recorded in the hard state, if the log no longer contains it, or else null. A replica with a lost
-   * tail is recovering (rule A2).
+   * tail is recovering (rule A2 in docs/protocol.md).
    */
   readonly lostTail: LogPosition | null;
   /** Election timeouts are drawn uniformly from [min, max] ticks. The leader sends a heartbeat on every tick. */
@@ -102,7 +102,8 @@ export type ChangeResult =
   | { readonly outcome: 'refused'; readonly reason: string };
 
 /**
- * `begun` means that the target takes over within the minimum election timeout, or else this replica remains the
- * leader.
+ * `begun` means that the transfer has started: the target takes over within the minimum election timeout, or else this
+ * replica remains the leader. `leads-already` means that the target is the leader, and `under-way` that another
+ * transfer is in progress.
  */
 export type TransferResult = 'begun' | 'not-leader' | 'leads-already' | 'not-a-voter' | 'under-way';

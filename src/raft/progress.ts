@@ -26,7 +26,7 @@ export class Progress {
   boot: BootId | null = null;
   /** Whether the follower has replied since the last quorum check. */
   recentlyActive = false;
-  /** The highest read round that the follower has echoed in this session (rule D1). */
+  /** The highest read round that the follower has echoed in this session (rule D1 in docs/protocol.md). */
   echoedRound = 0;
   /** The last commit index that was sent to the follower. */
   sentCommit = asIndex(0);
@@ -36,8 +36,8 @@ export class Progress {
   #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
   #inflightBytes = 0;
   /**
-   * The number of heartbeat replies since the last acknowledgement. After two, the appends in flight may have been lost
-   * (bug l7).
+   * The number of heartbeat replies since the last acknowledgement. After two, the appends in flight may have been
+   * lost.
    */
   #heartbeatsSinceAck = 0;
 
@@ -49,7 +49,7 @@ export class Progress {
   }
 
   /** Whether flow control currently forbids sending entries. */
-  get paused(): boolean {
+  get isPaused(): boolean {
     if (this.state === 'probe') return this.#probeSent;
     return (
       this.#inflight.length >= this.#inflightLimits.maxMessages || this.#inflightBytes >= this.#inflightLimits.maxBytes
@@ -89,7 +89,7 @@ export class Progress {
 
   /**
    * Records that the follower's log does not match at `rejected`, but may match at `candidate`. Returns false if the
-   * rejection is stale: it refers to an index that has since matched, or to an earlier probe (bug l8).
+   * rejection is stale: it refers to an index that has since matched, or to an earlier probe.
    */
   onAppendRejected(rejected: LogIndex, candidate: LogIndex): boolean {
     if (this.state === 'replicate') {

@@ -1,6 +1,6 @@
 /**
- * Quorum arithmetic for commits, votes and read rounds. All three share this implementation, so they cannot disagree
- * (bug e11).
+ * Quorum arithmetic for commits, votes and read rounds. All three share this implementation, so they cannot disagree.
+ * Results are always recomputed, because an incrementally maintained commit index could run ahead of the majority.
  */
 
 export const getQuorumSize = (voterCount: number): number => Math.floor(voterCount / 2) + 1;
@@ -26,10 +26,10 @@ export type VoteResult = 'won' | 'lost' | 'pending';
  * replied are absent.
  */
 export function countVotes<Voter>(voters: readonly Voter[], votes: ReadonlyMap<Voter, boolean>): VoteResult {
-  const granted = voters.filter((voter) => votes.get(voter) === true).length;
-  const rejected = voters.filter((voter) => votes.get(voter) === false).length;
-  if (granted >= getQuorumSize(voters.length)) return 'won';
-  return voters.length - rejected < getQuorumSize(voters.length) ? 'lost' : 'pending';
+  const grantedCount = voters.filter((voter) => votes.get(voter) === true).length;
+  const rejectedCount = voters.filter((voter) => votes.get(voter) === false).length;
+  if (grantedCount >= getQuorumSize(voters.length)) return 'won';
+  return voters.length - rejectedCount < getQuorumSize(voters.length) ? 'lost' : 'pending';
 }
 
 /**

@@ -1,14 +1,15 @@
 /**
  * The Raft state machine of one replica. Its inputs are messages and ticks, and `ready()` returns the resulting writes,
  * messages and read results. It is synchronous and does no I/O; time and randomness are injected. Every message is
- * handled by `step` (bug e6).
+ * handled by `step`.
  *
  * Invariants:
  * - A replica votes for at most one candidate in each term.
  * - A leader only appends to its log. It commits by counting replicas only for entries of its own term, and earlier
  *   entries commit with them.
  * - A message of term T is sent only after T and the vote in T are durable. The driver enforces this.
- * - A voter that has lost entries compares candidates with its lost tail, not with what remains of its log (rule A2).
+ * - A voter that has lost entries compares candidates with its lost tail, not with what remains of its log (rule A2 in
+ *   docs/protocol.md).
  */
 import {
   applyConfigurationChange,
@@ -88,7 +89,7 @@ export class Raft {
    */
   #splitVote: { readonly retryAtTick: number; readonly retriesFirst: boolean } | null = null;
   /** The number of times that this replica stepped down because it could not commit (rule G2). */
-  #stalls = 0;
+  #stallCount = 0;
   #commitAtLastStall = asIndex(0);
   /**
    * The index up to which this log is known to match that of the current term's leader. A leader never rewrites its
@@ -137,7 +138,7 @@ export class Raft {
   get commit(): LogIndex {
     return this.#log.commit;
   }
-  /** The first entry of the log follows the base. */
+  /** The snapshot metadata from which the log starts. The first entry follows it. */
   get base(): LogBase {
     return this.#log.base;
   }
@@ -207,26 +208,29 @@ export class Raft {
 
   /** Two election timeouts, extended after each consecutive stall because large entries may need longer. */
   get #maxStalledTicks(): number {
-    return 2 * this.#options.maxElectionTicks * (1 + this.#consecutiveStalls);
+    return 2 * this.#options.maxElectionTicks * (1 + this.#consecutiveStallCount);
   }
 
   /** The number of stalls since the commit index last advanced. */
-  get #consecutiveStalls(): number {
-    return this.#log.commit === this.#commitAtLastStall ? this.#stalls : 0;
+  get #consecutiveStallCount(): number {
+    return this.#log.commit === this.#commitAtLastStall ? this.#stallCount : 0;
   }
 
   /**
    * Steps down even though followers reply to heartbeats. Either nothing commits, perhaps because appends from this
    * replica are being lost, or this replica's disk is too slow to accept more entries. Another replica should lead, so
-   * this one backs off before it campaigns again (rule G2, bug l3).
+   * this one backs off before it campaigns again (rule G2).
    */
   #stepDownStalled(): void {
-    this.#stalls = Math.min(maxStalls, this.#consecutiveStalls + 1);
+    this.#stallCount = Math.min(maxStalls, this.#consecutiveStallCount + 1);
     this.#commitAtLastStall = this.#log.commit;
     this.#becomeFollower(this.#term, null);
   }
 
-  /** Starts a pre-vote if this replica is eligible to lead. Does nothing on a leader (bug l2). */
+  /**
+   * Starts a pre-vote if this replica is eligible to lead. Does nothing on a leader, which would otherwise depose
+   * itself.
+   */
   campaign(): void {
     if (this.#role.name === 'leader') return;
     this.#resetElectionTimer();
@@ -240,8 +244,9 @@ export class Raft {
   }
 
   /**
-   * A voter can lead unless it has lost durable entries, on which other replicas rely (rule A2). So can a replica whose
-   * removal is not yet committed, because it may be the only one that has all committed entries (thesis 4.2.2).
+   * A voter can lead unless it has lost durable entries, on which other replicas rely (rule A2). A replica whose
+   * removal is not yet committed can also lead, because it may be the only one that has all committed entries (thesis
+   * 4.2.2).
    */
   get #canLead(): boolean {
     const { self } = this.#options;
@@ -356,9 +361,9 @@ export class Raft {
     });
     this.#log.append(entries);
     if (this.#role.name !== 'leader') return;
-    const notifiesAll = proposals.some(({ senders }) => senders === undefined);
+    const shouldNotifyAll = proposals.some(({ senders }) => senders === undefined);
     this.#role.leaderState.markAwaitingCommit(
-      notifiesAll ? null : new Set(proposals.flatMap(({ senders = [] }) => senders)),
+      shouldNotifyAll ? null : new Set(proposals.flatMap(({ senders = [] }) => senders)),
     );
   }
 
@@ -440,8 +445,8 @@ export class Raft {
   }
 
   /**
-   * Replies to a message from an older term with the current term. Otherwise the sender could stay in its term forever
-   * (bug l1). The reply to a deposed leader has no session and no round, so it confirms nothing.
+   * Replies to a message from an older term with the current term. Otherwise the sender could stay in its term forever.
+   * The reply to a deposed leader has no session and no round, so it confirms nothing.
    */
   #rejectStaleTerm(message: Message): void {
     const envelope = this.#createEnvelope(message.from);
@@ -454,7 +459,7 @@ export class Raft {
     } else if (message.type === 'read-index') {
       this.#respondToRead(message, null);
     } else if (message.type === 'read-index-reply') {
-      // Fail the read so that the reader retries, instead of waiting for its deadline (bug r8).
+      // Fail the read so that the reader retries, instead of waiting for its deadline.
       this.#reads.push({ requestId: message.requestId, index: null });
     }
   }
@@ -512,7 +517,7 @@ export class Raft {
    * cannot win delays no other replica, and a replica that stalled as leader keeps its backoff (rule G2).
    */
   #onRivalCandidate({ from, lastTerm, lastIndex }: Vote): void {
-    if (this.#consecutiveStalls > 0) return;
+    if (this.#consecutiveStallCount > 0) return;
     const localTail = this.#log.last;
     const rivalTail = { term: lastTerm, index: lastIndex };
     const isAhead =
@@ -525,7 +530,7 @@ export class Raft {
   /**
    * Campaigns immediately, but only if this log ends exactly at the leader's last index. With a shorter log, this
    * replica would lose the election and depose the leader for nothing. A longer log means that the message is stale,
-   * because the leader has since sent more entries (thesis 3.10, rule G2, bug l10).
+   * because the leader has since sent more entries (thesis 3.10, rule G2).
    */
   #onTimeoutNow(message: TimeoutNow): void {
     if (this.leader !== message.from || !this.#canLead) return;
@@ -593,7 +598,7 @@ export class Raft {
     });
     this.#role = { name: 'leader', leaderState };
     // Entries from earlier terms cannot be committed by counting replicas, so they commit with this no-op (thesis
-    // 3.6.2, bug e1).
+    // 3.6.2).
     this.#appendAsLeader([this.#createProposal('noop', new Uint8Array(0))]);
     leaderState.replicate();
   }
@@ -655,7 +660,7 @@ export class Raft {
 
   /**
    * Accepts a snapshot even if its configuration omits this replica, because a new member needs the state from before
-   * it joined (bug m8).
+   * it joined.
    */
   #onSnapshot(message: Snapshot): void {
     this.#recordLeaderContact(message);
@@ -683,7 +688,7 @@ export class Raft {
     });
   }
 
-  /** Adopts the leader's commit index, but only as far as this log is known to match the leader's (bug e15). */
+  /** Adopts the leader's commit index, but only as far as this log is known to match the leader's. */
   #advanceFollowerCommit(commit: LogIndex): void {
     const index = Math.min(Math.max(commit, this.#readIndex), this.#matchIndex);
     if (index > this.#log.commit) this.#log.commitTo(asIndex(index));
@@ -691,8 +696,8 @@ export class Raft {
 
   /**
    * Reports to the leader how much of its log is durable on this replica. An append is acknowledged only once its
-   * entries are durable (rule C7, bug e16). If `isReplyExpected` is set and all matched entries are durable, replies
-   * even if the index has not advanced.
+   * entries are durable (rule C7). If `isReplyExpected` is set and all matched entries are durable, replies even if the
+   * index has not advanced.
    */
   #acknowledge(isReplyExpected: boolean): void {
     if (this.#role.name !== 'follower' || this.#role.leader === null) return;
@@ -735,7 +740,7 @@ export class Raft {
     const { minElectionTicks, maxElectionTicks, randomBelow } = this.#options;
     this.#electionElapsed = 0;
     this.#splitVote = null;
-    const backoffTicks = maxElectionTicks * this.#consecutiveStalls;
+    const backoffTicks = maxElectionTicks * this.#consecutiveStallCount;
     this.#electionTimeout = minElectionTicks + randomBelow(maxElectionTicks - minElectionTicks + 1) + backoffTicks;
   }
 

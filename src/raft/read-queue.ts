@@ -1,9 +1,10 @@
 /**
- * ReadIndex requests that are waiting for the leader to confirm its leadership (thesis 6.4, rule D1).
+ * ReadIndex requests that are waiting for the leader to confirm its leadership (thesis 6.4, rule D1 in
+ * docs/protocol.md).
  *
  * A read joins the first heartbeat round that is sent after it arrives, and is confirmed once a majority has echoed
  * that round or a later one. The leader numbers the rounds and tracks each voter's highest echo, so a delayed echo of
- * an earlier round cannot confirm a newer read (bug r2).
+ * an earlier round cannot confirm a newer read.
  */
 import type { LogIndex, ReplicaId } from './types.ts';
 
@@ -15,7 +16,7 @@ export interface PendingRead {
   readonly round: number;
 }
 
-/** Reads beyond this limit are rejected immediately (bug r8). */
+/** Reads beyond this limit are rejected immediately, so that they do not hang until their deadline. */
 const maxPendingReads = 65_536;
 
 export class ReadQueue {
@@ -24,7 +25,10 @@ export class ReadQueue {
   #confirmedRound = 0;
   /** In ascending order of round. */
   #pending: PendingRead[] = [];
-  /** Reads that arrived before the first commit of the term, and therefore have no index yet (bug r1). */
+  /**
+   * Reads that arrived before the first commit of the term. They have no index yet, because the commit index of a new
+   * leader may be stale.
+   */
   #awaitingFirstCommit: { readonly requestId: string; readonly from: ReplicaId }[] = [];
 
   /**
@@ -46,7 +50,7 @@ export class ReadQueue {
   }
 
   /** Whether reads are waiting for the next round, and no round is in flight. */
-  get needsRound(): boolean {
+  get shouldStartRound(): boolean {
     return this.#hasReadsForNextRound && this.#confirmedRound === this.round;
   }
 

@@ -11,7 +11,7 @@ export type LogIndex = Branded<number, 'LogIndex'>;
 export type NodeId = Branded<string, 'NodeId'>;
 /**
  * The node ID and the incarnation of its data directory, as in `n1#0f3a...`. A node with a replaced disk is a new
- * replica (rule B2), because Raft is safe only if a voter never loses its durable state.
+ * replica (rule B2 in docs/protocol.md), because Raft is safe only if a voter never loses its durable state.
  */
 export type ReplicaId = Branded<string, 'ReplicaId'>;
 /** Identifies one run of a process. It is chosen at random on every start. */
@@ -52,7 +52,7 @@ export const entryKinds = {
   block: { code: 2, formatLevel: 1 },
   /** Sets the members of the cluster. */
   configuration: { code: 3, formatLevel: 1 },
-  /** Sets the new base of the log. */
+  /** Trims the log by setting a new base (`LogBase`). */
   trim: { code: 4, formatLevel: 1 },
   /** Raises the format level. */
   'format-level': { code: 5, formatLevel: 1 },
@@ -104,6 +104,7 @@ export interface LogPosition {
   readonly hash: EntryHash;
 }
 
+/** The position of a log that has no entries. Its index and term, both 0, also serve as "none". */
 export const emptyLog: LogPosition = { index: asIndex(0), term: asTerm(0), hash: zeroHash };
 
 /**
@@ -141,8 +142,8 @@ export interface IndexedConfiguration {
 }
 
 /**
- * The position of a block in the local log of the node that accepted it. `start` increases each time the node starts,
- * and `number` with each block (rules H2, H4).
+ * The position of a block in the local log of the node that accepted it. `start` is a counter that increases each time
+ * the node starts, and `number` is the block's sequence number (rules H2, H4).
  */
 export interface LocalPosition {
   readonly start: number;
@@ -190,19 +191,22 @@ export interface TombstoneState {
  * is also valid for an earlier one (rules H3, H9).
  */
 export interface LogMetadata {
-  /** The number of the current mode: even for CP, odd for AP. */
+  /** The mode epoch, which every mode switch increments: even in CP mode, odd in AP mode. */
   readonly modeEpoch: number;
-  /** For each origin, the latest local block that has been replicated, and its index in the Raft log. */
+  /**
+   * For each origin (a node's disk), the latest local block that has been replicated, and its index in the Raft log.
+   */
   readonly early: Readonly<Record<string, LocalPosition & { readonly index: LogIndex }>>;
   /** Absent if the cluster has never had an archive. */
   readonly archive?: ArchiveState | undefined;
-  /** Absent if no trace has ever been deleted. */
+  /** The latest tombstone entry. Absent if no trace has ever been deleted. */
   readonly erased?: TombstoneState | undefined;
 }
 
 /**
- * The base of a log: the last trimmed entry, and the state of the cluster at that entry (rule E1). A snapshot contains
- * nothing else, because the spans below the base have expired on every node.
+ * A base is the snapshot metadata from which a trimmed log starts: the position of the last trimmed entry, and the
+ * state of the cluster at that entry (rule E1). A snapshot contains nothing else, because the spans below the base have
+ * expired on every node.
  */
 export interface LogBase {
   /** The last trimmed entry, or `emptyLog` if the log has never been trimmed. */
@@ -234,7 +238,7 @@ export interface AppendWrite {
   readonly entries: readonly Entry[];
 }
 
-/** Sets a new base. */
+/** Sets a new base, the snapshot metadata from which the log starts. See `LogBase`. */
 export interface BaseWrite {
   readonly sequence: number;
   readonly base: LogBase;

@@ -1,10 +1,10 @@
 /** The cluster's administrative interface. Operators can use it through any node. */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import type { Leader } from './membership/leadership.ts';
+import type { LeaderInfo } from './membership/leadership.ts';
 import type { HistorySnapshot } from './membership/cluster-history.ts';
 import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
-import type { StopAdvice } from './membership/stop-permits.ts';
+import type { StopDecision } from './membership/stop-permits.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
 import {
   asIndex,
@@ -39,9 +39,9 @@ export interface HealthStatus {
   /** The number of writes since the process started. */
   readonly logWriteCount: number;
   readonly queues: {
-    /** Exports that are waiting for a block. */
+    /** The number of exports that are waiting to be added to a block. */
     readonly exports: number;
-    /** This node's uncommitted blocks. */
+    /** The number of blocks that this node has proposed and that are not yet committed. */
     readonly blocks: number;
     /** The size of the entries that are waiting to be written. */
     readonly logBytes: number;
@@ -67,7 +67,7 @@ export interface StoreDigest {
 export class ClusterAdmin {
   readonly #node: RaftNode;
   readonly #exports: { readonly waiting: number };
-  #digesting = false;
+  #isComputingDigest = false;
 
   constructor(node: RaftNode, exports: { readonly waiting: number }) {
     this.#node = node;
@@ -93,7 +93,7 @@ export class ClusterAdmin {
   get health(): HealthStatus {
     const { group, context } = this.#node;
     return {
-      disk: context.space.status,
+      disk: context.diskMonitor.status,
       logWrites: group?.replica.writeTimes.recent ?? null,
       logWriteCount: group?.replica.writeTimes.count ?? 0,
       queues: {
@@ -108,7 +108,7 @@ export class ClusterAdmin {
    * Latency histograms since startup for log syncs, their queueing, and commits. Null until the cluster is
    * bootstrapped.
    */
-  get durations(): Readonly<Record<'syncs' | 'queues' | 'commits', LatencyHistogram>> | null {
+  get latencyHistograms(): Readonly<Record<'syncs' | 'queues' | 'commits', LatencyHistogram>> | null {
     const { replica } = this.#node.group ?? {};
     if (replica === undefined) return null;
     const { writeTimes, proposals } = replica;
@@ -138,8 +138,8 @@ export class ClusterAdmin {
     const applied = status?.applied ?? asIndex(0);
     const report = { ...lastReport, applied, ready, recovering, modeEpoch: mode.epoch, uncopied: unreplicated };
     const self = { hello, connected: true, report, behind: 0, upToDateMs: null };
-    const nodes = [...addresses.best.keys()].map((id) => (id === hello.node ? self : peers.get(id)));
-    const leader = nodes.find((node) => node?.connected === true && node.hello.replica === status?.leader);
+    const nodeStates = [...addresses.preferredByNode.keys()].map((id) => (id === hello.node ? self : peers.get(id)));
+    const leader = nodeStates.find((node) => node?.connected === true && node.hello.replica === status?.leader);
     return {
       id: hello.node,
       mode,
@@ -151,7 +151,7 @@ export class ClusterAdmin {
       members: buildMemberStatuses({
         self,
         nowMs: platform.clock.monotonicMs(),
-        members: addresses.best,
+        members: addresses.preferredByNode,
         peers,
         configuration: status?.configuration.configuration ?? log.configuration,
         replica: group?.replica ?? null,
@@ -162,7 +162,7 @@ export class ClusterAdmin {
       clockAlarm: group?.expiry.clockAlarm ?? null,
       leaderSinceMs: leader?.report?.vitals?.leadsSinceMs ?? null,
       stalledMs: group?.stalledMs ?? null,
-      acks: summarizeClusterAcks(nodes),
+      acks: summarizeClusterAcks(nodeStates),
       lastWrite: leader?.report?.vitals?.write ?? null,
     };
   }
@@ -189,7 +189,7 @@ export class ClusterAdmin {
   }
 
   /** Requests permission for this node to stop. See `StopPermits.requestStop`. */
-  async requestStop(): Promise<StopAdvice> {
+  async requestStop(): Promise<StopDecision> {
     const { group, stoppingError } = this.#node;
     if (group === null || stoppingError !== null)
       return { okToStop: true, reason: 'the other nodes do not count on it' };
@@ -201,29 +201,30 @@ export class ClusterAdmin {
     return this.#node.requireGroup().stopPermits.allowAllToStop();
   }
 
-  /** Transfers leadership to `to`, or to the best candidate if it is null. See `Leadership.transfer`. */
-  async transferLeadership(to: NodeId | null): Promise<Leader> {
-    return this.#node.requireGroup().leadership.transfer(to);
+  /** Transfers leadership to `target`, or to the best candidate if it is null. See `Leadership.transfer`. */
+  async transferLeadership(target: NodeId | null): Promise<LeaderInfo> {
+    return this.#node.requireGroup().leadership.transfer(target);
   }
 
   /**
    * Computes a digest of this node's data up to entry `index`. It consists of that entry's hash, which covers the
-   * headers of all earlier entries, and a digest of the index. Both are equal on all healthy replicas whose logs have
-   * the same base. Only one digest is computed at a time. Rejects with `not-ready` if this node has not applied the
-   * entry yet.
+   * headers of all earlier entries, and a digest of the trace index. Both are equal on all healthy replicas whose logs
+   * have the same base. Only one digest is computed at a time. Rejects with `not-ready` if this node has not applied
+   * the entry yet.
    */
-  async digest(index: LogIndex): Promise<StoreDigest> {
+  async computeDigest(index: LogIndex): Promise<StoreDigest> {
     const { replica, index: indexer, unpurged } = this.#node.requireGroup();
     const { applied } = replica.status;
-    if ((await unpurged.find()).length > 0)
+    if ((await unpurged.listBlocks()).length > 0)
       throw new QuorateError('not-ready', 'this node is removing deleted traces from its disk: retry later');
     if (index > applied)
       throw new QuorateError(
         'not-ready',
         `this node has applied the log up to entry ${applied}, not yet to ${index}: retry later`,
       );
-    if (this.#digesting) throw new QuorateError('overloaded', 'this node is computing another digest: retry later');
-    this.#digesting = true;
+    if (this.#isComputingDigest)
+      throw new QuorateError('overloaded', 'this node is computing another digest: retry later');
+    this.#isComputingDigest = true;
     try {
       const { platform, log, entries } = this.#node.context;
       const base = log.base?.position ?? emptyLog;
@@ -233,7 +234,7 @@ export class ClusterAdmin {
       const { count: references, rollupDigest: rowsDigest } = digest;
       return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };
     } finally {
-      this.#digesting = false;
+      this.#isComputingDigest = false;
     }
   }
 
@@ -252,12 +253,12 @@ export class ClusterAdmin {
     const { tombstoneJournal, log, platform } = this.#node.context;
     const { erased: tombstoneState } = this.#node.requireGroup().metadata.current;
     const records = tombstoneState === undefined ? [] : await tombstoneJournal.loadUpTo(tombstoneState);
-    const list = { clusterId: log.clusterId ?? '', atMs: platform.clock.nowMs() };
-    return { ...list, parts: groupCompleteDeletions(records).flat() };
+    const header = { clusterId: log.clusterId ?? '', atMs: platform.clock.nowMs() };
+    return { ...header, parts: groupCompleteDeletions(records).flat() };
   }
 
   /** See `copyLog`. */
-  copyLog(after: LogIndex | null): ReturnType<typeof copyLog> {
-    return copyLog(this.#node, after);
+  copyLog(afterIndex: LogIndex | null): ReturnType<typeof copyLog> {
+    return copyLog(this.#node, afterIndex);
   }
 }

@@ -1,10 +1,10 @@
 /**
  * Opens a data directory's log and hard state, and checks them against each other and against this node's ID. If the
- * hard state is lost, the directory becomes a new incarnation, which is not a voter (rules A3, B2).
+ * hard state is lost, the directory becomes a new incarnation, which is not a voter (rules A3, B2 in docs/protocol.md).
  */
 import type { Logger } from '../common/logger.ts';
 import type { Platform } from '../platform/platform.ts';
-import { formatRange } from '../raft/format-level.ts';
+import { supportedFormatLevels } from '../raft/format-level.ts';
 import { listReplicas } from '../raft/configuration.ts';
 import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';
 import { BlockLog } from '../store/log/block-log.ts';
@@ -22,7 +22,7 @@ export interface DataDirectoryOptions {
 
 export interface DataDirectory {
   readonly log: BlockLog;
-  /** Its state is never null, because a new one is written if none existed. */
+  /** `hardState.state` is never null, because a new state is written if none existed. */
   readonly hardState: HardStateFile;
   readonly incarnation: string;
 }
@@ -79,9 +79,9 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
       modeEpoch: 0,
       own: null,
       configuration: null,
-      formatLevel: log.base?.formatLevel ?? formatRange.oldest,
+      formatLevel: log.base?.formatLevel ?? supportedFormatLevels.oldest,
       // A log that has lost its hard state may contain entries of any level.
-      formatLevelWritten: log.base === null ? formatRange.oldest : newestFormat,
+      formatLevelWritten: log.base === null ? supportedFormatLevels.oldest : newestFormat,
     });
   }
   const { state } = hardState;

@@ -55,14 +55,14 @@ export class FilteredLog {
    * Returns a reader for looking up a single trace, or null if that trace is deleted. A lookup decodes no other traces,
    * so its blocks need no filtering.
    */
-  forTrace(traceId: Uint8Array): Pick<LogReader, 'read'> | null {
+  getTraceReader(traceId: Uint8Array): Pick<LogReader, 'read'> | null {
     return this.tombstones?.has(traceId) === true ? null : this.#options.entries;
   }
 
   /** Null if no trace has ever been deleted. */
   get tombstones(): TombstoneSet | null {
-    const traces = this.#options.getTombstones();
-    return traces === null || traces.isEmpty ? null : traces;
+    const tombstoneSet = this.#options.getTombstones();
+    return tombstoneSet === null || tombstoneSet.isEmpty ? null : tombstoneSet;
   }
 
   /** The index of the newest deletion that this view applies. */
@@ -71,8 +71,8 @@ export class FilteredLog {
   }
 
   /**
-   * Memoizes state that is derived from spans, and recreates it after each deletion. Operations that started before a
-   * deletion must keep using the instance that they already have.
+   * Returns a getter for state that is derived from spans. The getter caches the state, and recreates it after each
+   * deletion. Operations that started before a deletion must keep using the instance that they already have.
    */
   memoizeUntilDeletion<Value>(create: () => Value): () => Value {
     let { tombstoneIndex } = this;

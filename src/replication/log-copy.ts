@@ -20,13 +20,13 @@ export interface LogCopy {
 }
 
 /**
- * Copies the committed entries after `after`, or from the oldest entry if it is null. The copy ends after about
- * `targetBytes`, and the caller continues from there. Rejects with `expired` if retention has deleted an entry after
- * `after`, and with `not-ready` if this node does not have `after` yet.
+ * Copies the committed entries after `afterIndex`, or from the oldest entry if it is null. The copy ends after about
+ * `targetBytes`, and the caller continues from there. Rejects with `expired` if retention has deleted one of the
+ * entries, and with `not-ready` if this node's log has not reached `afterIndex` yet.
  */
 export async function copyLog(
   node: RaftNode,
-  after: LogIndex | null,
+  afterIndex: LogIndex | null,
   targetBytes: number = limits.logPieceBytesTarget,
 ): Promise<LogCopy> {
   const { replica, metadata } = node.requireGroup();
@@ -34,35 +34,35 @@ export async function copyLog(
   const { commit, configuration, formatLevel } = replica.status;
   const { base } = log;
   if (base === null) throw new QuorateError('not-ready', 'this node has no log yet: ask another node');
-  const first = after ?? base.position.index;
-  if (first > commit)
+  const startIndex = afterIndex ?? base.position.index;
+  if (startIndex > commit)
     throw new QuorateError(
       'not-ready',
-      `this node has the log only up to entry ${commit}, not yet to ${first}: retry later, or ask another node`,
+      `this node has the log only up to entry ${commit}, not yet to ${startIndex}: retry later, or ask another node`,
     );
-  const read = (from: LogIndex, to: LogIndex): Promise<Entry[]> =>
+  const readRange = (from: LogIndex, to: LogIndex): Promise<Entry[]> =>
     filteredLog.readRange(from, to, limits.appendBytesMax, platform.clock.monotonicMs() + limits.readDeadlineMs);
   const readOne = async (index: LogIndex): Promise<Entry> => {
-    const [entry] = await read(index, index);
+    const [entry] = await readRange(index, index);
     if (entry === undefined) throw new NotInLogError(`entry ${index} is not in the log any more`);
     return entry;
   };
   const { clusterId } = base;
-  const start =
-    first === base.position.index
+  const startBase =
+    startIndex === base.position.index
       ? base
-      : await buildBase(first, { read: readOne, base, configuration, formatLevel }).catch((error: unknown) => {
+      : await buildBase(startIndex, { read: readOne, base, configuration, formatLevel }).catch((error: unknown) => {
           if (!(error instanceof NotInLogError)) throw error;
           throw new QuorateError(
             'expired',
-            `the log of this node begins after entry ${log.base?.position.index}: what came after entry ${first} has expired`,
+            `the log of this node begins after entry ${log.base?.position.index}: what came after entry ${startIndex} has expired`,
           );
         });
   async function* generateSegment(): LogCopy['segment'] {
-    yield encodeSegmentHeader({ ...start, clusterId, facts: toStoredMetadata(metadata.current) });
+    yield encodeSegmentHeader({ ...startBase, clusterId, facts: toStoredMetadata(metadata.current) });
     let bytes = 0;
-    for (let next = asIndex(first + 1); next <= commit && bytes < targetBytes;) {
-      const entries = await read(next, commit).catch((error: unknown) => {
+    for (let next = asIndex(startIndex + 1); next <= commit && bytes < targetBytes;) {
+      const entries = await readRange(next, commit).catch((error: unknown) => {
         // These entries have expired in the meantime. What was sent is valid, and the next request fails with
         // `expired`.
         if (error instanceof NotInLogError) return [];

@@ -1,7 +1,7 @@
 /**
- * Starts a node's `LogGroup` (rules A4, B1, B2). A node that belongs to a cluster starts it immediately, or after
- * repairing a corrupt entry. Any other node bootstraps a cluster with the nodes in `--cluster`, or waits to be added to
- * one.
+ * Starts a node's `LogGroup` (rules A4, B1, B2 in docs/protocol.md). A node that belongs to a cluster starts it
+ * immediately, or after repairing a corrupt entry. Any other node bootstraps a cluster with the nodes in `--cluster`,
+ * or waits to be added to one.
  */
 import { toError } from '../common/errors.ts';
 import { Bootstrapper } from './membership/bootstrap.ts';
@@ -32,7 +32,7 @@ export class LogGroupStarter {
   #group: LogGroup | null = null;
   #bootstrapper: Bootstrapper | null = null;
   /** A running or finished bootstrap or repair. */
-  #background: Promise<void> | null = null;
+  #backgroundTask: Promise<void> | null = null;
   #stopped = false;
 
   constructor(context: NodeContext, options: LogGroupStarterOptions, broadcastReport: () => void) {
@@ -55,18 +55,18 @@ export class LogGroupStarter {
   }
 
   get clusterId(): string | null {
-    return this.#state.clusterId ?? this.#context.log.clusterId;
+    return this.#hardState.clusterId ?? this.#context.log.clusterId;
   }
 
   /** The cluster's format level as known to this node, or null while it belongs to no cluster. */
   get formatLevel(): number | null {
     if (this.#group !== null) return this.#group.replica.status.formatLevel;
     const { base } = this.#context.log;
-    const { clusterId, formatLevel } = this.#state;
+    const { clusterId, formatLevel } = this.#hardState;
     return base === null && clusterId === null ? null : Math.max(base?.formatLevel ?? 1, formatLevel);
   }
 
-  get #state(): HardState {
+  get #hardState(): HardState {
     const { state } = this.#context.hardState;
     if (state === null) throw new Error('the hard state is gone');
     return state;
@@ -80,13 +80,13 @@ export class LogGroupStarter {
     await this.#resumeBootstrap();
     const { base } = this.#context.log;
     // This incarnation belongs to a cluster only if its hard state and its log name the same one.
-    if (base === null || base.clusterId !== this.#state.clusterId) {
+    if (base === null || base.clusterId !== this.#hardState.clusterId) {
       this.#bootstrapper = this.#createBootstrapper();
       return null;
     }
-    const terms = await this.#findTerms();
-    if (terms instanceof CorruptEntryError) return terms;
-    await this.#startGroup(terms);
+    const termRuns = await this.#findTermRuns();
+    if (termRuns instanceof CorruptEntryError) return termRuns;
+    await this.#startGroup(termRuns);
     return null;
   }
 
@@ -96,8 +96,8 @@ export class LogGroupStarter {
   }
 
   #runInBackground(work: Promise<void>): Promise<void> {
-    this.#background = work.catch((error: unknown) => this.#context.fatal(toError(error)));
-    return this.#background;
+    this.#backgroundTask = work.catch((error: unknown) => this.#context.fatal(toError(error)));
+    return this.#backgroundTask;
   }
 
   onPeerUp(hello: Hello): void {
@@ -118,7 +118,7 @@ export class LogGroupStarter {
   async #resumeBootstrap(): Promise<void> {
     const { log, self } = this.#context;
     const { base } = log;
-    if (base === null || this.#state.clusterId !== null) return;
+    if (base === null || this.#hardState.clusterId !== null) return;
     if (!base.configuration.voters.includes(self)) return;
     await this.#writeBootstrappedState(base);
   }
@@ -149,9 +149,9 @@ export class LogGroupStarter {
     await this.#writeBootstrappedState(record);
     if (this.#stopped) return;
     // A log that has lost its base record may also be corrupt elsewhere.
-    const terms = await this.#findTerms();
+    const termRuns = await this.#findTermRuns();
     this.#bootstrapper = null;
-    await (terms instanceof CorruptEntryError ? this.#repairAndStart(terms) : this.#startGroup(terms));
+    await (termRuns instanceof CorruptEntryError ? this.#repairAndStart(termRuns) : this.#startGroup(termRuns));
   }
 
   /**
@@ -162,7 +162,7 @@ export class LogGroupStarter {
     clusterId,
     formatLevel,
   }: Pick<BootstrapRecord, 'clusterId' | 'formatLevel'>): Promise<void> {
-    const state = this.#state;
+    const state = this.#hardState;
     return this.#context.hardState.write({
       ...state,
       clusterId,
@@ -171,9 +171,9 @@ export class LogGroupStarter {
     });
   }
 
-  #findTerms(): Promise<readonly TermRun[] | CorruptEntryError> {
+  #findTermRuns(): Promise<readonly TermRun[] | CorruptEntryError> {
     const { log, logger } = this.#context;
-    return findTermsOrTruncate(log, this.#state, logger);
+    return findTermRunsOrTruncate(log, this.#hardState, logger);
   }
 
   /**
@@ -182,22 +182,22 @@ export class LogGroupStarter {
    */
   async #repairAndStart(corruption: CorruptEntryError): Promise<void> {
     const { log, entries, link } = this.#context;
-    const { commit } = this.#state;
+    const { commit } = this.#hardState;
     entries.setRaftState({ committed: () => commit, termAt: () => undefined });
-    let terms: readonly TermRun[] | CorruptEntryError = corruption;
-    while (terms instanceof CorruptEntryError) {
+    let termRuns: readonly TermRun[] | CorruptEntryError = corruption;
+    while (termRuns instanceof CorruptEntryError) {
       const offeredBase = new Promise<LogBase>((resolve) => link.register({ trimmed: ({ base }) => resolve(base) }));
-      const result = await Promise.race([entries.read(terms.index), offeredBase]);
+      const result = await Promise.race([entries.read(termRuns.index), offeredBase]);
       // If the entry has expired in the meantime, this node no longer needs it.
       if ('position' in result) await log.adoptBase(result);
-      terms = await findTerms(log);
+      termRuns = await findTermRuns(log);
     }
-    if (!this.#stopped) await this.#startGroup(terms);
+    if (!this.#stopped) await this.#startGroup(termRuns);
   }
 
-  async #startGroup(terms: readonly TermRun[]): Promise<void> {
+  async #startGroup(termRuns: readonly TermRun[]): Promise<void> {
     const { consumers = [] } = this.#options;
-    const options = { terms, consumers, exports: this.#exports, broadcastReport: this.#broadcastReport };
+    const options = { terms: termRuns, consumers, exports: this.#exports, broadcastReport: this.#broadcastReport };
     this.#group = await LogGroup.start(this.#context, options);
     // The node may have been stopped in the meantime, before there was a group to stop.
     if (this.#stopped) return this.#group.stop();
@@ -226,7 +226,7 @@ export class LogGroupStarter {
    * index.
    */
   async close(): Promise<void> {
-    await this.#background;
+    await this.#backgroundTask;
     await this.#group?.close();
   }
 }
@@ -234,7 +234,7 @@ export class LogGroupStarter {
 /**
  * Returns the log's term runs, which Raft needs to start, or the error for a corrupt entry that hides a term boundary.
  */
-async function findTerms(log: BlockLog): Promise<readonly TermRun[] | CorruptEntryError> {
+async function findTermRuns(log: BlockLog): Promise<readonly TermRun[] | CorruptEntryError> {
   try {
     return await log.readTermRuns();
   } catch (error) {
@@ -244,24 +244,24 @@ async function findTerms(log: BlockLog): Promise<readonly TermRun[] | CorruptEnt
 }
 
 /**
- * Like `findTerms`, but returns a corrupt entry only if other nodes must have it, meaning that the log contains its
+ * Like `findTermRuns`, but reports a corrupt entry only if other nodes must have it, meaning that the log contains its
  * durable tail and the entry is committed. Any other entry may have been replaced on all other nodes, so none could
  * serve it. In that case, the log is truncated before the entry, and the node recovers the rest from its peers (rule
  * A2).
  */
-async function findTermsOrTruncate(
+async function findTermRunsOrTruncate(
   log: BlockLog,
   { promised: durableTail, commit }: Pick<HardState, 'promised' | 'commit'>,
   logger: Logger,
 ): Promise<readonly TermRun[] | CorruptEntryError> {
   for (;;) {
-    const terms = await findTerms(log);
-    if (!(terms instanceof CorruptEntryError)) return terms;
-    if (terms.index <= commit && (await log.contains(durableTail))) return terms;
+    const termRuns = await findTermRuns(log);
+    if (!(termRuns instanceof CorruptEntryError)) return termRuns;
+    if (termRuns.index <= commit && (await log.contains(durableTail))) return termRuns;
     logger.warn(
-      { end: terms.index - 1 },
-      `the log is damaged (${terms.message}), so this node keeps the entries up to ${terms.index - 1}. It gets the others from the other nodes by itself`,
+      { end: termRuns.index - 1 },
+      `the log is damaged (${termRuns.message}), so this node keeps the entries up to ${termRuns.index - 1}. It gets the others from the other nodes by itself`,
     );
-    await log.deleteFrom(terms.index);
+    await log.deleteFrom(termRuns.index);
   }
 }

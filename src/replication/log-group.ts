@@ -65,13 +65,13 @@ export interface NodeContext {
   readonly formats: FormatRange;
   readonly self: ReplicaId;
   readonly boot: BootId;
-  readonly space: DiskSpaceMonitor;
+  readonly diskMonitor: DiskSpaceMonitor;
   readonly log: BlockLog;
   readonly hardState: HardStateFile;
   /** The log as stored, which may contain deleted traces. Code that serves clients must read `filteredLog` instead. */
   readonly entries: LogReader;
   readonly filteredLog: FilteredLog;
-  readonly journal: ArchiveJournal;
+  readonly archiveJournal: ArchiveJournal;
   readonly tombstoneJournal: TombstoneJournal;
   readonly transport: Transport;
   readonly link: PeerLink;
@@ -98,7 +98,7 @@ export class LogGroup {
   readonly index: TraceIndexer;
   readonly membership: Membership;
   readonly leadership: Leadership;
-  readonly health: LeaderHealth;
+  readonly leaderHealth: LeaderHealth;
   readonly expiry: Expiry;
   readonly scrub: Scrub;
   readonly localWrites: LocalWrites;
@@ -111,17 +111,17 @@ export class LogGroup {
   readonly modeSwitch: ModeSwitch;
   readonly stopPermits: StopPermits;
   readonly history: ClusterHistory;
-  readonly #node: NodeContext;
+  readonly #context: NodeContext;
   readonly requests: LeaderRequests;
   readonly #consumers: readonly LogConsumer[];
   /** The commit index in the hard state when this group started. */
   readonly #initialCommit: LogIndex;
-  #leaving = false;
+  #isShuttingDown = false;
 
   private constructor(
-    node: NodeContext,
+    context: NodeContext,
     { exports, broadcastReport }: LogGroupOptions,
-    started: Pick<
+    components: Pick<
       LogGroup,
       | 'replica'
       | 'index'
@@ -136,11 +136,11 @@ export class LogGroup {
       readonly consumers: readonly LogConsumer[];
     },
   ) {
-    const { platform, limits, self, space, log, link } = node;
-    const { replica, index, expiry, localWrites, metadata, tombstoneTracker, history, consumers } = started;
-    this.unpurged = started.unpurged;
-    this.unpurgedLocal = started.unpurgedLocal;
-    this.#node = node;
+    const { platform, limits, self, diskMonitor, log, link } = context;
+    const { replica, index, expiry, localWrites, metadata, tombstoneTracker, history, consumers } = components;
+    this.unpurged = components.unpurged;
+    this.unpurgedLocal = components.unpurgedLocal;
+    this.#context = context;
     this.replica = replica;
     this.index = index;
     this.expiry = expiry;
@@ -149,45 +149,45 @@ export class LogGroup {
     this.tombstoneTracker = tombstoneTracker;
     this.history = history;
     this.#consumers = consumers;
-    this.#initialCommit = node.hardState.state?.commit ?? emptyLog.index;
-    const common = { ...node, ...platform, replica };
-    const requests = new LeaderRequests(common);
+    this.#initialCommit = context.hardState.state?.commit ?? emptyLog.index;
+    const sharedDeps = { ...context, ...platform, replica };
+    const requests = new LeaderRequests(sharedDeps);
     this.requests = requests;
-    this.membership = new Membership({ ...common, localWrites, requests });
-    this.modeSwitch = new ModeSwitch({ ...common, metadata, requests });
-    this.leadership = new Leadership({ ...common, requests });
+    this.membership = new Membership({ ...sharedDeps, localWrites, requests });
+    this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata, requests });
+    this.leadership = new Leadership({ ...sharedDeps, requests });
     const { leadership } = this;
     this.stopPermits = new StopPermits({
-      ...common,
+      ...sharedDeps,
       leadership,
       requests,
       isReady: () => this.notReadyReason === null,
       broadcastReport,
     });
-    this.health = new LeaderHealth({ ...common, leadership, expiry });
+    this.leaderHealth = new LeaderHealth({ ...sharedDeps, leadership, expiry });
     this.scrub = Scrub.start({
-      ...node,
+      ...context,
       index,
-      applied: () => replica.status.applied,
+      getAppliedIndex: () => replica.status.applied,
       isBusy: () => exports.isBehind || log.stagedBytes > limits.scrubYieldBytes,
       bytesPerSecond: limits.scrubBytesPerSecond,
       passDelayMs: limits.scrubRestMs,
     });
     this.purger = new TracePurger({
-      ...node,
+      ...context,
       index,
       tombstones: this.tombstones,
       localLog: localWrites,
       unpurged: this.unpurged,
     });
-    node.addresses.start(replica);
+    context.addresses.start(replica);
     expiry.start(replica);
     localWrites.start(replica);
     link.register({
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
         history.onMessage(from.replica);
-        if (!space.shouldDrop(message)) replica.receive(message);
+        if (!diskMonitor.shouldDrop(message)) replica.receive(message);
       },
       forward: ({ term, payload }, from) => {
         if (this.#isValidBlock(from, payload)) replica.receiveBlock({ term, payload, sender: from.replica });
@@ -195,13 +195,13 @@ export class LogGroup {
       early: ({ term, payload, after }, from) => {
         if (this.#isValidBlock(from, payload)) replica.receiveBlock({ term, payload, after, sender: from.replica });
       },
-      settle: () => localWrites.pause(),
+      settle: () => localWrites.pauseLocalAcks(),
       trimmed: ({ base }) => replica.adoptBase(base),
     });
   }
 
-  static async start(node: NodeContext, options: LogGroupOptions): Promise<LogGroup> {
-    const { platform, logger, limits, retention, log, hardState, entries, space } = node;
+  static async start(context: NodeContext, options: LogGroupOptions): Promise<LogGroup> {
+    const { platform, logger, limits, retention, log, hardState, entries, diskMonitor } = context;
     const metadata = new LogMetadataTracker();
     metadata.merge(log.base?.facts);
     metadata.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
@@ -217,22 +217,22 @@ export class LogGroup {
       metadata,
       ...computeWindowBounds(retention, limits.retentionWindowBytesMin),
     });
-    const localWrites = new LocalWrites({ ...node, metadata, isLowOnSpace: () => space.level !== 'ample' });
+    const localWrites = new LocalWrites({ ...context, metadata, isLowOnSpace: () => diskMonitor.level !== 'ample' });
     await localWrites.open();
-    const history = new ClusterHistory({ ...node, clock: platform.clock });
+    const history = new ClusterHistory({ ...context, clock: platform.clock });
     // This consumer runs first, so that no other consumer sees deleted traces.
-    const tombstoneTracker = new TombstoneTracker({ ...node, metadata });
+    const tombstoneTracker = new TombstoneTracker({ ...context, metadata });
     await tombstoneTracker.load();
-    const common = { platform, tombstones: tombstoneTracker.tombstones };
+    const sharedDeps = { platform, tombstones: tombstoneTracker.tombstones };
     const unpurged = new UnpurgedBlocks({
-      ...common,
+      ...sharedDeps,
       readPurgedIndex: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
       indexedFrom: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,
     });
     const unpurgedLocal = new UnpurgedBlocks({
-      ...common,
+      ...sharedDeps,
       readPurgedIndex: async () => emptyLog.index,
       indexedFrom: () => asIndex(1 + (localWrites.readSource?.replicatedTo ?? 0)),
       lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
@@ -245,11 +245,11 @@ export class LogGroup {
       history,
       ...options.consumers,
     ];
-    const expiry = new Expiry({ ...node, clock: platform.clock, index, metadata });
+    const expiry = new Expiry({ ...context, clock: platform.clock, index, metadata });
     // The replica calls `onMembershipChange` once before `group` is set, so `LogGroupStarter` calls it again.
     let group: LogGroup | null = null;
     const replica = await Replica.start({
-      ...node,
+      ...context,
       ...platform,
       ...options,
       consumers,
@@ -258,13 +258,13 @@ export class LogGroup {
       onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
       // Reconnect, so that peers that cannot read the new level are rejected even if they are already connected.
-      onFormatLevelChange: () => node.transport.onHelloChanged(),
-      entryTimeMs: (previousMs) => expiry.entryTimeMs(previousMs),
-      canAcceptBlocks: () => group?.health.canAcceptBlocks ?? false,
+      onFormatLevelChange: () => context.transport.onHelloChanged(),
+      computeEntryTimeMs: (previousMs) => expiry.computeEntryTimeMs(previousMs),
+      canAcceptBlocks: () => group?.leaderHealth.canAcceptBlocks ?? false,
     });
     for (const { index: hole, reason } of log.opened.holes) entries.reportCorruption(hole, reason);
     const components = { index, localWrites, tombstoneTracker, unpurged, unpurgedLocal, history, consumers };
-    group = new LogGroup(node, options, { replica, expiry, metadata, ...components });
+    group = new LogGroup(context, options, { replica, expiry, metadata, ...components });
     return group;
   }
 
@@ -275,21 +275,21 @@ export class LogGroup {
 
   /**
    * In CP mode, the members that have not yet reported that everything they acknowledged in AP mode is replicated.
-   * Until they do, a linearizable read may miss those spans (rule H7).
+   * Until they do, a linearizable read may miss those spans (rule H7 in docs/protocol.md).
    */
   get undrainedMembers(): readonly NodeId[] {
-    const { self, peers } = this.#node;
+    const { self, peers } = this.#context;
     const { modeEpoch } = this.metadata.current;
     if (modeEpoch === 0 || isAp({ modeEpoch })) return [];
     const { voters } = this.replica.configuration.configuration;
-    const needsDrain = (voter: ReplicaId): boolean =>
-      voter === self ? this.localWrites.needsDrain : peers.getDrainedEpoch(voter) < modeEpoch;
-    return voters.filter(needsDrain).map(toNodeId);
+    const isUndrained = (voter: ReplicaId): boolean =>
+      voter === self ? this.localWrites.isUndrained : peers.getDrainedEpoch(voter) < modeEpoch;
+    return voters.filter(isUndrained).map(toNodeId);
   }
 
   /** Resolves with true once this node has applied everything that its hard state recorded as committed at startup. */
   waitUntilReplayed(deadlineMs: number): Promise<boolean> {
-    const { clock } = this.#node.platform;
+    const { clock } = this.#context.platform;
     return waitUntil(clock, () => this.#isReplayed, { deadlineMs, pollIntervalMs });
   }
 
@@ -299,7 +299,7 @@ export class LogGroup {
 
   /** The reason why this node cannot serve clients with the guarantees of its mode, or null if it can. */
   get notReadyReason(): string | null {
-    const { self, peers } = this.#node;
+    const { self, peers } = this.#context;
     const { status, isCaughtUp } = this.replica;
     const { configuration } = status.configuration;
     // A learner is still catching up, and a removed node receives no new entries.
@@ -310,19 +310,19 @@ export class LogGroup {
         ? 'this node is catching up with the log, and becomes a voter by itself once it has'
         : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its --data';
     }
-    if (this.#leaving) return 'this node is stopping';
-    const catchingUp = 'this node is catching up with the log';
-    const rebuildingConsumer = this.#consumers.find((consumer) => consumer.rebuilding);
-    const rebuilding =
+    if (this.#isShuttingDown) return 'this node is stopping';
+    const catchingUpReason = 'this node is catching up with the log';
+    const rebuildingConsumer = this.#consumers.find((consumer) => consumer.isRebuilding);
+    const rebuildingReason =
       rebuildingConsumer === undefined ? null : `this node is rebuilding its ${rebuildingConsumer.name}`;
     // In AP mode, a node needs only its own disk.
-    if (this.localWrites.canAckLocally) return rebuilding ?? (this.#isReplayed ? null : catchingUp);
+    if (this.localWrites.canAckLocally) return rebuildingReason ?? (this.#isReplayed ? null : catchingUpReason);
     if (status.leader === null) return explainNoLeader(status, peers.recovering);
     if (!this.#canReach(status.leader))
       return `this node cannot reach the leader ${toNodeId(status.leader)}: check the network between them`;
-    if (rebuilding !== null) return rebuilding;
-    if (!isCaughtUp) return catchingUp;
-    return this.localWrites.needsDrain && this.localWrites.mode === 'cp'
+    if (rebuildingReason !== null) return rebuildingReason;
+    if (!isCaughtUp) return catchingUpReason;
+    return this.localWrites.isUndrained && this.localWrites.mode === 'cp'
       ? `this node is copying spans that it took in mode ap to the other nodes: ${this.localWrites.unreplicated.spans} are left`
       : null;
   }
@@ -332,13 +332,13 @@ export class LogGroup {
    * unable to send, so forwarded writes and reads would time out.
    */
   #canReach(leader: ReplicaId): boolean {
-    const { self, peers } = this.#node;
+    const { self, peers } = this.#context;
     return leader === self || peers.get(toNodeId(leader))?.connected === true;
   }
 
   /** Verifies a block from a peer. A corrupt block must not enter the log, where every node would fail on it. */
   #isValidBlock(from: Hello, payload: Uint8Array): boolean {
-    const { platform, logger } = this.#node;
+    const { platform, logger } = this.#context;
     try {
       new BlockReader(payload, platform.codec).verifyFrames();
       return true;
@@ -353,9 +353,9 @@ export class LogGroup {
 
   /** Connects to new members, and offers the bootstrap record to those that are waiting for it. */
   onMembershipChange(): void {
-    const { addresses, peers, transport } = this.#node;
+    const { addresses, peers, transport } = this.#context;
     addresses.pruneAbsent(peers.connected);
-    transport.setPeers(addresses.routes);
+    transport.setPeers(addresses.candidatesByNode);
     for (const hello of peers.connected) this.offerBootstrapRecord(hello);
   }
 
@@ -364,7 +364,7 @@ export class LogGroup {
    * B1, B2).
    */
   offerBootstrapRecord(hello: Hello): void {
-    const { log, link } = this.#node;
+    const { log, link } = this.#context;
     const { base } = log;
     if (base === null || hello.founded) return;
     const isInitialVoter = base.configuration.voters.includes(hello.replica);
@@ -383,13 +383,13 @@ export class LogGroup {
     const { role, configuration, commit } = this.replica.status;
     if (role !== 'leader' || !isBootstrapped || this.localWrites.modeEpoch === 0) return;
     const isRemoved = configuration.index <= commit && !hasMember(configuration.configuration, replica);
-    if (isRemoved) this.#node.link.send(node, { kind: 'settle' });
+    if (isRemoved) this.#context.link.send(node, { kind: 'settle' });
   }
 
   /** Called several times per second. */
   poll(): void {
-    const { self, formats, peers, space } = this.#node;
-    raiseFormatLevel(this.replica, { ...this.#node, self: { replica: self, version, formats } });
+    const { self, formats, peers, diskMonitor } = this.#context;
+    raiseFormatLevel(this.replica, { ...this.#context, self: { replica: self, version, formats } });
     this.membership.replaceLostDisks();
     this.membership.recordAddressChanges();
     for (const hello of peers.connected) {
@@ -398,12 +398,12 @@ export class LogGroup {
       this.#pauseRemovedNode(hello);
     }
     // Skip the index flush when disk space is down to the reserve, because the index can stay in memory.
-    if (space.level !== 'reserve') {
+    if (diskMonitor.level !== 'reserve') {
       for (const consumer of this.#consumers) void consumer.maybeFlush?.();
-      if (!this.tombstoneTracker.rebuilding) this.purger.poll();
+      if (!this.tombstoneTracker.isRebuilding) this.purger.poll();
     }
     this.localWrites.poll();
-    this.health.poll();
+    this.leaderHealth.poll();
     this.expiry.poll();
     this.history.update(this.#observations, this.leadership.lastTransfer);
     this.#fetchArchiveJournal();
@@ -414,21 +414,22 @@ export class LogGroup {
    * Fetches the archive journal entries that were trimmed before this node joined, while other nodes still have them.
    */
   #fetchArchiveJournal(): void {
-    const { journal, log } = this.#node;
+    const { archiveJournal, log } = this.#context;
     const archive = getArchiveState(this.metadata.current, log.clusterId);
     // A failed fetch is retried by the next poll.
-    if (archive !== null && !journal.hasLoaded(archive)) void journal.loadUpTo(archive).catch(() => undefined);
+    if (archive !== null && !archiveJournal.hasLoaded(archive))
+      void archiveJournal.loadUpTo(archive).catch(() => undefined);
   }
 
   /** The current observations for `history`. */
   get #observations(): Observation[] {
-    const { self, addresses, peers, space } = this.#node;
+    const { self, addresses, peers, diskMonitor } = this.#context;
     const { configuration } = this.replica.configuration;
-    const memberObservations = [...addresses.best.keys()].flatMap((node): Observation[] => {
+    const memberObservations = [...addresses.preferredByNode.keys()].flatMap((node): Observation[] => {
       const peer = peers.get(node);
       const isSelf = node === toNodeId(self);
       const isCurrentVoter = configuration.voters.some((voter) => toNodeId(voter) === node);
-      const level = isSelf ? space.level : peer?.report?.space;
+      const level = isSelf ? diskMonitor.level : peer?.report?.space;
       return [
         { subject: 'member', node, state: isCurrentVoter ? 'voter' : 'learner' },
         ...(isSelf ? [] : [{ subject: 'connection', node, state: peer?.connected === true ? 'up' : 'down' } as const]),
@@ -450,19 +451,19 @@ export class LogGroup {
 
   /**
    * Marks this node as not ready, drains its local log if possible (rule H11), and then transfers leadership if it is
-   * the leader. See `Leadership.leave`.
+   * the leader. See `Leadership.transferIfLeader`.
    */
-  async leave(): Promise<void> {
-    if (this.#leaving) return;
-    this.#leaving = true;
-    const { peers, limits } = this.#node;
+  async prepareToStop(): Promise<void> {
+    if (this.#isShuttingDown) return;
+    this.#isShuttingDown = true;
+    const { peers, limits } = this.#context;
     const isIsolated = this.replica.status.leader === null && peers.connected.length === 0;
-    await this.localWrites.leave(isIsolated ? 0 : limits.drainPatienceMs);
-    await this.leadership.leave();
+    await this.localWrites.drainForShutdown(isIsolated ? 0 : limits.drainPatienceMs);
+    await this.leadership.transferIfLeader();
   }
 
   stop(): void {
-    this.#leaving = true;
+    this.#isShuttingDown = true;
     this.replica.stop();
     for (const consumer of this.#consumers) consumer.stop?.();
     this.scrub.stop();

@@ -3,13 +3,19 @@
  * `LogGroupStarter` starts its replica.
  */
 import { QuorateError } from '../common/errors.ts';
-import { type ClientLimits, type FreeSpaceMin, limits, type RetentionLimits, type Tuning } from '../common/limits.ts';
+import {
+  type ClientLimits,
+  type FreeSpaceThreshold,
+  limits,
+  type RetentionLimits,
+  type Tuning,
+} from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import { AckTimes } from './membership/ack-times.ts';
 import { MemberAddresses } from './membership/member-addresses.ts';
-import { Peers, type Report } from './membership/peers.ts';
+import { Peers, type PeerReport } from './membership/peers.ts';
 import type { Platform } from '../platform/platform.ts';
-import { type FormatRange, formatRange } from '../raft/format-level.ts';
+import { type FormatRange, supportedFormatLevels } from '../raft/format-level.ts';
 import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toReplicaId } from '../raft/types.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
 import { TombstoneJournal } from '../store/log/tombstone-journal.ts';
@@ -24,7 +30,7 @@ import {
   protocolVersion,
   type PeerRejection,
   type Transport,
-  type Vitals,
+  type NodeStats,
 } from './transport/transport.ts';
 import { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import { version } from '../common/version.ts';
@@ -38,7 +44,7 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly transport: Transport;
   readonly node: NodeId;
   /** Base URL of this node's HTTP API. */
-  readonly http: string;
+  readonly httpUrl: string;
   /** This node's peer address, as `host:port`. */
   readonly address: string;
   readonly logger: Logger;
@@ -47,9 +53,9 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   /** The retention policy. By default, nothing expires. */
   readonly retention?: RetentionLimits;
   /** The free disk space below which the node accepts no data. Defaults to the values in `limits`. */
-  readonly freeSpaceMin?: FreeSpaceMin;
+  readonly freeSpaceMin?: FreeSpaceThreshold;
   readonly tuning?: Partial<Tuning>;
-  /** The format levels that this node can read. Defaults to `formatRange`. */
+  /** The format levels that this node can read. Defaults to `supportedFormatLevels`. */
   readonly formats?: FormatRange;
   /** Aborts `open`, which may wait for disk space, when the node must stop. */
   readonly signal?: AbortSignal | undefined;
@@ -62,16 +68,16 @@ const reportIntervalMs = 250;
 
 export class RaftNode {
   readonly context: NodeContext;
-  readonly acks: AckTimes;
+  readonly ackTimes: AckTimes;
   readonly #options: RaftNodeOptions;
   readonly #starter: LogGroupStarter;
   #stopped = false;
-  #lastReport: Report | null = null;
+  #lastReport: PeerReport | null = null;
   #cancelPoll: () => void = () => undefined;
 
   private constructor(
     options: RaftNodeOptions,
-    space: DiskSpaceMonitor,
+    diskMonitor: DiskSpaceMonitor,
     { log, hardState, incarnation }: DataDirectory,
   ) {
     this.#options = options;
@@ -83,38 +89,38 @@ export class RaftNode {
     const addresses = new MemberAddresses({ ...options, log, hardState });
     const peers = new Peers({ node, clock, logger, addresses });
     const peerAccess = {
-      peers: () => [...addresses.best.keys()].filter((peer) => peer !== node),
+      peers: () => [...addresses.preferredByNode.keys()].filter((peer) => peer !== node),
       sendFetch: (peer: NodeId, ref: EntryRef) => link.send(peer, { kind: 'fetch', ...ref }),
     };
     const purge = (entry: Entry): Promise<Entry | null> => this.#purgeFetchedEntry(entry);
     const entries = new LogReader({ log, clock, logger, ...peerAccess, purge, fatal });
-    const journal = new ArchiveJournal({ log, clock, ...peerAccess });
+    const archiveJournal = new ArchiveJournal({ log, clock, ...peerAccess });
     const tombstoneJournal = new TombstoneJournal({ log, clock, ...peerAccess });
     link.register({
       fetch: (ref, from) => void this.#serveEntry(from.node, ref),
       fetched: ({ entry }, from) => {
         entries.receive(from.node, entry);
-        journal.receive(entry);
+        archiveJournal.receive(entry);
         tombstoneJournal.receive(entry);
       },
       lacking: (ref, from) => entries.handleFetchMiss(from.node, ref),
       report: (report, from) => peers.recordReport(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
-    this.acks = new AckTimes(clock);
+    this.ackTimes = new AckTimes(clock);
     this.context = {
       platform,
       logger,
       limits: { ...limits, ...options.limits, ...options.tuning },
       retention: options.retention ?? { ageMs: null, bytes: null },
-      formats: options.formats ?? formatRange,
+      formats: options.formats ?? supportedFormatLevels,
       self: toReplicaId(node, incarnation),
       boot: asBootId(Buffer.from(random.bytes(16)).toString('hex')),
-      space,
+      diskMonitor,
       log,
       hardState,
       entries,
       filteredLog: new FilteredLog({ platform, entries, getTombstones: () => this.#tombstones }),
-      journal,
+      archiveJournal,
       tombstoneJournal,
       transport,
       link,
@@ -130,9 +136,9 @@ export class RaftNode {
    * operator on failure.
    */
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
-    const { platform, logger, signal, freeSpaceMin, formats = formatRange, tuning } = options;
+    const { platform, logger, signal, freeSpaceMin, formats = supportedFormatLevels, tuning } = options;
     const { disk, clock } = platform;
-    const space = await DiskSpaceMonitor.start({ space: disk.space, clock, logger, freeSpaceMin, signal });
+    const space = await DiskSpaceMonitor.start({ diskSpace: disk.space, clock, logger, freeSpaceMin, signal });
     try {
       const { logVerifyBytes } = { ...limits, ...tuning };
       const directory = await openDataDirectory({ ...options, logVerifyBytes, newestFormat: formats.newest });
@@ -175,7 +181,7 @@ export class RaftNode {
    */
   get #tombstones(): TombstoneSet | null {
     const { tombstones = null, tombstoneTracker } = this.group ?? {};
-    if (tombstoneTracker?.rebuilding !== true) return tombstones;
+    if (tombstoneTracker?.isRebuilding !== true) return tombstones;
     throw new QuorateError(
       'not-ready',
       `this node is rebuilding its ${tombstoneTracker.name}: ask another node, or retry later`,
@@ -187,7 +193,7 @@ export class RaftNode {
    * are missing.
    */
   async #purgeFetchedEntry(entry: Entry): Promise<Entry | null> {
-    if (this.group?.tombstoneTracker.rebuilding === true) return null;
+    if (this.group?.tombstoneTracker.isRebuilding === true) return null;
     const { log, filteredLog } = this.context;
     // The node needs this entry to start, before it has loaded any tombstones. The index may no longer list the deleted
     // traces, so record the block for the purger.
@@ -224,7 +230,7 @@ export class RaftNode {
   }
 
   #updatePeers(): void {
-    this.#options.transport.setPeers(this.context.addresses.routes);
+    this.#options.transport.setPeers(this.context.addresses.candidatesByNode);
   }
 
   /** Decides whether to admit a peer. If an admitted peer advertises a new address, this node dials it there. */
@@ -237,7 +243,7 @@ export class RaftNode {
 
   /** The identity that this node presents on every peer connection. */
   get hello(): Hello {
-    const { node, http, address } = this.#options;
+    const { node, httpUrl, address } = this.#options;
     const { self, boot, hardState, addresses, formats } = this.context;
     return {
       protocol: protocolVersion,
@@ -247,9 +253,9 @@ export class RaftNode {
       clusterId: this.#starter.clusterId,
       founded: this.group !== null,
       hardStateCounter: hardState.initialCounter,
-      http,
+      http: httpUrl,
       peer: address,
-      members: addresses.forHello,
+      members: addresses.helloAddresses,
       version,
       formats,
       formatLevel: this.#starter.formatLevel,
@@ -278,8 +284,8 @@ export class RaftNode {
   }
 
   /**
-   * Sends an entry to a peer whose own copy is corrupt (rule A4). This node does not need to know that the entry is
-   * committed, because the peer requests it by hash.
+   * Sends an entry to a peer whose own copy is corrupt (rule A4 in docs/protocol.md). This node does not need to know
+   * that the entry is committed, because the peer requests it by hash.
    */
   async #serveEntry(node: NodeId, ref: EntryRef): Promise<void> {
     const { log, entries, link } = this.context;
@@ -301,41 +307,41 @@ export class RaftNode {
     const { link, addresses } = this.context;
     const report = this.#buildReport();
     this.#lastReport = report;
-    for (const member of addresses.best.keys()) if (member !== this.#options.node) link.send(member, report);
+    for (const member of addresses.preferredByNode.keys()) if (member !== this.#options.node) link.send(member, report);
   }
 
   /** The last report that this node sent to its peers, which is a fraction of a second old. */
-  get lastReport(): Report {
+  get lastReport(): PeerReport {
     return (this.#lastReport ??= this.#buildReport());
   }
 
-  #buildReport(): Report {
+  #buildReport(): PeerReport {
     const { platform } = this.#options;
-    const { hardState, space } = this.context;
-    const replica = this.group?.replica.status;
+    const { hardState, diskMonitor } = this.context;
+    const replicaStatus = this.group?.replica.status;
     return {
       kind: 'report',
-      applied: replica?.applied ?? asIndex(0),
+      applied: replicaStatus?.applied ?? asIndex(0),
       ready: this.notReadyReason === null,
-      recovering: (replica?.lostTail ?? null) !== null,
+      recovering: (replicaStatus?.lostTail ?? null) !== null,
       hardStateCounter: hardState.counter,
-      ...(this.group?.health.report ?? { writeMicros: null, space: space.level, handOver: null }),
+      ...(this.group?.leaderHealth.report ?? { writeMicros: null, space: diskMonitor.level, handOver: null }),
       clockMs: Math.max(0, Math.round(platform.clock.nowMs())),
-      // Until the local log is open, a later epoch with no backlog would make peers consider this node drained (rule
-      // H7).
+      // Report epoch 0 until the local log is open. The real epoch with an empty backlog would make peers consider this
+      // node drained (rule H7).
       modeEpoch: this.group?.localWrites.isOpen === true ? (hardState.state?.modeEpoch ?? 0) : 0,
       acksEarly: this.group?.localWrites.canAckLocally ?? false,
       uncopied: this.group?.localWrites.unreplicated ?? noUnreplicatedSpans,
       mayStop: this.group?.stopPermits.hasPermit ?? false,
-      vitals: this.#vitals,
+      vitals: this.#stats,
       committed: hardState.state?.commit ?? asIndex(0),
       clean: this.group?.purger.state ?? unknownPurgeStatus,
     };
   }
 
-  get #vitals(): Vitals {
-    const { log, space } = this.context;
-    const { freeBytes, totalBytes } = space.status;
+  get #stats(): NodeStats {
+    const { log, diskMonitor } = this.context;
+    const { freeBytes, totalBytes } = diskMonitor.status;
     return {
       first: asIndex(log.durableBase + 1),
       last: log.durable.index,
@@ -343,7 +349,7 @@ export class RaftNode {
       freeBytes: Math.min(freeBytes, Number.MAX_SAFE_INTEGER),
       totalBytes: Math.min(totalBytes, Number.MAX_SAFE_INTEGER),
       leadsSinceMs: this.group?.history.leaderSinceMs ?? null,
-      acks: this.acks.recent,
+      acks: this.ackTimes.recent,
       write: this.group?.replica.writeSampler.last ?? null,
     };
   }
@@ -355,10 +361,10 @@ export class RaftNode {
   };
 
   #stop(): void {
-    const { space, entries } = this.context;
+    const { diskMonitor, entries } = this.context;
     this.#stopped = true;
     this.#cancelPoll();
-    space.stop();
+    diskMonitor.stop();
     this.#starter.stop();
     entries.close();
   }
@@ -367,11 +373,11 @@ export class RaftNode {
    * Prepares for shutdown. Marks the node as not ready and, if it is the leader, spends at most `limits.handOverMs`
    * transferring leadership. The node continues to serve requests. Never rejects.
    */
-  async leave(): Promise<void> {
+  async prepareToStop(): Promise<void> {
     if (this.#stopped || this.group === null) return;
-    const leaving = this.group.leave();
+    const prepared = this.group.prepareToStop();
     this.#broadcastReport();
-    await leaving;
+    await prepared;
   }
 
   /**
@@ -379,13 +385,13 @@ export class RaftNode {
    * an unknown outcome.
    */
   async close(): Promise<void> {
-    const { log, hardState, entries, space } = this.context;
-    await this.leave();
+    const { log, hardState, entries, diskMonitor } = this.context;
+    await this.prepareToStop();
     this.#stop();
     await this.#options.transport.close();
     await this.#starter.close();
     await entries.idle();
-    await space.idle();
+    await diskMonitor.idle();
     await log.close();
     await hardState.close();
   }

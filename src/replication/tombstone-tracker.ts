@@ -32,19 +32,19 @@ export class TombstoneTracker implements LogConsumer {
     return this.#table;
   }
 
-  get #newest(): LogIndex {
+  get #newestIndex(): LogIndex {
     return this.#options.metadata.current.erased?.newest.index ?? emptyLog.index;
   }
 
-  get rebuilding(): boolean {
-    return this.#table.applied < this.#newest;
+  get isRebuilding(): boolean {
+    return this.#table.applied < this.#newestIndex;
   }
 
   apply({ kind, index, payload }: Entry): void {
     if (kind !== 'erase' || index <= this.#table.applied) return;
     const record = decodeTombstoneRecord(payload);
-    // Otherwise earlier tombstones are missing, and `load` fetches this one with them. A restored cluster starts a new
-    // chain.
+    // Apply the record only if it continues the chain, or starts a new one as in a restored cluster. If earlier
+    // tombstones are missing, `load` fetches this record together with them.
     const { index: previousIndex } = record.previous;
     if (previousIndex === this.#table.applied || previousIndex === emptyLog.index)
       this.#table.apply({ ...record, index });

@@ -4,7 +4,7 @@
  *
  * The traces of each deletion are looked up in the index once. Spans that arrive later, for example from another node's
  * local log, are detected when their block is applied. After a restart, previously purged traces are looked up again,
- * because they may have reappeared just before it. Only the purger waits for that, not reads.
+ * because they may have reappeared just before the restart. The purger waits for this second lookup, but reads do not.
  */
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -57,23 +57,23 @@ export class UnpurgedBlocks implements LogConsumer {
    * Returns the blocks in ascending order, including expired ones that the index still lists. Rejects if an index
    * lookup fails.
    */
-  async find(): Promise<readonly LogIndex[]> {
+  async listBlocks(): Promise<readonly LogIndex[]> {
     await this.#searchNewDeletions();
     this.#recheck ??= this.#recheckPurged().catch((error: unknown) => {
       this.#recheck = null;
       throw error;
     });
     await this.#recheck;
-    return this.#sorted;
+    return this.#sortedBlocks;
   }
 
-  /** Like `find`, but for reads: it does not wait for previously purged traces to be rechecked. */
-  async findForReads(): Promise<readonly LogIndex[]> {
+  /** Like `listBlocks`, but for reads: it does not wait for previously purged traces to be rechecked. */
+  async listBlocksForReads(): Promise<readonly LogIndex[]> {
     await this.#searchNewDeletions();
-    return this.#sorted;
+    return this.#sortedBlocks;
   }
 
-  get #sorted(): readonly LogIndex[] {
+  get #sortedBlocks(): readonly LogIndex[] {
     const first = this.#options.indexedFrom();
     for (const block of this.#blocks) if (block < first) this.#blocks.delete(block);
     return [...this.#blocks].toSorted((a, b) => a - b);
@@ -99,12 +99,12 @@ export class UnpurgedBlocks implements LogConsumer {
     await this.#search(tombstones.asOf(await readPurgedIndex()), emptyLog.index);
   }
 
-  /** Finds the blocks of the traces in `tombstones` that were deleted after the entry `after`. */
-  async #search(tombstones: TombstoneSet, after: LogIndex): Promise<void> {
+  /** Finds the blocks of the traces in `tombstones` that were deleted after the entry at `afterIndex`. */
+  async #search(tombstones: TombstoneSet, afterIndex: LogIndex): Promise<void> {
     const { index } = this.#options;
-    const traceCount = tombstones.size - tombstones.asOf(after).size;
+    const traceCount = tombstones.size - tombstones.asOf(afterIndex).size;
     if (index === undefined || traceCount <= lookupsPerWindow * Math.max(1, index.windows.length))
-      return this.#lookUp(tombstones.fingerprintsAfter(after));
+      return this.#lookUp(tombstones.fingerprintsAfter(afterIndex));
     for (const block of await index.findBlocks((trace) => tombstones.hasFingerprint(trace))) this.#blocks.add(block);
   }
 

@@ -151,6 +151,6 @@ async function awaitLocalReplay(
   if (localWrites.modeEpoch > 0 && hasCompleteLog && !(await group.waitUntilReplayed(deadlineMs)))
     throw new QuorateError('not-ready', 'this node still reads its log after its start: ask another node, or retry');
   // Without this wait, blocks that are in both the local log and the Raft log would be counted twice.
-  await localWrites.waitUntilExact(deadlineMs);
+  await localWrites.waitUntilProgressKnown(deadlineMs);
   return { applied: replica.status.applied, undrainedMembers: [] };
 }

@@ -158,7 +158,7 @@ export class Events {
    * The time that the next entry would get, which a wrong clock on this node alone does not affect. Throws `not-ready`.
    */
   get logTimeMs(): number {
-    return this.#node.requireGroup().expiry.entryTimeMs(this.#node.context.log.lastTimeMs);
+    return this.#node.requireGroup().expiry.computeEntryTimeMs(this.#node.context.log.lastTimeMs);
   }
 
   /** The index just before the oldest retained event. */

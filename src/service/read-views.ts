@@ -159,7 +159,7 @@ export const createNodeBehindError = (): QuorateError =>
 type UnpurgedBlocks = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
 
 async function listUnpurged({ unpurged, unpurgedLocal }: LogGroup): Promise<UnpurgedBlocks> {
-  const [raft, local] = await Promise.all([unpurged.findForReads(), unpurgedLocal.findForReads()]);
+  const [raft, local] = await Promise.all([unpurged.listBlocksForReads(), unpurgedLocal.listBlocksForReads()]);
   return { raft, local };
 }
 
@@ -208,7 +208,7 @@ function pinRaftLog(
       }
     },
     lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
-    unpurged: async () => unpurged?.raft ?? group.unpurged.findForReads(),
+    unpurged: async () => unpurged?.raft ?? group.unpurged.listBlocksForReads(),
   };
 }
 
@@ -242,7 +242,7 @@ function pinLocalLog(
         return entry && filteredLog.filter(entry);
       },
       lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
-      unpurged: async () => unpurged?.local ?? group.unpurgedLocal.findForReads(),
+      unpurged: async () => unpurged?.local ?? group.unpurgedLocal.listBlocksForReads(),
     },
   ];
 }

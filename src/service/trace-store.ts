@@ -11,7 +11,7 @@ import type { Redactor } from '../otlp/redaction/redactor.ts';
 import type { Services } from '../otlp/services.ts';
 import type { Semaphore } from '../platform/semaphore.ts';
 import { Visibility } from '../query/visibility.ts';
-import { formatRange } from '../raft/format-level.ts';
+import { supportedFormatLevels } from '../raft/format-level.ts';
 import { emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
@@ -113,16 +113,16 @@ export class TraceStore {
       limits,
       redactor,
       getTombstones: () => (node.group?.tombstones.isEmpty === false ? node.group.tombstones : null),
-      isFetchingTombstones: () => node.group?.tombstoneTracker.rebuilding ?? false,
+      isFetchingTombstones: () => node.group?.tombstoneTracker.isRebuilding ?? false,
       propose: (id, payload) => {
         const { group } = node;
         if (group === null) return Promise.resolve('unknown');
         return group.localWrites.canAckLocally ? group.localWrites.write(payload) : group.replica.propose(id, payload);
       },
-      formatLevel: () => node.group?.replica.status.formatLevel ?? formatRange.oldest,
-      confirmLocalAck: () => node.group?.localWrites.confirm() ?? 'unknown',
+      formatLevel: () => node.group?.replica.status.formatLevel ?? supportedFormatLevels.oldest,
+      confirmLocalAck: () => node.group?.localWrites.confirmAck() ?? 'unknown',
       createUnavailableError: () => this.unconfirmedWriteError,
-      onAcknowledged: node.acks.add,
+      onAcknowledged: node.ackTimes.add,
     });
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new Deletions(node);
@@ -174,7 +174,7 @@ export class TraceStore {
    */
   get admissionError(): QuorateError | null {
     const { group, context } = this.#node;
-    if (context.space.noSpaceError !== null) return context.space.noSpaceError;
+    if (context.diskMonitor.noSpaceError !== null) return context.diskMonitor.noSpaceError;
     if (group === null) return null;
     if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
     if (!this.#ingest.isBehind) return null;
@@ -192,8 +192,8 @@ export class TraceStore {
   /** Stores an ExportTraceServiceRequest. See `Ingest.write`. */
   async write(request: Uint8Array, { origin }: { readonly origin?: ExportOrigin } = {}): Promise<WriteResult> {
     this.#node.requireGroup();
-    const { space } = this.#node.context;
-    if (space.noSpaceError !== null) throw space.noSpaceError;
+    const { diskMonitor } = this.#node.context;
+    if (diskMonitor.noSpaceError !== null) throw diskMonitor.noSpaceError;
     return this.#ingest.write(request, origin);
   }
 
@@ -258,7 +258,7 @@ export class TraceStore {
     this.#lookupCount += 1;
     const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TracePage> => {
       if (upTo !== null && upTo > group.index.applied) throw createNodeBehindError();
-      const traceLog = filteredLog.forTrace(traceId);
+      const traceLog = filteredLog.getTraceReader(traceId);
       if (traceLog === null) return deletedTracePage;
       const limiter = this.#resources.lookupReads.limiter(deadlineMs);
       return lookUpTrace(
@@ -275,7 +275,7 @@ export class TraceStore {
     };
     const page = await readWithConsistency(this.#node, requestedConsistency, lookUp, ({ release }) => release());
     const archive = this.#readableArchive;
-    if (archive === null || (after !== null && !isArchiveCursor(after)) || filteredLog.forTrace(traceId) === null)
+    if (archive === null || (after !== null && !isArchiveCursor(after)) || filteredLog.getTraceReader(traceId) === null)
       return page;
     // Read this after the lookup, because the index can drop entries in the meantime.
     const indexedFrom = this.#node.requireGroup().index.first;
@@ -288,7 +288,7 @@ export class TraceStore {
 
   /** See `RaftNode.leave`. */
   leave(): Promise<void> {
-    return this.#node.leave();
+    return this.#node.prepareToStop();
   }
 
   /** See `RaftNode.close`. */

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-flags.ts';
-import { type ClientLimits, defaultFreeSpaceMin, limits, type RetentionLimits } from '../../src/common/limits.ts';
+import { type ClientLimits, defaultFreeSpaceThreshold, limits, type RetentionLimits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
 import { type RunningNode, startNode } from '../../src/node.ts';
 import type { Mode } from '../../src/raft/types.ts';
@@ -99,7 +99,7 @@ export class OneNode {
         advertised: { peer: anyPort, http: anyPort },
         logLevel: 'silent',
         retention,
-        freeSpaceMin: defaultFreeSpaceMin,
+        freeSpaceMin: defaultFreeSpaceThreshold,
         limits: { ...limits, ...clientLimits },
       },
       logger ?? leaks.logger,

@@ -47,11 +47,11 @@ function createPurger(
     loadUpTo: async () => [{ index: deletionIndex, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
   };
   const node = {
-    context: { journal: { entries }, tombstoneJournal, platform: { clock }, limits, logger: silentLogger },
+    context: { archiveJournal: { entries }, tombstoneJournal, platform: { clock }, limits, logger: silentLogger },
   };
   const group = {
     tombstones: { isEmpty: false, newest: deletionIndex },
-    tombstoneTracker: { rebuilding: false },
+    tombstoneTracker: { isRebuilding: false },
     replica: { status: { applied: asIndex(20) } },
     metadata: { current: { erased: {} } },
   };

@@ -16,7 +16,7 @@ test('reports the loss of quorum, and offers a stale read from the local node', 
   const [{ id: survivorId, url } = { id: '', url: '' }] = cluster.clients;
   const shop = createSampleShop(new SeededRandom(3));
   const spans: SampleSpans = new Map();
-  const traceId = shop.encode(shop.checkout(), Date.now(), spans);
+  const traceId = shop.encodeTrace(shop.createCheckoutTrace(), Date.now(), spans);
   await exportSpans(url, spans);
 
   const page = await browser.open(`${url}/ui/`);
@@ -45,7 +45,7 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
   const [{ id, url } = { id: '', url: '' }, otherNode = { id: '', url: '' }] = cluster.clients;
   const shop = createSampleShop(new SeededRandom(4));
   const spans: SampleSpans = new Map();
-  shop.encode(shop.checkout(), Date.now(), spans);
+  shop.encodeTrace(shop.createCheckoutTrace(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf' };
   await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
 
@@ -81,7 +81,7 @@ function startLoad(url: string): { readonly acked: () => number; readonly stop: 
   const run = async (): Promise<void> => {
     while (!isStopped) {
       const spans: SampleSpans = new Map();
-      shop.encode(shop.product(), Date.now(), spans);
+      shop.encodeTrace(shop.createProductTrace(), Date.now(), spans);
       const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
       if (response.ok) acked += 1;
     }

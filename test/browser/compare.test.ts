@@ -26,7 +26,7 @@ beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
   const spans: SampleSpans = new Map();
   const orders = [createOrder(400, 20), createOrder(20, 1), createOrder(30, 1), createOrder(40, 1)];
-  for (const [index, root] of orders.entries()) shop.encode(root, Date.now() - 1_000 * index, spans);
+  for (const [index, root] of orders.entries()) shop.encodeTrace(root, Date.now() - 1_000 * index, spans);
   await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));

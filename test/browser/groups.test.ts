@@ -25,7 +25,7 @@ beforeAll(async () => {
   const spans: SampleSpans = new Map();
   for (const [index, tenant] of tenants.entries())
     for (let remaining = 12 * (4 - index); remaining > 0; remaining -= 1)
-      shop.encode(createOffersCall(tenant), Date.now(), spans);
+      shop.encodeTrace(createOffersCall(tenant), Date.now(), spans);
   await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));

@@ -23,7 +23,9 @@ beforeAll(async () => {
     attributes: { [longName]: longName },
     failure: longName,
   };
-  ids = [shop.checkout(), longNameCall, shop.product()].map((root) => shop.encode(root, Date.now(), spans));
+  ids = [shop.createCheckoutTrace(), longNameCall, shop.createProductTrace()].map((root) =>
+    shop.encodeTrace(root, Date.now(), spans),
+  );
   await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));

@@ -18,7 +18,7 @@ async function startNodeWith(...roots: readonly Call[]): Promise<OneNode> {
   const node = await OneNode.start();
   nodes.push(node);
   const spans: SampleSpans = new Map();
-  for (const root of roots) shop.encode(root, Date.now(), spans);
+  for (const root of roots) shop.encodeTrace(root, Date.now(), spans);
   if (roots.length === 0) return node;
   await exportSpans(node.url, spans);
   return node;

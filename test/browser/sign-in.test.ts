@@ -28,7 +28,7 @@ test('signs in, searches, restores the view after the session expires, and signs
   });
   const shop = createSampleShop(new SeededRandom(9));
   const spans: SampleSpans = new Map();
-  shop.encode(shop.checkout(), Date.now(), spans);
+  shop.encodeTrace(shop.createCheckoutTrace(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) })).status).toBe(
     200,

@@ -23,7 +23,7 @@ beforeAll(async () => {
     ...[1_500, 300, 300, 300].map((ms) => createCall('Pay', ms, 'amex')),
     ...Array.from({ length: 96 }, () => createCall('Pay', 20, 'visa')),
   ];
-  for (const [index, root] of roots.entries()) shop.encode(root, Date.now() - 10 * index, spans);
+  for (const [index, root] of roots.entries()) shop.encodeTrace(root, Date.now() - 10 * index, spans);
   await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));

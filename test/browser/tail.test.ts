@@ -10,7 +10,7 @@ const shop = createSampleShop(new SeededRandom(7));
 
 async function exportTrace(url: string, name: string): Promise<void> {
   const spans: SampleSpans = new Map();
-  shop.encode({ service: 'till', name, kind: 2, selfMs: 20 }, Date.now(), spans);
+  shop.encodeTrace({ service: 'till', name, kind: 2, selfMs: 20 }, Date.now(), spans);
   await exportSpans(url, spans);
 }
 

@@ -24,7 +24,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   });
   const shop = createSampleShop(new SeededRandom(9));
   const spans: SampleSpans = new Map();
-  const traceId = shop.encode(shop.checkout(), Date.now(), spans);
+  const traceId = shop.encodeTrace(shop.createCheckoutTrace(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: encodeSampleExport(spans) });
   expect(exported.status).toBe(200);

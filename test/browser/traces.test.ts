@@ -28,7 +28,7 @@ beforeAll(async () => {
     ...Array.from({ length: 4 }, () => createCall(200)),
     createCall(1_500),
   ];
-  for (const [index, root] of roots.entries()) shop.encode(root, Date.now() - 10 * index, spans);
+  for (const [index, root] of roots.entries()) shop.encodeTrace(root, Date.now() - 10 * index, spans);
   await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));

@@ -13,7 +13,7 @@ let browser: TestBrowser;
 /** Exports the traces, and returns their IDs. */
 async function exportTraces(...roots: readonly Call[]): Promise<string[]> {
   const spans: SampleSpans = new Map();
-  const ids = roots.map((root, index) => shop.encode(root, Date.now() - index * 1_000, spans));
+  const ids = roots.map((root, index) => shop.encodeTrace(root, Date.now() - index * 1_000, spans));
   await exportSpans(node.url, spans);
   return ids;
 }
@@ -36,7 +36,7 @@ test('shows setup instructions on an empty cluster, and sends a first trace from
 });
 
 test('opens a trace when a traceparent is pasted into the search box', async () => {
-  const [id = ''] = await exportTraces(shop.checkout());
+  const [id = ''] = await exportTraces(shop.createCheckoutTrace());
   const page = await browser.open(`${node.url}/ui/`);
   await page.keyboard.press('/');
   await page.keyboard.type(`00-${id}-00f067aa0ba902b7-01`);
@@ -103,7 +103,7 @@ test('shares the selection between the flame graph and the waterfall', async () 
 });
 
 test('shows an error in a query, and applies the suggested correction on Enter', async () => {
-  await exportTraces(shop.product());
+  await exportTraces(shop.createProductTrace());
   const page = await browser.open(`${node.url}/ui/?q=servce:catalog`);
   await page.getByText('There is no field').waitFor();
   await page.keyboard.press('Enter');
@@ -112,7 +112,7 @@ test('shows an error in a query, and applies the suggested correction on Enter',
 });
 
 test('autocompletes queries with stored service and operation names', async () => {
-  await exportTraces(shop.checkout());
+  await exportTraces(shop.createCheckoutTrace());
   const page = await browser.open(`${node.url}/ui/`);
   await page.keyboard.press('/');
   await page.keyboard.type('service:che');
@@ -164,7 +164,7 @@ test('does not execute markup in span data', async () => {
 });
 
 test('keeps the DOM small while scrolling through 20,000 spans', async () => {
-  const [id = ''] = await exportTraces(shop.large(20_000));
+  const [id = ''] = await exportTraces(shop.createLargeTrace(20_000));
   const page = await browser.open(`${node.url}/ui/trace/${id}?show=all&groups=off`);
   await page.getByText('20,000 spans').waitFor();
   const elements = page.locator('main *');
@@ -180,7 +180,7 @@ describe.each(['light', 'dark'] as const)('has no accessibility violations in th
     ['traces', () => '/ui/'],
     ['a trace', (id: string) => `/ui/trace/${id}`],
   ])('%s', async (_name, getPath) => {
-    const [id = ''] = await exportTraces(shop.checkout());
+    const [id = ''] = await exportTraces(shop.createCheckoutTrace());
     const page = await browser.open(node.url + getPath(id), theme);
     await page.getByText('POST /checkout').first().waitFor();
     await page.keyboard.press('j');

@@ -18,8 +18,8 @@ function createDirectoryInfo(
   configuration: Configuration | null = threeVoters,
   index = 0,
 ): DataDirectoryInfo {
-  const newest = configuration && { index: asIndex(index), configuration };
-  return { id: toNodeId(asReplicaId(replica)), replica: asReplicaId(replica), newest };
+  const newestConfiguration = configuration && { index: asIndex(index), configuration };
+  return { id: toNodeId(asReplicaId(replica)), replica: asReplicaId(replica), newestConfiguration };
 }
 
 describe('deriveMembers', () => {
@@ -28,9 +28,9 @@ describe('deriveMembers', () => {
       deriveMembers([createDirectoryInfo('n1#a'), createDirectoryInfo('n2#b'), createDirectoryInfo('n3#c')]),
     ).toEqual({
       ids: ['n1', 'n2', 'n3'],
-      withData: ['n1', 'n2', 'n3'],
-      withoutData: [],
-      hasMajority: true,
+      idsWithData: ['n1', 'n2', 'n3'],
+      idsWithoutData: [],
+      hasQuorum: true,
     });
   });
 
@@ -40,17 +40,17 @@ describe('deriveMembers', () => {
   ])('lists a node whose directory %s as a member without data', (_, directories) => {
     expect(deriveMembers([createDirectoryInfo('n1#a'), ...directories, createDirectoryInfo('n3#c')])).toEqual({
       ids: ['n1', 'n2', 'n3'],
-      withData: ['n1', 'n3'],
-      withoutData: ['n2'],
-      hasMajority: true,
+      idsWithData: ['n1', 'n3'],
+      idsWithoutData: ['n2'],
+      hasQuorum: true,
     });
   });
 
   it('detects a lost majority', () => {
     expect(deriveMembers([createDirectoryInfo('n3#c')])).toMatchObject({
-      withData: ['n3'],
-      withoutData: ['n1', 'n2'],
-      hasMajority: false,
+      idsWithData: ['n3'],
+      idsWithoutData: ['n1', 'n2'],
+      hasQuorum: false,
     });
   });
 
@@ -61,12 +61,12 @@ describe('deriveMembers', () => {
       createDirectoryInfo('n3#c', createConfiguration('n2#b', 'n3#c', 'n4#d'), 70),
       createDirectoryInfo('n4#d'),
     ];
-    expect(deriveMembers(directories)).toMatchObject({ ids: ['n2', 'n3', 'n4'], withoutData: [], hasMajority: true });
+    expect(deriveMembers(directories)).toMatchObject({ ids: ['n2', 'n3', 'n4'], idsWithoutData: [], hasQuorum: true });
   });
 
   it('requires a majority of both voter sets during joint consensus', () => {
     const joint = { ...createConfiguration('n1#a', 'n4#d', 'n5#e'), outgoing: threeVoters.voters };
-    expect(deriveMembers([createDirectoryInfo('n1#a', joint), createDirectoryInfo('n2#b', joint)])?.hasMajority).toBe(
+    expect(deriveMembers([createDirectoryInfo('n1#a', joint), createDirectoryInfo('n2#b', joint)])?.hasQuorum).toBe(
       false,
     );
     expect(
@@ -74,7 +74,7 @@ describe('deriveMembers', () => {
         createDirectoryInfo('n1#a', joint),
         createDirectoryInfo('n2#b', joint),
         createDirectoryInfo('n4#d', joint),
-      ])?.hasMajority,
+      ])?.hasQuorum,
     ).toBe(true);
   });
 
@@ -91,9 +91,9 @@ test('reads the members from a data directory, but not while its node is running
   await node.stopAndKeepData();
   expect(deriveMembers(await readDataDirectories(parent))).toEqual({
     ids: ['n1'],
-    withData: ['n1'],
-    withoutData: [],
-    hasMajority: true,
+    idsWithData: ['n1'],
+    idsWithoutData: [],
+    hasQuorum: true,
   });
   rmSync(parent, { recursive: true });
   expect(await readDataDirectories(parent)).toEqual([]);

@@ -15,7 +15,7 @@ test('the first conversation contains a question, tool calls, and the failed pay
   const conversation = new Conversation();
   const [first = [], second = []] = [1, 2].map(() => {
     const sampleSpans: SampleSpans = new Map();
-    shop.encode(agent.nextTurn(), 1_798_000_000_000, sampleSpans);
+    shop.encodeTrace(agent.nextTurn(), 1_798_000_000_000, sampleSpans);
     const spans = readTrace(encodeSampleExport(sampleSpans));
     return [...toTurnSteps(spans, runSync(conversation.readSteps(spans)).steps)];
   });

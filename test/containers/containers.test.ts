@@ -5,7 +5,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { allocateNodePorts } from '../../cluster/local-ports.ts';
-import { formatRange } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { archiveSettings, checkArchiveSearch } from '../packages/archive-search.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
@@ -204,7 +204,7 @@ describe.skipIf(!canRun)('containers', () => {
     await traffic.waitForAcks(50);
     const { acked } = await traffic.finish();
     expect(acked).toBeGreaterThan(200);
-    expect(await cluster.client('n1').cluster()).toMatchObject({ formatLevel: formatRange.newest });
+    expect(await cluster.client('n1').cluster()).toMatchObject({ formatLevel: supportedFormatLevels.newest });
   });
 
   test('cluster/bootstrap --docker starts three nodes behind a gateway, and Prometheus scrapes them', async () => {

@@ -161,11 +161,12 @@ export class Deployment {
 
   #createListeners(name: string): {
     onLine: (id: string, line: string) => void;
-    onDeath: (process: LocalProcess, end: string) => void;
+    onUnexpectedExit: (process: LocalProcess, end: string) => void;
   } {
     return {
       onLine: (_, line) => this.log(`${name}: ${line}`),
-      onDeath: ({ lastLines }, end) => void this.crashes.push(`${name} crashed (${end}):\n${lastLines.join('\n')}`),
+      onUnexpectedExit: ({ lastLines }, end) =>
+        void this.crashes.push(`${name} crashed (${end}):\n${lastLines.join('\n')}`),
     };
   }
 

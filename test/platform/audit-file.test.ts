@@ -23,8 +23,8 @@ test('reports a full disk, and later records how many lines were lost', async ()
   const text = 'x'.repeat(10_000);
   const lines = Math.ceil(limits.auditWaitingBytesMax / text.length) + 10;
   for (let line = 1; line < lines; line += 1) file.info({ line, text });
-  const { lost } = file;
-  expect(lost).toBeGreaterThan(0);
+  const { totalDroppedCount } = file;
+  expect(totalDroppedCount).toBeGreaterThan(0);
   rmSync(path);
   await eventually('the end of the fault', async () => !file.isFailing);
   file.info({ line: 'last' });
@@ -32,8 +32,8 @@ test('reports a full disk, and later records how many lines were lost', async ()
   const written = readFileSync(path, 'utf8').trim().split('\n');
   const records = written.map((line) => JSON.parse(line) as Readonly<Record<string, unknown>>);
   const numbers = records.flatMap(({ line }) => (line === undefined ? [] : [line]));
-  expect(numbers).toEqual([...Array.from({ length: lines - lost }, (_, line) => line), 'last']);
-  expect(records.find(({ audit }) => audit === 'missing')).toMatchObject({ lines: lost });
+  expect(numbers).toEqual([...Array.from({ length: lines - totalDroppedCount }, (_, line) => line), 'last']);
+  expect(records.find(({ audit }) => audit === 'missing')).toMatchObject({ lines: totalDroppedCount });
   expect(errors).toEqual([{ file: path, error: 'ENOSPC' }]);
   rmSync(directory, { recursive: true });
 });

@@ -24,7 +24,8 @@ const clock = {
     return () => undefined;
   },
 };
-const open = () => CertificateFiles.open({ flag: '--peer-tls', directory, trusts: 'peers', node: 'n1', clock, logger });
+const open = () =>
+  CertificateFiles.open({ flag: '--peer-tls', directory, trustMode: 'peers', node: 'n1', clock, logger });
 
 beforeEach(async () => {
   lines.length = timers.length = 0;
@@ -94,7 +95,7 @@ test('reports no error if the key and the certificate are replaced one at a time
   writeFileSync(join(directory, 'tls.crt'), certificate);
   await files.reload(false);
   expect(lines).toEqual([expect.stringContaining('have changed: new connections use the new ones')]);
-  expect(files.failures).toBe(0);
+  expect(files.failureCount).toBe(0);
 });
 
 test('warns once, 14 days before the certificate expires', async () => {

@@ -5,7 +5,7 @@ import { Shop } from '../../demo/shop.ts';
 import { methodRoles } from '../../src/api/otlp/grpc-server.ts';
 import { errorCodes } from '../../src/common/errors.ts';
 import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
-import { formatRange } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -66,7 +66,7 @@ export async function listHttpContract(
   await send('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans: [{ name: 'without ids' }] }] }] });
   await send('/v1/traces', []);
 
-  await waitForText(`"formatLevel":${formatRange.newest}`);
+  await waitForText(`"formatLevel":${supportedFormatLevels.newest}`);
   await waitForText('"holdsBack":true');
   await send('/api/v1/deletions/found', { where: 'service:payment', from: '0', to: 'now' });
   const deleted = orders.find(({ traceId }) => !ids.includes(traceId))?.traceId;

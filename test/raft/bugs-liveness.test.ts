@@ -199,7 +199,7 @@ describe('liveness', () => {
     const { replica } = createEstablishedLeader({ inflightLimits: { maxMessages: 100, maxBytes: 10 } });
     for (const text of ['12345', '67890', 'next']) replica.propose(text);
     expect(takeSentOfType(replica, 'append').filter(({ to }) => to === '2')).toHaveLength(2);
-    expect(getProgress(replica, 2)).toMatchObject({ paused: true, inflightMessages: 2 });
+    expect(getProgress(replica, 2)).toMatchObject({ isPaused: true, inflightMessages: 2 });
   });
 
   test('bug l8: a stale rejection neither rewinds an up-to-date follower nor stops the leader', () => {

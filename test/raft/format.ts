@@ -84,8 +84,8 @@ export function formatState(replica: TestReplica): string[] {
   );
   const lines = [`${replica.id} ${fields.join(' ')}`];
   for (const [peer, progress] of replica.raft.progress ?? []) {
-    const { state, match, next, inflightMessages, session, paused } = progress;
-    const inflight = paused ? `${inflightMessages} paused` : `${inflightMessages}`;
+    const { state, match, next, inflightMessages, session, isPaused } = progress;
+    const inflight = isPaused ? `${inflightMessages} paused` : `${inflightMessages}`;
     lines.push(`  to ${peer}: ${state} match=${match} next=${next} inflight=${inflight} s${session}`);
   }
   return lines;

@@ -83,7 +83,7 @@ describe('5.2 followers', () => {
     replica.step(appendAccepted({ from: '2', term, match: 0 }));
     replica.propose('a');
     replica.propose('b');
-    expect([...(replica.raft.progress?.values() ?? [])].map(({ paused }) => paused)).toEqual([true, true, true]);
+    expect([...(replica.raft.progress?.values() ?? [])].map(({ isPaused }) => isPaused)).toEqual([true, true, true]);
     takeSent(replica);
     replica.tick();
     expect(takeSentOfType(replica, 'heartbeat').map(({ to }) => to)).toEqual(['2', '3', '4']);

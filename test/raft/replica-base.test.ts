@@ -117,7 +117,7 @@ class Follower {
         entries,
         hardState,
         terms: await log.readTermRuns(),
-        entryTimeMs: () => 0,
+        computeEntryTimeMs: () => 0,
         consumers: [{ ...createTestConsumer(() => undefined), applied: log.base?.position.index ?? emptyLog.index }],
         metadata: new LogMetadataTracker(),
         getLocalLogEnd: () => null,

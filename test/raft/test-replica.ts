@@ -6,7 +6,7 @@
  * and preserves the term, vote, durable tail and entries across a crash (rules A1, A2). It never acts unless called.
  */
 import { type ConfigurationChange, createVoterConfiguration } from '../../src/raft/configuration.ts';
-import { decodeFormatLevel, formatRange, type StoredFormatLevel } from '../../src/raft/format-level.ts';
+import { decodeFormatLevel, supportedFormatLevels, type StoredFormatLevel } from '../../src/raft/format-level.ts';
 import type { Message } from '../../src/raft/message.ts';
 import type { InflightLimits } from '../../src/raft/progress.ts';
 import { RaftLog } from '../../src/raft/log.ts';
@@ -377,7 +377,7 @@ export class TestReplica {
           { index: base.configurationIndex, configuration: base.configuration },
           ...listConfigurations([], retained).slice(1),
         ],
-        formatLevel: readFormatLevel(entries, this.disk.formatLevel ?? formatRange.newest),
+        formatLevel: readFormatLevel(entries, this.disk.formatLevel ?? supportedFormatLevels.newest),
       },
       maxMembers: 7,
       lostTail: hasDurableTail ? null : durableTail,

@@ -82,7 +82,7 @@ export class IsolatedNode {
         platform: this.machine.platform,
         transport: this.transport,
         node: asNodeId('n1'),
-        http: 'http://n1',
+        httpUrl: 'http://n1',
         address: 'n1:4319',
         members: new Map(members.map((id) => [asNodeId(id), `${id}:4319`])),
         logger: silentLogger,

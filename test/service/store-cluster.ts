@@ -2,7 +2,7 @@
  * A test cluster of three nodes on simulated machines. The network is reliable, so that tests can inject one fault at a
  * time.
  */
-import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
+import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { entryKey } from '../../src/store/log/log-keys.ts';
 import { type TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';
@@ -38,7 +38,7 @@ export class ClusterNode {
   /**
    * The format levels that the node's binary supports. This setting and the four below take effect at the next start.
    */
-  formats: FormatRange = formatRange;
+  formats: FormatRange = supportedFormatLevels;
   /** The `--mode` flag. */
   mode: Mode | null = null;
   /** The `--archive` flag. If undefined, the cluster's archive is used. */
@@ -91,7 +91,7 @@ export class ClusterNode {
         },
       }),
       node: this.id,
-      http: `http://${this.id}`,
+      httpUrl: `http://${this.id}`,
       address: this.address,
       members: this.members,
       mode: this.mode,

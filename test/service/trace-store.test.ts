@@ -1,5 +1,5 @@
 /** Startup and failure handling of a single node: how far it trusts its own disk, and which peers it admits. */
-import { formatRange } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { version } from '../../src/common/version.ts';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
@@ -112,8 +112,8 @@ describe('peer admission', () => {
     peer: 'n2:4319',
     members: {},
     version,
-    formats: formatRange,
-    formatLevel: formatRange.newest,
+    formats: supportedFormatLevels,
+    formatLevel: supportedFormatLevels.newest,
     mode: null,
   });
   const report = (hardStateCounter: number): PeerMessage => makeReport({ hardStateCounter });
@@ -204,7 +204,7 @@ test('rejects requests asynchronously, instead of throwing, before the node is r
     store.read(traceIdA, 'stale'),
     store.cluster.changeMembers(removal),
     store.cluster.transferLeadership(null),
-    store.cluster.digest(asIndex(1)),
+    store.cluster.computeDigest(asIndex(1)),
   ];
   for (const request of sendRequests()) await expect(request).rejects.toMatchObject({ code: 'not-ready' });
   await node.machine.wait(store.close());

@@ -2,7 +2,7 @@
  * The durable state of one simulated disk: what would survive a power loss now. It is read directly from the disk,
  * without relying on the node under test.
  */
-import { localStores } from '../../src/replication/ap/local-log.ts';
+import { localStoreNames } from '../../src/replication/ap/local-log.ts';
 import { formatLevelOfRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
 import { asIndex, type Configuration, type Entry, type EntryKind, type LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
@@ -148,7 +148,7 @@ export class DiskView {
 
   /** Returns whether a synced record of the local log contains these bytes (rule H1). */
   localLogContains(bytes: Buffer): boolean {
-    const localLog = this.#disk.keyValues.get(localStores.log);
+    const localLog = this.#disk.keyValues.get(localStoreNames.log);
     if (localLog === undefined) return false;
     const pending = new Set(
       localLog.history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),

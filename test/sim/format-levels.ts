@@ -2,19 +2,22 @@
  * Checks the invariants of a rolling upgrade to a binary that reads a newer format level (rule B4; invariants U1, U3
  * and U4). It observes only which binary each machine runs, what is on its disk, and which messages reach it.
  */
-import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
+import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './disk-view.ts';
 import type { SimNode } from './sim-node.ts';
 import { assertInvariant } from './invariant-checker.ts';
 
-export const newFormats = formatRange;
+export const newFormats = supportedFormatLevels;
 const oldestSimulatedLevel = 2;
 /** One range for each earlier release, because an upgrade may skip some. */
 export const oldFormats: readonly FormatRange[] = Array.from(
-  { length: formatRange.newest - oldestSimulatedLevel },
-  (_, releasesBack) => ({ oldest: formatRange.oldest, newest: formatRange.newest - 1 - releasesBack }),
+  { length: supportedFormatLevels.newest - oldestSimulatedLevel },
+  (_, releasesBack) => ({
+    oldest: supportedFormatLevels.oldest,
+    newest: supportedFormatLevels.newest - 1 - releasesBack,
+  }),
 );
 
 /** Checks an entry that has become durable on `node`. */

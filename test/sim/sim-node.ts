@@ -3,7 +3,7 @@ import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import { toError } from '../../src/common/errors.ts';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger, type Logger } from '../../src/common/logger.ts';
-import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
+import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId, type Entry, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { TraceStore } from '../../src/service/trace-store.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
@@ -88,7 +88,7 @@ export class SimNode {
   readonly view: DiskView;
   readonly skew = new ClockSkew();
   /** The format levels that this machine's binary reads. A change takes effect at the next start. */
-  formats: FormatRange = formatRange;
+  formats: FormatRange = supportedFormatLevels;
   readonly #options: SimNodeOptions;
   #boot: Boot | null = null;
   #bootCount = 0;
@@ -167,7 +167,7 @@ export class SimNode {
         observer,
       ),
       node: this.id,
-      http: `http://${this.id}`,
+      httpUrl: `http://${this.id}`,
       address: `${this.id}:4319`,
       members: new Map(members.map((id) => [id, `${id}:4319`])),
       logger: logger ?? silentLogger,

@@ -64,7 +64,7 @@ export class TestCluster {
   }: TestClusterOptions = {}): Promise<TestCluster> {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-test-'));
     const crashes: string[] = [];
-    const onDeath = ({ id, lastLines }: LocalNode, exitStatus: string): void => {
+    const onUnexpectedExit = ({ id, lastLines }: LocalNode, exitStatus: string): void => {
       crashes.push(`${id} ended by itself (${exitStatus}):\n${lastLines.join('\n')}`);
     };
     const plantVariables =
@@ -85,7 +85,7 @@ export class TestCluster {
         ...plantVariables,
       }),
       onLine: (_id, line) => leakDetector.scan(line),
-      onDeath,
+      onUnexpectedExit,
     });
     if (program !== undefined) for (const node of cluster.nodes) node.program = program;
     const testCluster = new TestCluster(

@@ -42,7 +42,7 @@ export class TestGateways {
           grpc: `${host}:${await allocatePort()}`,
           environment: { QUORATE_LOG_LEVEL: 'trace' },
           onLine: (_id, line) => leakDetector.scan(line),
-          onDeath: ({ id, lastLines }, exitStatus) =>
+          onUnexpectedExit: ({ id, lastLines }, exitStatus) =>
             void crashes.push(`${id} ended (${exitStatus}):\n${lastLines.join('\n')}`),
         }),
       );

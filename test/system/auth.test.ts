@@ -25,7 +25,7 @@ test('with tokens, a span exported to one node is readable on the others, and ad
   const cluster = await startTestCluster({ settings: { QUORATE_AUTH: auth } });
   const shop = createSampleShop(new SeededRandom(1));
   const sampleSpans: SampleSpans = new Map();
-  const traceId = shop.encode(shop.checkout(), Date.now(), sampleSpans);
+  const traceId = shop.encodeTrace(shop.createCheckoutTrace(), Date.now(), sampleSpans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   const [first, ...others] = cluster.nodes.map(({ http }) => http);
   const response = await fetch(`${first}/v1/traces`, {

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
-import { formatRange } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { decodeEntry } from '../../src/store/log/entry.ts';
 import { entriesEnd, entryKey } from '../../src/store/log/log-keys.ts';
 import { run } from '../cli/run-quorate.ts';
@@ -170,10 +170,10 @@ test('deletes a trace stored by release a611b5d after an upgrade, and leaves all
   const isLevelRaised = async (): Promise<boolean> => {
     const fetchStates = await Promise.all(cluster.clients.map((client) => client.cluster()));
     return fetchStates.every(
-      (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === formatRange.newest,
+      (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
     );
   };
-  await eventually(`format level ${formatRange.newest} on every node`, isLevelRaised, waitOptions);
+  await eventually(`format level ${supportedFormatLevels.newest} on every node`, isLevelRaised, waitOptions);
   await deleteTrace(first, secret);
   await waitUntilPurged(cluster, 1);
   for (const client of cluster.clients) expect(await fetchAllTraces(client)).toEqual(before);

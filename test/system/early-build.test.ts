@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { currentProgram } from '../../cluster/local-process.ts';
-import { formatRange, formatReleases } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
 import { run } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
@@ -38,9 +38,9 @@ async function fetchRawSpans(client: QuorateClient, traceId: string): Promise<Ra
 
 /** Waits for the newest format level, which is reached once all members have connected. */
 const waitForNewestFormat = (client: QuorateClient): Promise<unknown> =>
-  eventually(`format level ${formatRange.newest}`, async () => {
+  eventually(`format level ${supportedFormatLevels.newest}`, async () => {
     const state = (await client.cluster()) as { readonly formatLevel?: number } | undefined;
-    return state?.formatLevel === formatRange.newest;
+    return state?.formatLevel === supportedFormatLevels.newest;
   });
 
 async function searchTraceIds(client: QuorateClient, q: string): Promise<ReadonlySet<string>> {
@@ -171,7 +171,7 @@ test('0.2.0-dev and this version report that they cannot form a cluster, and a n
   const before = readFileSync(join(n1.data, 'hard-state'));
   n1.program = oldProgram;
   await expect(n1.start()).rejects.toThrow(
-    `was written by a newer version (hard-state format 3); start Quorate ${formatReleases[formatRange.newest]} or newer`,
+    `was written by a newer version (hard-state format 3); start Quorate ${firstReleaseByFormatLevel[supportedFormatLevels.newest]} or newer`,
   );
   expect(readFileSync(join(n1.data, 'hard-state'))).toEqual(before);
 });

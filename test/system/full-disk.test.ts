@@ -42,12 +42,12 @@ class Fixture {
     mkdirSync(this.#disk);
     execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${diskMiB}m`, 'tmpfs', this.#disk]);
     this.#mounted = true;
-    const onDeath = (node: LocalNode, exitStatus: string): void => {
+    const onUnexpectedExit = (node: LocalNode, exitStatus: string): void => {
       this.exits.push(`${node.id}: ${exitStatus}`);
       setTimeout(() => !this.#stopped && node.process === null && node.spawn(), 200);
     };
     const onLine = (id: string, line: string): unknown => id === victim && this.lines.push(line);
-    this.#cluster = await LocalCluster.prepare({ data: this.directory, onDeath, onLine });
+    this.#cluster = await LocalCluster.prepare({ data: this.directory, onUnexpectedExit, onLine });
     this.#clients = this.#cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
     await this.#cluster.startAll();
     await eventually('the ballast', async () => this.ballastBytes === ballastBytes, { timeoutMs: 60_000 });

@@ -101,7 +101,7 @@ test(
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(200);
 
-    const formerVoter = new LocalNode({ ...n2.options, data: preserved, onDeath: () => undefined });
+    const formerVoter = new LocalNode({ ...n2.options, data: preserved, onUnexpectedExit: () => undefined });
     formerVoter.spawn();
     onTestFinished(async () => formerVoter.kill('SIGKILL'));
     expect(await formerVoter.exited).toBe('exit code 1');

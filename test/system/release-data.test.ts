@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
-import { formatRange, formatReleases } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
 import { run } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
@@ -80,7 +80,7 @@ test('a 0.3.1 data directory verifies before and after the upgrade, even with mo
 
   // Version 0.3.1 must now reject the directory, because it may contain entries in a newer format.
   await expect(promisify(execFile)(program, ['verify', '--data', node.data])).rejects.toThrow(
-    `(format level ${formatRange.newest}): start Quorate ${formatReleases[formatRange.newest]} or newer`,
+    `(format level ${supportedFormatLevels.newest}): start Quorate ${firstReleaseByFormatLevel[supportedFormatLevels.newest]} or newer`,
   );
 });
 
@@ -116,7 +116,9 @@ test('counts stay complete while a 0.3.1 cluster is upgraded under load and its 
   }
   const isLevelRaised = async (): Promise<boolean> => {
     const states = await Promise.all(cluster.clients.map((client) => client.cluster()));
-    return states.every((state) => (state as { formatLevel?: number } | undefined)?.formatLevel === formatRange.newest);
+    return states.every(
+      (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
+    );
   };
   for (let polls = 0; polls < 20 || !(await isLevelRaised()); polls += 1)
     for (const client of cluster.clients)

@@ -5,7 +5,7 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
-import { formatRange } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
@@ -55,10 +55,10 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     for (const id of [second, first]) await restartAs(id, oldProgram);
     await traffic.waitForAcks(100);
     for (const id of await listLeaderLast()) await restartAs(id, currentProgram);
-    await eventually(`format level ${formatRange.newest} on every node`, async () => {
+    await eventually(`format level ${supportedFormatLevels.newest} on every node`, async () => {
       const states = await Promise.all(cluster.clients.map((client) => client.cluster()));
       return states.every(
-        (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === formatRange.newest,
+        (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
       );
     });
 

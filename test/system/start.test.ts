@@ -134,7 +134,7 @@ describe('LocalNode', () => {
     const running = await prepare('fail-later');
     const other = new LocalNode({
       ...running.options,
-      onDeath: (dead, exitStatus) => deaths.push(`${dead.id}: ${exitStatus}`),
+      onUnexpectedExit: (dead, exitStatus) => deaths.push(`${dead.id}: ${exitStatus}`),
     });
     node = other;
     await other.start();

@@ -12,7 +12,7 @@ import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { openObjectStore } from '../../src/archive/process/object-store/store-ownership.ts';
 import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
-import { formatRange } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { cleanEnvironment, run } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
@@ -280,7 +280,7 @@ test('a cluster that 0.6.0 recovered regains its archive and its holds', async (
   await recovered.node.stop();
   recovered.node.program = current;
   await recovered.node.start();
-  await expect.poll(() => recovered.client.cluster()).toMatchObject({ formatLevel: formatRange.newest });
+  await expect.poll(() => recovered.client.cluster()).toMatchObject({ formatLevel: supportedFormatLevels.newest });
 
   await expect.poll(() => recovered.status()).toMatchObject({ awaitsTakeOver: true });
   await recovered.send(5);

@@ -61,7 +61,7 @@ async function capture(name: string, address: string, text: RegExp, ...keys: rea
 
 async function sendTrace(url: string, call: Call): Promise<string> {
   const sampleSpans: SampleSpans = new Map();
-  const id = shop.encode(call, Date.now(), sampleSpans);
+  const id = shop.encodeTrace(call, Date.now(), sampleSpans);
   await sendSpans(url, sampleSpans);
   return id;
 }
@@ -97,16 +97,16 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
   await capture('exceptions', `${url}/ui/exceptions`, / comes most/);
   await capture('tail', `${url}/ui/tail`, / as they come in/);
   await capture('keys', `${url}/ui/`, / in the last hour/, '?');
-  const slow = Array.from({ length: 100 }, () => shop.checkout()).find(
+  const slow = Array.from({ length: 100 }, () => shop.createCheckoutTrace()).find(
     ({ calls }) => (calls?.[1]?.calls?.length ?? 0) > 60,
   );
-  const trace = `${url}/ui/trace/${await sendTrace(url, slow ?? shop.checkout())}`;
+  const trace = `${url}/ui/trace/${await sendTrace(url, slow ?? shop.createCheckoutTrace())}`;
   await capture('trace', trace, /Complete: all/, 'j', 'j');
   await capture('flame-graph', trace, /Complete: all/, 'v');
   await capture('compare', trace, /Complete: all| than B/, 'b');
   await capture(
     'large-trace',
-    `${url}/ui/trace/${await sendTrace(url, shop.large(largeTraceSpans))}`,
+    `${url}/ui/trace/${await sendTrace(url, shop.createLargeTrace(largeTraceSpans))}`,
     /Complete: all/,
     'e',
   );
@@ -116,7 +116,7 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
   const url = cluster.clients[0]?.url ?? '';
   for (let remaining = manyServicesTraceCount; remaining > 0; remaining -= 1)
     await sendEdgeCaseTrace(url, generateManyServicesTrace(random));
-  for (let remaining = 5; remaining > 0; remaining -= 1) await sendTrace(url, shop.checkout());
+  for (let remaining = 5; remaining > 0; remaining -= 1) await sendTrace(url, shop.createCheckoutTrace());
   const ids = new Map<string, string>();
   for (const [name, spans] of Object.entries(edgeCaseTraces)) ids.set(name, await sendEdgeCaseTrace(url, spans));
 

@@ -94,7 +94,7 @@ export async function clusterRoutes(
     return { mode, modeEpoch: epoch, unsettled };
   });
 
-  serve(routes.getDigest, async ({ query }) => cluster.digest(query.index));
+  serve(routes.getDigest, async ({ query }) => cluster.computeDigest(query.index));
 }
 
 function formatMembership({ index, configuration }: IndexedConfiguration): ResponseBody<typeof routes.addMember> {

@@ -31,11 +31,12 @@ export async function openCertificates(
   options: CertificateOptions,
 ): Promise<NodeCertificates> {
   const { tls, peerTls } = config;
-  const trusts = tls?.clientCertificates === 'none' ? 'nobody' : 'clients';
+  const trustMode = tls?.clientCertificates === 'none' ? 'nobody' : 'clients';
   const node = peerTls?.san == null ? config.id : null;
-  const clientFiles = tls && (await CertificateFiles.open({ ...options, ...tls, flag: '--tls', trusts, node: null }));
+  const clientFiles =
+    tls && (await CertificateFiles.open({ ...options, ...tls, flag: '--tls', trustMode, node: null }));
   const peerFiles =
-    peerTls && (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trusts: 'peers', node }));
+    peerTls && (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trustMode: 'peers', node }));
   const certificates = Object.entries({ clients: clientFiles, peers: peerFiles }).flatMap(([use, files]) =>
     files ? [{ use, files }] : [],
   );
@@ -51,7 +52,7 @@ export async function openCertificates(
     'use',
     'quorate_tls_reload_failures_total',
     'How many times new certificate files were wrong, so that the old ones stayed in force. The log says what is wrong.',
-    createCollectorByUse(({ failures }) => failures),
+    createCollectorByUse(({ failureCount }) => failureCount),
   );
   return {
     tls: tls &&

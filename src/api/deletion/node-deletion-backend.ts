@@ -3,7 +3,7 @@
  * node. Whatever either step could not reach is reported as a gap (docs/deletion.md).
  */
 import type { FileFault } from '../../common/archive-faults.ts';
-import { bug, QuorateError } from '../../common/errors.ts';
+import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
@@ -79,7 +79,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const index = deletions.all.find(({ deletion }) => deletion === deletionNumber)?.index;
       const recordedDeletion = listDeletions().find(({ deletion }) => deletion === deletionNumber);
       if (recordedDeletion === undefined || index === undefined)
-        throw bug(`deletion ${deletionNumber} is not in the log`);
+        throw createBugError(`deletion ${deletionNumber} is not in the log`);
       // The operator may have just restored a file, and be repeating the deletion as its result advised.
       await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [

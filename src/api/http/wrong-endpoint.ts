@@ -6,7 +6,7 @@ import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { manualPage } from '../../common/program-files.ts';
+import { getManualPagePath } from '../../common/program-files.ts';
 import { tracesOnlyMessage } from './error-responses.ts';
 import type { ClientWarnings } from './client-warnings.ts';
 import { detectProtocol } from './protocol-detection.ts';
@@ -28,7 +28,7 @@ export function noSuchPathError(
   const message = `there is nothing at ${method} ${path}`;
   if (method !== 'POST') return new QuorateError('no-such-path', `${message}: traces are at /api/v1/traces/TRACE_ID`);
   if (path.startsWith('/api/'))
-    return new QuorateError('no-such-path', `${message}: ${manualPage('http')} lists the paths`);
+    return new QuorateError('no-such-path', `${message}: ${getManualPagePath('http')} lists the paths`);
   const isGrpc = path.includes('/opentelemetry.proto.');
   const hint = `${message}: send traces to /v1/traces${isGrpc ? `, or gRPC to port ${ports.grpc}` : ''}`;
   warnings.warn(ip, hint);

@@ -3,9 +3,9 @@
  * is rejected.
  */
 import { Worker } from 'node:worker_threads';
-import { bug, toError, QuorateError } from '../../common/errors.ts';
+import { createBugError, toError, QuorateError } from '../../common/errors.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
-import { jsonWorker } from '../../common/program-files.ts';
+import { jsonWorkerUrl } from '../../common/program-files.ts';
 import { PendingRequests } from '../../platform/pending-requests.ts';
 import {
   type Chunk,
@@ -32,7 +32,7 @@ export class JsonThread {
   #failure: Error | null = null;
 
   /** `onFailure` is called once if the thread exits unexpectedly. `nice` lowers the thread's priority on Linux. */
-  constructor(onFailure: (error: Error) => void, { nice = 0, url = jsonWorker }: JsonThreadOptions = {}) {
+  constructor(onFailure: (error: Error) => void, { nice = 0, url = jsonWorkerUrl }: JsonThreadOptions = {}) {
     this.#worker = new Worker(url, {
       name: 'json',
       workerData: { nice } satisfies WorkerData,
@@ -98,7 +98,7 @@ export class JsonThread {
       (requestId) => ({ kind: 'decode', requestId, body: bytes, limits }),
       [bytes.buffer],
     );
-    if (response.kind !== 'decoded') throw bug(`The thread that converts JSON answered ${response.kind}`);
+    if (response.kind !== 'decoded') throw createBugError(`The thread that converts JSON answered ${response.kind}`);
     return response.decoded;
   }
 
@@ -109,7 +109,7 @@ export class JsonThread {
 
   async #requestChunk(createMessage: (id: number) => JsonWorkerRequest, buffers: ArrayBuffer[] = []): Promise<Chunk> {
     const response = await this.#request(createMessage, buffers);
-    if (response.kind !== 'chunk') throw bug(`The thread that converts JSON answered ${response.kind}`);
+    if (response.kind !== 'chunk') throw createBugError(`The thread that converts JSON answered ${response.kind}`);
     return response.chunk;
   }
 

@@ -5,7 +5,7 @@
  */
 import { getPriority, platform, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
-import { bug } from '../../common/errors.ts';
+import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { streamTracesJson } from '../../otlp/json/json-encode.ts';
@@ -17,7 +17,7 @@ import {
   type WorkerData,
 } from './json-messages.ts';
 
-if (parentPort === null) throw bug('json-worker.ts was not started as a worker thread');
+if (parentPort === null) throw createBugError('json-worker.ts was not started as a worker thread');
 const port = parentPort;
 const { nice } = workerData as WorkerData;
 if (nice > 0 && platform() === 'linux') lowerPriority(nice);
@@ -78,7 +78,8 @@ function decodeAndFree({ body, limits: decodeLimits }: Extract<JsonWorkerRequest
 
 function encodeNextChunk(streamId: number): Chunk {
   const stream = streams.get(streamId);
-  if (stream === undefined) throw bug(`The JSON text ${streamId} is unknown to the thread that converts JSON`);
+  if (stream === undefined)
+    throw createBugError(`The JSON text ${streamId} is unknown to the thread that converts JSON`);
   let chunk = '';
   try {
     while (chunk.length < limits.jsonChunkBytes) {

@@ -29,12 +29,12 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
   metrics.registerHistogram(
     'quorate_log_sync_duration_seconds',
     'Seconds that each synced write of the log to disk took.',
-    () => cluster.durations?.syncs ?? null,
+    () => cluster.latencyHistograms?.syncs ?? null,
   );
   metrics.registerHistogram(
     'quorate_log_queue_duration_seconds',
     'Seconds that each write of the log waited for the write before it.',
-    () => cluster.durations?.queues ?? null,
+    () => cluster.latencyHistograms?.queues ?? null,
   );
   // Kept for dashboards built for Quorate 0.2. Unlike the histograms above, these cannot be aggregated across nodes.
   for (const percentile of ['50', '99'] as const) {
@@ -52,7 +52,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
   metrics.registerHistogram(
     'quorate_commit_duration_seconds',
     'Seconds until each block of spans that this node built was on the disks of a majority, and could be looked up here.',
-    () => cluster.durations?.commits ?? null,
+    () => cluster.latencyHistograms?.commits ?? null,
   );
   metrics.registerAll({
     quorate_log_writes_total: [

@@ -63,6 +63,6 @@ function registerAuditMetrics(file: AuditFile, metrics: ServerMetrics): void {
   metrics.registerCounter(
     'quorate_audit_lost_lines_total',
     'Lines missing in the file of --audit, because it could not be written for too long.',
-    () => file.lost,
+    () => file.totalDroppedCount,
   );
 }

@@ -6,7 +6,7 @@
 import { fileURLToPath } from 'node:url';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { builtUi } from '../../common/program-files.ts';
+import { builtUiUrl } from '../../common/program-files.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { negotiateCoding } from '../http/compression.ts';
 import { noSuchPathError } from '../http/wrong-endpoint.ts';
@@ -16,7 +16,7 @@ import { extname, join, relative, sep } from 'node:path';
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 
-const builtDirectory = fileURLToPath(builtUi);
+const builtDirectory = fileURLToPath(builtUiUrl);
 
 const commonHeaders = {
   'x-content-type-options': 'nosniff',

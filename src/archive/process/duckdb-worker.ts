@@ -8,10 +8,10 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type * as DuckDb from '@duckdb/node-bindings';
 import { toError } from '../../common/errors.ts';
-import { duckDbBinding } from '../../common/program-files.ts';
+import { duckDbBindingUrl } from '../../common/program-files.ts';
 
 try {
-  const duckdb = createRequire(import.meta.url)(fileURLToPath(duckDbBinding)) as typeof DuckDb;
+  const duckdb = createRequire(import.meta.url)(fileURLToPath(duckDbBindingUrl)) as typeof DuckDb;
   const config = duckdb.create_config();
   duckdb.set_config(config, 'threads', '1');
   const connection = await duckdb.connect(await duckdb.open(':memory:', config));

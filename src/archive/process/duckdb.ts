@@ -10,7 +10,7 @@ import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { QuorateError } from '../../common/errors.ts';
-import { duckDbBinding, duckDbWorker } from '../../common/program-files.ts';
+import { duckDbBindingUrl, duckDbWorkerUrl } from '../../common/program-files.ts';
 
 const memoryLimitMb = 150;
 /** Where DuckDB's own installer puts the executable. */
@@ -23,7 +23,7 @@ const resultFile = 'result.csv';
  * null.
  */
 export async function findDuckDb(configuredPath: string | null): Promise<string | null> {
-  if (configuredPath === null && existsSync(duckDbBinding)) return null;
+  if (configuredPath === null && existsSync(duckDbBindingUrl)) return null;
   const directories = [...(process.env['PATH'] ?? '').split(delimiter), installerDirectory].filter(
     (path) => path !== '',
   );
@@ -70,7 +70,7 @@ export async function runDuckDbQuery({ program, sql, directory, signal }: DuckDb
     program === null
       ? [
           process.execPath,
-          [fileURLToPath(duckDbWorker), resultFile],
+          [fileURLToPath(duckDbWorkerUrl), resultFile],
           `COPY (${sql}) TO '${resultFile}' (FORMAT csv, HEADER false)`,
         ]
       : [program, ['-init', '/dev/null', '-batch', '-bail', '-csv', '-noheader'], sql];

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { ArchiveListener, FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
-import { archiveReader } from '../../common/program-files.ts';
+import { archiveReaderUrl } from '../../common/program-files.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type {
   ArchiveReader,
@@ -42,7 +42,7 @@ export class ReadingProcess implements ArchiveReader {
   constructor({ location, duckdb, directory }: ReadingProcessOptions) {
     this.#index = new ArchiveTraceIndex(join(directory, 'filters'), (file) => this.#request({ kind: 'filter', file }));
     this.#worker = new WorkerClient({
-      entryPoint: archiveReader,
+      entryPoint: archiveReaderUrl,
       args: () => [location, join(directory, searchesDirectory), duckdb ?? '', join(directory, 'digests')],
       nodeFlags: [],
       toRequestError: (code, message) => new QuorateError(code, message),

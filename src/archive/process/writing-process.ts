@@ -4,7 +4,7 @@
  */
 import { mkdir } from 'node:fs/promises';
 import type { ArchiveListener } from '../../common/archive-faults.ts';
-import { archiveWriter } from '../../common/program-files.ts';
+import { archiveWriterUrl } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, PurgeTask, WriteTask } from '../archive-worker.ts';
@@ -64,7 +64,7 @@ class WritingProcess implements ArchiveWorker {
   constructor({ location, directory }: WritingProcessOptions) {
     this.#directory = directory;
     this.#worker = new WorkerClient({
-      entryPoint: archiveWriter,
+      entryPoint: archiveWriterUrl,
       args: () => [location, directory, ...(this.#isUrgent ? ['urgent'] : [])],
       nodeFlags: ['--max-semi-space-size=2', '--single-threaded-gc'],
       toRequestError: (_code, message) => new Error(message),

@@ -3,7 +3,7 @@
  * docs/protocol.md). Resending is harmless, because identical spans are deduplicated. Opening the log modifies its
  * files, so pass a copy.
  */
-import { localStores, openLocalBlockLog } from '../../replication/ap/local-log.ts';
+import { localStoreNames, openLocalBlockLog } from '../../replication/ap/local-log.ts';
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
@@ -28,7 +28,7 @@ export interface ExportedLog {
 }
 
 export async function exportLocalLog({ platform, send, progress }: ExportOptions): Promise<ExportedLog> {
-  const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStores.log));
+  const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStoreNames.log));
   const corruptBlocks: string[] = [];
   let [spanCount, blockCount] = [0, 0];
   try {

@@ -3,7 +3,7 @@
  * extent of its log. Opening a log truncates a corrupt tail, and LevelDB rewrites files, so pass a copy
  * (src/platform/real/directory-copy.ts).
  */
-import { openLocalBlockLog, localStores } from '../../replication/ap/local-log.ts';
+import { openLocalBlockLog, localStoreNames } from '../../replication/ap/local-log.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import type { Configuration, IndexedConfiguration, LogPosition, ReplicaId } from '../../raft/types.ts';
@@ -72,7 +72,7 @@ export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
 }
 
 async function countLocalBlocks(disk: Disk): Promise<number> {
-  const log = await openLocalBlockLog(await disk.openKeyValue(localStores.log));
+  const log = await openLocalBlockLog(await disk.openKeyValue(localStoreNames.log));
   const blockCount = log.last.index - (log.base?.position.index ?? 0);
   await log.close();
   return blockCount;

@@ -3,7 +3,7 @@
  * known to be committed, and the next start applies them. It can be interrupted at any time: whatever has been flushed
  * is a valid index, and the next start continues from there.
  */
-import { localStores } from '../../replication/ap/local-log.ts';
+import { localStoreNames } from '../../replication/ap/local-log.ts';
 import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
@@ -51,7 +51,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
         'the log lacks entries that this node had confirmed: start the node. It gets them from the other nodes, and rebuilds its index by itself',
       );
     // The next start rebuilds the index of the local log from its remaining blocks.
-    await disk.destroyKeyValue(localStores.index);
+    await disk.destroyKeyValue(localStoreNames.index);
     return await replay(log, state, options);
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;

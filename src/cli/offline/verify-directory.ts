@@ -4,7 +4,7 @@
  *
  * A state that a crash can leave behind is not a finding (interrupted-writes.ts).
  */
-import { localStores } from '../../replication/ap/local-log.ts';
+import { localStoreNames } from '../../replication/ap/local-log.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
@@ -131,7 +131,7 @@ async function checkDeletions(
 
 /** Checks the blocks of the local log, and returns their number. */
 async function checkLocalLog(options: VerifyOptions): Promise<number> {
-  const keyValue = await openStore(options, localStores.log);
+  const keyValue = await openStore(options, localStoreNames.log);
   try {
     const { codec, onFinding } = options;
     const log = keyValue === null ? null : await LogVerifier.open({ keyValue, codec, onFinding, part: 'own log' });
@@ -145,14 +145,14 @@ async function checkLocalLog(options: VerifyOptions): Promise<number> {
 
 async function openStore(
   { disk, onFinding }: VerifyOptions,
-  name: 'log' | 'index' | typeof localStores.log,
+  name: 'log' | 'index' | typeof localStoreNames.log,
 ): Promise<KeyValueStore | null> {
   try {
     return await disk.openKeyValue(name);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     onFinding({
-      part: name === localStores.log ? 'own log' : name,
+      part: name === localStoreNames.log ? 'own log' : name,
       where: 'its store',
       what: `it does not open: ${getRootCauseMessage(error)}`,
     });

@@ -1,5 +1,5 @@
 /** Listings and statistics across cells. Each cell counts its own spans, and the gateway merges the counts. */
-import { bug } from '../../common/errors.ts';
+import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import {
@@ -122,7 +122,7 @@ export function createFederatedStatistics(
       runAggregation(consistency, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });
-        if (results.length === 0) throw bug('A gateway has no cells');
+        if (results.length === 0) throw createBugError('A gateway has no cells');
         const { fromMs, stepMs } = steps;
         return { fromMs, stepMs, ...mergeSpanHistograms(results) };
       }),

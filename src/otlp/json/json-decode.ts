@@ -11,7 +11,7 @@
  * - If a key occurs twice, the last occurrence wins, and the bytes and errors of the others are discarded.
  * - 64-bit integers never lose precision by passing through a Number.
  */
-import { bug } from '../../common/errors.ts';
+import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { FieldSegments } from './field-segments.ts';
 import { WireWriter } from '../wire-writer.ts';
@@ -263,7 +263,7 @@ class JsonExportDecoder {
       case 'double':
         return this.#decodeDouble(field, keepDefault);
       case 'message':
-        throw bug(`The JSON field ${field.schema.name} is a message, not a single value`);
+        throw createBugError(`The JSON field ${field.schema.name} is a message, not a single value`);
     }
   }
 

@@ -3,7 +3,7 @@
  * encoders write keys in a fixed order, so each field remembers its last successor, and a single comparison confirms
  * the prediction.
  */
-import { bug } from '../../common/errors.ts';
+import { createBugError } from '../../common/errors.ts';
 import { type FieldSchema, type MessageSchema, getWireType } from '../schema.ts';
 import { makeTag } from '../wire.ts';
 
@@ -47,7 +47,7 @@ export function getJsonMessage(schema: MessageSchema): JsonMessage {
     // both.
     const snakeName = field.name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
     if (snakeName.length > maxFieldNameBytes)
-      throw bug(`The field ${field.name} does not fit into the table of JSON names`);
+      throw createBugError(`The field ${field.name} does not fit into the table of JSON names`);
     if (snakeName !== field.name) fields.push({ ...entry, quotedName: Buffer.from(`"${snakeName}"`) });
   }
   return message;

@@ -28,7 +28,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
   #buffer: Uint8Array[] = [];
   #bufferedBytes = 0;
   /** The number of records dropped after the last buffered one. */
-  #dropped = 0;
+  #unreportedDropCount = 0;
   /** The error of the last write, or '' if it succeeded. */
   #lastError = '';
   /** The running flush loop, or null if the buffer is empty. */
@@ -37,7 +37,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
   #wake: () => void = () => undefined;
   #isClosing = false;
   /** The total number of dropped records. */
-  lost = 0;
+  totalDroppedCount = 0;
 
   private constructor(path: string, options: AuditFileOptions) {
     this.#path = path;
@@ -64,8 +64,8 @@ export class AuditFile implements Pick<Logger, 'info'> {
   /** Appends a record. Audit records consist only of fields, without a message. */
   info(fields: object): void {
     if (this.#bufferedBytes >= limits.auditWaitingBytesMax) {
-      this.#dropped += 1;
-      this.lost += 1;
+      this.#unreportedDropCount += 1;
+      this.totalDroppedCount += 1;
       return;
     }
     this.#add(fields);
@@ -129,9 +129,9 @@ export class AuditFile implements Pick<Logger, 'info'> {
     }
     this.#bufferedBytes -= bytes.length - unwritten.length;
     if (unwritten.length > 0) this.#buffer.unshift(unwritten);
-    else if (this.#dropped > 0) {
-      this.#add({ audit: 'missing', lines: this.#dropped });
-      this.#dropped = 0;
+    else if (this.#unreportedDropCount > 0) {
+      this.#add({ audit: 'missing', lines: this.#unreportedDropCount });
+      this.#unreportedDropCount = 0;
     }
   }
 

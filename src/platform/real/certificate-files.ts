@@ -26,7 +26,7 @@ export interface CertificateFilesOptions {
    * How `ca.crt` is used. With `peers`, it must also have signed this node's certificate. With `clients`, it must
    * exist, because Node.js would otherwise trust all public CAs. With `nobody`, it is not read.
    */
-  readonly trusts: 'peers' | 'clients' | 'nobody';
+  readonly trustMode: 'peers' | 'clients' | 'nobody';
   /** With `peers`, the node ID that the certificate must name, or null if it need not name one (`--peer-san`). */
   readonly node: string | null;
   readonly clock: Clock;
@@ -44,7 +44,7 @@ export class CertificateFiles {
   readonly #servers = new Set<Server>();
   #files: PemFiles;
   #context: SecureContext;
-  #failures = 0;
+  #failureCount = 0;
   /** The error of the last reload and the last error that was logged. Empty if there was none. */
   #lastError = '';
   #lastLoggedError = '';
@@ -81,8 +81,8 @@ export class CertificateFiles {
   }
 
   /** The number of failed reloads. */
-  get failures(): number {
-    return this.#failures;
+  get failureCount(): number {
+    return this.#failureCount;
   }
 
   /**
@@ -91,11 +91,11 @@ export class CertificateFiles {
    * `authorized` on each socket.
    */
   createServer(options: Pick<TlsOptions, 'ALPNProtocols' | 'handshakeTimeout'>): Server {
-    const { trusts } = this.#options;
+    const { trustMode } = this.#options;
     const server = createServer({
       ...options,
       ...toTlsOptions(this.#files, this.#options),
-      requestCert: trusts !== 'nobody',
+      requestCert: trustMode !== 'nobody',
       rejectUnauthorized: false,
     });
     this.#servers.add(server);
@@ -120,7 +120,7 @@ export class CertificateFiles {
       this.#lastError = message;
       if (!isPersistent || message === this.#lastLoggedError) return;
       this.#lastLoggedError = message;
-      this.#failures += 1;
+      this.#failureCount += 1;
       logger.error(
         { directory },
         `the new certificates of ${flag} are wrong, so the old ones stay in force: ${message}`,
@@ -159,13 +159,16 @@ export class CertificateFiles {
     const { expiresMs } = this;
     if (this.#hasWarned || expiresMs - clock.nowMs() > expiryWarningMs) return;
     this.#hasWarned = true;
-    const when = `${expiresMs < clock.nowMs() ? 'expired' : 'expires'} at ${new Date(expiresMs).toISOString()}`;
-    logger.warn({ directory }, `the certificate of ${flag} ${when}: replace the files, and the node uses the new ones`);
+    const expiryPhrase = `${expiresMs < clock.nowMs() ? 'expired' : 'expires'} at ${new Date(expiresMs).toISOString()}`;
+    logger.warn(
+      { directory },
+      `the certificate of ${flag} ${expiryPhrase}: replace the files, and the node uses the new ones`,
+    );
   }
 }
 
 /** Reads the files and checks that they are consistent. Throws an error that names the invalid file. */
-async function readFiles({ directory, trusts, node }: CertificateFilesOptions): Promise<PemFiles> {
+async function readFiles({ directory, trustMode, node }: CertificateFilesOptions): Promise<PemFiles> {
   const readPem = (name: string): Promise<string> =>
     readFile(join(directory, name)).then(decodeTextFile, (error: unknown) => {
       const { code } = error as NodeJS.ErrnoException;
@@ -177,10 +180,10 @@ async function readFiles({ directory, trusts, node }: CertificateFilesOptions): 
     createPrivateKey(key),
   );
   if (chain[0]?.checkPrivateKey(privateKey) !== true) throw new Error('tls.key is not the key of tls.crt');
-  if (trusts === 'nobody') return { cert, key };
+  if (trustMode === 'nobody') return { cert, key };
   const ca = await readPem('ca.crt');
   const authorities = parseCertificates(ca, 'ca.crt');
-  const problem = trusts === 'peers' ? validateForPeers(chain, authorities, node) : null;
+  const problem = trustMode === 'peers' ? validateForPeers(chain, authorities, node) : null;
   if (problem !== null) throw new Error(`${problem}, so the other nodes would refuse this one`);
   return { cert, key, ca };
 }
@@ -191,15 +194,20 @@ function validateForPeers(
   authorities: readonly X509Certificate[],
   node: string | null,
 ): string | null {
-  const [leaf, top] = [chain[0], chain.at(-1)];
-  if (leaf === undefined || top === undefined) return 'tls.crt is empty';
-  if (!authorities.some((authority) => top.checkIssued(authority) && top.verify(authority.publicKey)))
+  const [leafCertificate, topmostCertificate] = [chain[0], chain.at(-1)];
+  if (leafCertificate === undefined || topmostCertificate === undefined) return 'tls.crt is empty';
+  if (
+    !authorities.some(
+      (authority) => topmostCertificate.checkIssued(authority) && topmostCertificate.verify(authority.publicKey),
+    )
+  )
     return 'ca.crt does not hold the authority that signed tls.crt';
-  const names = listSubjectAltNames(leaf);
+  const names = listSubjectAltNames(leafCertificate);
   if (node !== null && !names.includes(node))
     return `tls.crt does not name ${node}, but ${formatCertificateNames(names)}`;
   // A certificate without an extended key usage is valid for every purpose.
-  return leaf.keyUsage !== undefined && !Object.values(keyUsageOids).every((purpose) => leaf.keyUsage.includes(purpose))
+  return leafCertificate.keyUsage !== undefined &&
+    !Object.values(keyUsageOids).every((purpose) => leafCertificate.keyUsage.includes(purpose))
     ? 'tls.crt is not for servers and clients (its extended key usage)'
     : null;
 }
@@ -219,9 +227,9 @@ function withErrorMessage<Value>(message: string, create: () => Value): Value {
   }
 }
 
-const toTlsOptions = (files: PemFiles, { trusts }: CertificateFilesOptions): TlsOptions => ({
+const toTlsOptions = (files: PemFiles, { trustMode }: CertificateFilesOptions): TlsOptions => ({
   ...files,
-  minVersion: trusts === 'peers' ? 'TLSv1.3' : 'TLSv1.2',
+  minVersion: trustMode === 'peers' ? 'TLSv1.3' : 'TLSv1.2',
 });
 
 const createContext = (files: PemFiles, options: CertificateFilesOptions): SecureContext =>

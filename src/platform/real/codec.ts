@@ -151,8 +151,8 @@ class FrameDecompressor {
     if (this.#failed) return undefined;
     const { _handle: handle, _writeState: state } = this.#internals;
     // Provide one spare byte, because a full output buffer would not reveal whether the frame has ended.
-    const fits = scratch !== undefined && scratch.length > rawBytes;
-    const output = fits
+    const canUseScratch = scratch !== undefined && scratch.length > rawBytes;
+    const output = canUseScratch
       ? scratch.subarray(0, rawBytes + 1)
       : new Uint8Array(Buffer.allocUnsafeSlow(rawBytes + 1).buffer);
     // If zstd rejects the frame, it leaves the state untouched and reports the error asynchronously.

@@ -15,12 +15,12 @@ export class CrashLoopDetector {
   readonly #path: string;
   readonly #dataDir: string;
   /** The number of recent starts that did not end in a clean shutdown. */
-  readonly recentCrashes: number;
+  readonly recentCrashCount: number;
 
-  private constructor(dataDir: string, recentCrashes: number) {
+  private constructor(dataDir: string, recentCrashCount: number) {
     this.#dataDir = dataDir;
     this.#path = join(dataDir, 'starts');
-    this.recentCrashes = recentCrashes;
+    this.recentCrashCount = recentCrashCount;
   }
 
   /**
@@ -30,14 +30,14 @@ export class CrashLoopDetector {
   static async recordStart(dataDir: string, nowMs: number): Promise<CrashLoopDetector> {
     const path = join(dataDir, 'starts');
     const starts = await readFile(path, 'utf8').then(parseTimestamps, () => []);
-    const recent = starts.filter((startMs) => startMs <= nowMs && nowMs - startMs < crashWindowMs);
-    await writeFile(path, JSON.stringify([...recent, nowMs])).catch(() => undefined);
-    return new CrashLoopDetector(dataDir, recent.length);
+    const recentStarts = starts.filter((startMs) => startMs <= nowMs && nowMs - startMs < crashWindowMs);
+    await writeFile(path, JSON.stringify([...recentStarts, nowMs])).catch(() => undefined);
+    return new CrashLoopDetector(dataDir, recentStarts.length);
   }
 
   /** Whether all tables should be verified. */
   get isCrashLoop(): boolean {
-    return this.recentCrashes >= maxCrashes;
+    return this.recentCrashCount >= maxCrashes;
   }
 
   /** Returns the checksum failures in the tables of `store`. Corruption in other files does not crash LevelDB. */
@@ -54,8 +54,8 @@ export class CrashLoopDetector {
 
 function parseTimestamps(text: string): number[] {
   try {
-    const times: unknown = JSON.parse(text);
-    return Array.isArray(times) ? times.filter((time) => typeof time === 'number') : [];
+    const timestamps: unknown = JSON.parse(text);
+    return Array.isArray(timestamps) ? timestamps.filter((time) => typeof time === 'number') : [];
   } catch {
     return [];
   }

@@ -15,8 +15,8 @@ export interface DirectoryCopy {
   remove(): Promise<void>;
 }
 
-const stores = ['log', 'index', 'log-own', 'index-own'] as const;
-const probeOptions = { compression: false, writeBufferBytes: 64 * 1024 };
+const storeNames = ['log', 'index', 'log-own', 'index-own'] as const;
+const lockStoreOptions = { compression: false, writeBufferBytes: 64 * 1024 };
 
 /** Rejects with a `DiskError` if a node is using the directory, or if it is not a data directory. */
 export async function copyDirectory(dataDir: string): Promise<DirectoryCopy> {
@@ -79,28 +79,29 @@ async function createCopyDirectory(dataDir: string): Promise<string> {
 }
 
 async function copyUnderLock(dataDir: string, path: string): Promise<void> {
-  const probe = join(path, 'lock');
-  await mkdir(probe);
-  const isLinked = await link(join(dataDir, 'log', 'LOCK'), join(probe, 'LOCK')).then(
+  const lockStorePath = join(path, 'lock');
+  await mkdir(lockStorePath);
+  const isLinked = await link(join(dataDir, 'log', 'LOCK'), join(lockStorePath, 'LOCK')).then(
     () => true,
     () => false,
   );
   // LevelDB locks the inode, so locking the hard link also locks the original.
-  const lock = isLinked ? await openLevel(probe, { ...probeOptions, dataDir }) : null;
+  const lock = isLinked ? await openLevel(lockStorePath, { ...lockStoreOptions, dataDir }) : null;
   try {
-    for (const store of stores) await copyStore(join(dataDir, store), join(path, store));
+    for (const store of storeNames) await copyStore(join(dataDir, store), join(path, store));
     await copyFile(join(dataDir, 'hard-state'), join(path, 'hard-state')).catch(ignoreNotFound);
   } finally {
     await lock?.close();
   }
 }
 
-async function copyStore(from: string, to: string): Promise<void> {
-  const files = await readdir(from).catch(ignoreNotFound);
+async function copyStore(sourcePath: string, targetPath: string): Promise<void> {
+  const files = await readdir(sourcePath).catch(ignoreNotFound);
   if (files === undefined) return;
-  await mkdir(to);
+  await mkdir(targetPath);
   for (const file of files) {
-    if (/\.(ldb|sst)$/.test(file)) await link(join(from, file), join(to, file));
-    else if (!/^LO(CK|G)/.test(file)) await copyFile(join(from, file), join(to, file), constants.COPYFILE_FICLONE);
+    if (/\.(ldb|sst)$/.test(file)) await link(join(sourcePath, file), join(targetPath, file));
+    else if (!/^LO(CK|G)/.test(file))
+      await copyFile(join(sourcePath, file), join(targetPath, file), constants.COPYFILE_FICLONE);
   }
 }

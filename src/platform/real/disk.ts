@@ -35,7 +35,7 @@ export class RealDisk implements Disk {
   }
 
   /** Completes removals that a crash interrupted. Call it once, before opening any store. */
-  async sweep(): Promise<void> {
+  async removeTrash(): Promise<void> {
     for (const name of await readdir(this.#dataDir)) {
       if (name.endsWith(trashSuffix)) await rm(join(this.#dataDir, name), { recursive: true, force: true });
     }

@@ -7,21 +7,21 @@ import { lookup as lookupName } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 
-type Resolve = (name: string) => Promise<LookupAddress[]>;
+type Resolver = (name: string) => Promise<LookupAddress[]>;
 
 export class DnsCache {
-  readonly #resolve: Resolve;
+  readonly #resolve: Resolver;
   readonly #pending = new Map<string, Promise<LookupAddress[]>>();
   readonly #cache = new Map<string, LookupAddress[]>();
 
-  constructor(resolve: Resolve = (name) => lookupName(name, { all: true })) {
+  constructor(resolve: Resolver = (name) => lookupName(name, { all: true })) {
     this.#resolve = resolve;
   }
 
   /**
    * Returns a lookup function for `net.connect`. It falls back to the cached addresses on failure or after `timeoutMs`.
    */
-  lookup(timeoutMs: number): LookupFunction {
+  createLookup(timeoutMs: number): LookupFunction {
     return (name, { all }, callback) => {
       this.#getAddresses(name, timeoutMs).then(
         (addresses) => {

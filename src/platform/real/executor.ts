@@ -1,6 +1,6 @@
 /**
  * Implements `Executor` on the main thread. All jobs share one time slice per turn of the event loop, round-robin, so
- * ten lookups delay a heartbeat no more than one does (rules F2, F4).
+ * ten lookups delay a heartbeat no more than one does (rules F2, F4 in docs/protocol.md).
  */
 import type { Executor } from '../executor.ts';
 
@@ -9,7 +9,7 @@ const defaultSliceMs = 2;
 interface Task {
   readonly sliceMs: number;
   /** Runs the job until the deadline. Returns true if it has finished. */
-  work(deadlineMs: number): boolean;
+  runUntil(deadlineMs: number): boolean;
 }
 
 class RealExecutor implements Executor {
@@ -22,7 +22,7 @@ class RealExecutor implements Executor {
 
   run<Result>(job: Iterator<void, Result, void>, options?: { readonly sliceMs?: number }): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const work = (deadlineMs: number): boolean => {
+      const runUntil = (deadlineMs: number): boolean => {
         try {
           do {
             const step = job.next();
@@ -37,7 +37,7 @@ class RealExecutor implements Executor {
           return true;
         }
       };
-      this.#tasks.push({ sliceMs: options?.sliceMs ?? defaultSliceMs, work });
+      this.#tasks.push({ sliceMs: options?.sliceMs ?? defaultSliceMs, runUntil });
       this.#schedule();
     });
   }
@@ -53,7 +53,7 @@ class RealExecutor implements Executor {
     const startMs = performance.now();
     // A job that finishes early leaves the rest of the slice to the next one. An unfinished job is requeued.
     for (let task = this.#tasks.shift(); task !== undefined; task = this.#tasks.shift()) {
-      if (!task.work(startMs + task.sliceMs)) this.#tasks.push(task);
+      if (!task.runUntil(startMs + task.sliceMs)) this.#tasks.push(task);
       if (performance.now() - startMs >= task.sliceMs) break;
     }
     if (this.#tasks.length > 0) this.#schedule();

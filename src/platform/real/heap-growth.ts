@@ -25,7 +25,7 @@ interface HeapState {
 }
 
 /** Null unless this process is a cluster node. */
-let heap: HeapState | null = null;
+let heapState: HeapState | null = null;
 
 /** Tunes the heap for a process that only ingests spans. */
 export function tuneHeapForIngest(): void {
@@ -36,29 +36,29 @@ export function tuneHeapForIngest(): void {
 export function enableAdaptiveHeapTuning(): void {
   setHeapGrowth(limits.heapGrowingPercentReading);
   const readPhaseTimer = setTimeout(() => {
-    if (heap !== null) [heap.isReadHeavy, heap.bytesWritten] = [false, 0];
+    if (heapState !== null) [heapState.isReadHeavy, heapState.bytesWritten] = [false, 0];
   }, limits.heapReadingMs).unref();
-  heap = { readPhaseTimer, isReadHeavy: false, hasHeadroom: false, bytesRead: 0, bytesWritten: 0 };
+  heapState = { readPhaseTimer, isReadHeavy: false, hasHeadroom: false, bytesRead: 0, bytesWritten: 0 };
 }
 
 /** Accounts for operations that are about to be written to disk. */
 export function recordDiskWrite(operations: readonly KeyValueOperation[]): void {
-  if (heap === null || heap.hasHeadroom || heap.isReadHeavy) return;
-  for (const operation of operations) if (operation.type === 'put') heap.bytesWritten += operation.value.length;
-  if (heap.bytesWritten < limits.heapBytesNoted) return;
-  heap.hasHeadroom = true;
+  if (heapState === null || heapState.hasHeadroom || heapState.isReadHeavy) return;
+  for (const operation of operations) if (operation.type === 'put') heapState.bytesWritten += operation.value.length;
+  if (heapState.bytesWritten < limits.heapBytesNoted) return;
+  heapState.hasHeadroom = true;
   setHeapGrowth(limits.heapGrowingPercent);
 }
 
 /** Accounts for bytes that were read from disk. */
 export function recordDiskRead(bytes: number): void {
-  if (heap === null) return;
-  heap.bytesRead += bytes;
-  if (heap.bytesRead < limits.heapBytesNoted) return;
-  heap.bytesRead = 0;
-  if (heap.hasHeadroom) setHeapGrowth(limits.heapGrowingPercentReading);
-  heap.hasHeadroom = false;
-  heap.isReadHeavy = true;
-  heap.readPhaseTimer.refresh();
+  if (heapState === null) return;
+  heapState.bytesRead += bytes;
+  if (heapState.bytesRead < limits.heapBytesNoted) return;
+  heapState.bytesRead = 0;
+  if (heapState.hasHeadroom) setHeapGrowth(limits.heapGrowingPercentReading);
+  heapState.hasHeadroom = false;
+  heapState.isReadHeavy = true;
+  heapState.readPhaseTimer.refresh();
   gc?.({ type: 'minor' });
 }

@@ -85,7 +85,8 @@ class LevelKeyValue implements KeyValueStore {
   }
 
   async batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void> {
-    // Never write after a failed write: the new write could be acknowledged although an earlier one is lost (rule A5).
+    // Never write after a failed write: the new write could be acknowledged although an earlier one is lost (rule A5 in
+    // docs/protocol.md).
     if (this.#failure !== null) throw this.#failure;
     recordDiskWrite(operations);
     try {
@@ -177,14 +178,15 @@ function toUint8Array(bytes: Uint8Array | undefined): Uint8Array | undefined {
 }
 
 interface Generation {
-  running: number;
+  readCount: number;
   onDrained: () => void;
 }
 
-const createGeneration = (): Generation => ({ running: 0, onDrained: () => undefined });
+const createGeneration = (): Generation => ({ readCount: 0, onDrained: () => undefined });
 
 /**
- * Tracks in-flight reads so that a compaction can wait for them. It counts them by generation, because there are many.
+ * Tracks in-flight reads so that a compaction can wait for them. Reads are numerous, so they are counted by generation
+ * instead of being tracked individually.
  */
 class InFlightReads {
   #current = createGeneration();
@@ -192,19 +194,19 @@ class InFlightReads {
 
   async run<T>(read: () => Promise<T>): Promise<T> {
     const generation = this.#current;
-    generation.running += 1;
+    generation.readCount += 1;
     try {
       return await read();
     } finally {
-      generation.running -= 1;
-      if (generation.running === 0) generation.onDrained();
+      generation.readCount -= 1;
+      if (generation.readCount === 0) generation.onDrained();
     }
   }
 
   /** Resolves once all reads that started before the call have finished. */
   async drain(): Promise<void> {
     const generation = this.#current;
-    if (generation.running > 0) {
+    if (generation.readCount > 0) {
       this.#current = createGeneration();
       const drained = new Promise<void>((resolve) => (generation.onDrained = resolve));
       this.#earlierGenerations = Promise.all([this.#earlierGenerations, drained]);

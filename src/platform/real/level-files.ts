@@ -19,13 +19,13 @@ export interface LevelFileProblem {
   readonly what: string;
 }
 
-interface Progress {
+interface CheckProgress {
   /** Called with the number of bytes read since the previous call. */
   readonly read?: (bytes: number) => void;
 }
 
 const footerBytes = 48;
-const magic = Uint8Array.of(0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb);
+const tableMagic = Uint8Array.of(0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb);
 /** Every block of a table is followed by its compression type and checksum. */
 const trailerBytes = 5;
 const readChunkBytes = 4 * MiB;
@@ -34,7 +34,7 @@ const readChunkBytes = 4 * MiB;
  * Returns the problems in the store at `path`, or none if it does not exist. Normal crash leftovers are not reported.
  * Rejects with a `DiskError`.
  */
-export function checkLevelFiles(path: string, progress: Progress = {}): Promise<LevelFileProblem[]> {
+export function checkLevelFiles(path: string, progress: CheckProgress = {}): Promise<LevelFileProblem[]> {
   return withDiskErrors(path, async () => {
     const files = (await readdir(path).catch(ignoreNotFound)) ?? [];
     const problems: LevelFileProblem[] = [];
@@ -70,7 +70,7 @@ async function checkFile(
   path: string,
   file: string,
   files: ReadonlySet<string>,
-  progress: Progress,
+  progress: CheckProgress,
 ): Promise<string[]> {
   if (file === 'CURRENT') return checkCurrent(path, files);
   const check = /\.(ldb|sst)$/.test(file) ? checkTable : /\.log$|^MANIFEST-/.test(file) ? checkLog : null;
@@ -93,7 +93,7 @@ async function checkCurrent(path: string, files: ReadonlySet<string>): Promise<s
  * Checks a write-ahead log or MANIFEST, which consists of checksummed records in 32 KiB blocks. A truncated tail is
  * normal after a crash.
  */
-async function checkLog(handle: FileHandle, { read }: Progress): Promise<string[]> {
+async function checkLog(handle: FileHandle, { read: onRead }: CheckProgress): Promise<string[]> {
   const { size } = await handle.stat();
   const problems: string[] = [];
   for (let start = 0; start < size; start += readChunkBytes) {
@@ -102,7 +102,7 @@ async function checkLog(handle: FileHandle, { read }: Progress): Promise<string[
       const problem = checkLogBlock(bytes.subarray(block, block + logBlockBytes), start + block);
       if (problem !== null) problems.push(problem);
     }
-    read?.(bytes.length);
+    onRead?.(bytes.length);
   }
   return problems;
 }
@@ -132,11 +132,11 @@ interface BlockHandle {
 }
 
 /** Checks a table, which consists of data blocks, meta blocks, their indexes, and a footer that locates the indexes. */
-async function checkTable(handle: FileHandle, { read }: Progress): Promise<string[]> {
+async function checkTable(handle: FileHandle, { read: onRead }: CheckProgress): Promise<string[]> {
   const { size } = await handle.stat();
   if (size < footerBytes) return ['it is shorter than its footer'];
   const footer = await readAt(handle, size - footerBytes, footerBytes);
-  if (!footer.subarray(footerBytes - magic.length).equals(magic)) return ['its footer is damaged'];
+  if (!footer.subarray(footerBytes - tableMagic.length).equals(tableMagic)) return ['its footer is damaged'];
   const [metaIndex, index] = parseHandles(footer);
   if (metaIndex === undefined || index === undefined) return ['its footer is damaged'];
   const problems: string[] = [];
@@ -147,7 +147,7 @@ async function checkTable(handle: FileHandle, { read }: Progress): Promise<strin
       return null;
     }
     const block = await readAt(handle, offset, bytes + trailerBytes);
-    read?.(block.length);
+    onRead?.(block.length);
     if (block.readUInt32LE(bytes + 1) === maskedCrc32c(block.subarray(0, bytes + 1))) return block;
     problems.push(`${label} at byte ${offset} fails its checksum`);
     return null;

@@ -29,9 +29,9 @@ const editFields: Readonly<Record<number, string>> = {
 export function parseLiveTables(manifest: Buffer): ReadonlySet<number> | null {
   const edits = splitRecords(manifest);
   if (edits === null || edits.length === 0) return null;
-  const live = new Set<number>();
-  for (const edit of edits) if (!applyEdit(edit, live)) return null;
-  return live;
+  const liveTables = new Set<number>();
+  for (const edit of edits) if (!applyEdit(edit, liveTables)) return null;
+  return liveTables;
 }
 
 /** Reassembles the records. Like LevelDB, it ignores a last record that a crash cut short. */
@@ -55,7 +55,7 @@ function splitRecords(log: Buffer): Buffer[] | null {
 }
 
 /** Returns false if the edit is malformed. Deletions precede additions, so a table that changes its level stays live. */
-function applyEdit(edit: Buffer, live: Set<number>): boolean {
+function applyEdit(edit: Buffer, liveTables: Set<number>): boolean {
   let offset = 0;
   const readVarint = (): number => {
     let value = 0;
@@ -74,8 +74,8 @@ function applyEdit(edit: Buffer, live: Set<number>): boolean {
       if (field === 's') offset += value;
       return value;
     });
-    if (tag === deletedFileTag) live.delete(table);
-    if (tag === newFileTag) live.add(table);
+    if (tag === deletedFileTag) liveTables.delete(table);
+    if (tag === newFileTag) liveTables.add(table);
   }
   return offset === edit.length;
 }

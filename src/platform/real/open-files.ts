@@ -1,7 +1,7 @@
 /** Reads this process's file descriptor limit. */
 import { report } from 'node:process';
 
-interface Report {
+interface DiagnosticReport {
   readonly userLimits?: { readonly open_files?: { readonly soft: number | 'unlimited' } };
 }
 
@@ -9,7 +9,7 @@ interface Report {
 export function getOpenFileLimit(): number {
   // The diagnostic report is Node.js's only API for this. Exclude its network section, whose DNS lookups are slow.
   Object.assign(report, { excludeNetwork: true });
-  const { userLimits } = report.getReport() as Report;
-  const soft = userLimits?.open_files?.soft;
-  return typeof soft === 'number' ? soft : Number.POSITIVE_INFINITY;
+  const { userLimits } = report.getReport() as DiagnosticReport;
+  const softLimit = userLimits?.open_files?.soft;
+  return typeof softLimit === 'number' ? softLimit : Number.POSITIVE_INFINITY;
 }

@@ -7,10 +7,12 @@ import type { Dispatcher } from 'undici';
 /** Applies if NO_PROXY is not set: a proxy cannot reach this machine's loopback interface. */
 const defaultNoProxy = 'localhost,127.0.0.1,[::1]';
 
-/** `ca`: the PEM certificates to trust instead of the default ones. */
+/** `ca` holds the PEM certificates to trust instead of the default ones. */
 export function createOutboundFetch(ca: string | null = null, environment = process.env): typeof fetch {
-  const read = (name: string): string | undefined => environment[name] ?? environment[name.toUpperCase()];
-  const [httpProxy = '', httpsProxy = ''] = ['http_proxy', 'https_proxy'].map((name) => addScheme(read(name)?.trim()));
+  const readVariable = (name: string): string | undefined => environment[name] ?? environment[name.toUpperCase()];
+  const [httpProxy = '', httpsProxy = ''] = ['http_proxy', 'https_proxy'].map((name) =>
+    addScheme(readVariable(name)?.trim()),
+  );
   if (ca === null && httpProxy === '' && httpsProxy === '') return (url, init) => fetch(url, init);
   let dispatcher: Dispatcher | undefined;
   return (async (url: string, init: object) => {
@@ -19,7 +21,7 @@ export function createOutboundFetch(ca: string | null = null, environment = proc
     dispatcher ??= new undici.EnvHttpProxyAgent({
       httpProxy,
       httpsProxy,
-      noProxy: read('no_proxy') ?? defaultNoProxy,
+      noProxy: readVariable('no_proxy') ?? defaultNoProxy,
       ...(ca !== null && { connect: { ca }, requestTls: { ca } }),
     });
     return undici.fetch(url, { ...init, dispatcher });

@@ -27,16 +27,16 @@ export interface PeerTlsOptions {
 type OnSocket = (socket: Socket, identity: TlsIdentity) => void;
 
 /** The first byte of a TLS connection. Plaintext connections start with a frame length, whose first byte is smaller. */
-const tlsHandshake = 0x16;
+const tlsHandshakeByte = 0x16;
 
 export class PeerTls {
   readonly #options: PeerTlsOptions;
   /** Whether a connection may fall back to plaintext if TLS fails. */
-  readonly allowsPlain: boolean;
+  readonly canUsePlaintext: boolean;
 
   constructor(options: PeerTlsOptions) {
     this.#options = options;
-    this.allowsPlain = options.mode === 'prefer';
+    this.canUsePlaintext = options.mode === 'prefer';
   }
 
   /**
@@ -44,12 +44,12 @@ export class PeerTls {
    */
   createAcceptor(onSocket: OnSocket): (socket: Socket) => void {
     const { certificates } = this.#options;
-    const handshaking = new Set<Socket>();
+    const handshakingSockets = new Set<Socket>();
     // A socket loses its remote address when its handshake fails, so track the address separately.
-    const sources = new AsyncLocalStorage<{ readonly raw: Socket; readonly address: string }>();
+    const socketContext = new AsyncLocalStorage<{ readonly raw: Socket; readonly address: string }>();
     const deliver: OnSocket = (socket, identity) => {
-      const source = sources.getStore();
-      if (source !== undefined) handshaking.delete(source.raw);
+      const socketInfo = socketContext.getStore();
+      if (socketInfo !== undefined) handshakingSockets.delete(socketInfo.raw);
       onSocket(socket, identity);
     };
     const tlsServer = certificates.createServer({ handshakeTimeout: limits.connectTimeoutMs });
@@ -60,44 +60,44 @@ export class PeerTls {
       else
         deliver(socket, {
           kind: 'refused',
-          reason: `the TLS handshake with ${sources.getStore()?.address} failed (${code})`,
+          reason: `the TLS handshake with ${socketContext.getStore()?.address} failed (${code})`,
         });
     });
     return (socket) => {
       // As in the transport, evict the oldest pending handshake, so that idle connections cannot lock out a node.
-      const [oldest] = handshaking;
-      if (oldest !== undefined && handshaking.size >= limits.strangersMax) {
-        handshaking.delete(oldest);
+      const [oldest] = handshakingSockets;
+      if (oldest !== undefined && handshakingSockets.size >= limits.strangersMax) {
+        handshakingSockets.delete(oldest);
         oldest.destroy();
       }
       const address = socket.remoteAddress ?? '';
-      handshaking.add(socket);
-      socket.once('close', () => handshaking.delete(socket));
+      handshakingSockets.add(socket);
+      socket.once('close', () => handshakingSockets.delete(socket));
       socket.on('error', () => undefined);
       socket.setTimeout(limits.connectTimeoutMs, () => socket.destroy());
       socket.once('readable', () => {
-        const first = socket.read(1) as Buffer | null;
-        if (first === null) return;
-        socket.unshift(first);
+        const firstByte = socket.read(1) as Buffer | null;
+        if (firstByte === null) return;
+        socket.unshift(firstByte);
         socket.setTimeout(0);
-        const isTls = first[0] === tlsHandshake;
+        const isTls = firstByte[0] === tlsHandshakeByte;
         const reason = `${address} connected without TLS: start that node with --peer-tls`;
-        sources.run({ raw: socket, address }, () => {
+        socketContext.run({ raw: socket, address }, () => {
           if (isTls) tlsServer.emit('connection', socket);
-          else deliver(socket, this.allowsPlain ? { kind: 'plain', reason } : { kind: 'refused', reason });
+          else deliver(socket, this.canUsePlaintext ? { kind: 'plain', reason } : { kind: 'refused', reason });
         });
       });
     };
   }
 
   /** Upgrades an outbound connection to TLS. Rejects with the reason if the handshake fails. */
-  async secure(
+  async upgradeToTls(
     socket: Socket,
     { timeoutMs }: { readonly timeoutMs: number },
   ): Promise<{ readonly socket: Socket; readonly identity: TlsIdentity }> {
     const { context: secureContext } = this.#options.certificates;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const secured = connect({
+    const tlsSocket = connect({
       socket,
       secureContext,
       // `#identify` rejects invalid certificates. Node.js would do so without giving the peer a reason.
@@ -105,13 +105,13 @@ export class PeerTls {
       // The certificate identifies the node, and need not name its host.
       checkServerIdentity: () => undefined,
     });
-    const timer = setTimeout(() => secured.destroy(new Error(`no TLS within ${timeoutMs} ms`)), timeoutMs);
-    secured.once('secureConnect', resolve);
-    secured.once('error', ({ code, message }: NodeJS.ErrnoException) =>
+    const timer = setTimeout(() => tlsSocket.destroy(new Error(`no TLS within ${timeoutMs} ms`)), timeoutMs);
+    tlsSocket.once('secureConnect', resolve);
+    tlsSocket.once('error', ({ code, message }: NodeJS.ErrnoException) =>
       reject(new Error(code === 'ECONNRESET' ? 'it does not take TLS: start that node with --peer-tls' : message)),
     );
     await promise.finally(() => clearTimeout(timer));
-    return { socket: secured, identity: this.#identify(secured) };
+    return { socket: tlsSocket, identity: this.#identify(tlsSocket) };
   }
 
   #identify(socket: TLSSocket): TlsIdentity {

@@ -53,10 +53,10 @@ export class RealPipeNetwork implements PipeNetwork {
     const socket = await this.#dial(address, options);
     if (this.#tls === null) return new SocketPipe(socket);
     try {
-      const secured = await this.#tls.secure(socket, options);
+      const secured = await this.#tls.upgradeToTls(socket, options);
       return new SocketPipe(secured.socket, secured.identity);
     } catch (error) {
-      if (!this.#tls.allowsPlain) throw error;
+      if (!this.#tls.canUsePlaintext) throw error;
       return new SocketPipe(await this.#dial(address, options), { kind: 'plain', reason: toError(error).message });
     }
   }
@@ -64,7 +64,7 @@ export class RealPipeNetwork implements PipeNetwork {
   #dial(address: Address, options: { readonly timeoutMs: number }): Promise<Socket> {
     return new Promise((resolve, reject) => {
       const { host, port } = address;
-      const lookup = this.#dnsCache.lookup(options.timeoutMs / 2);
+      const lookup = this.#dnsCache.createLookup(options.timeoutMs / 2);
       const socket = connect({ host, port, noDelay: true, lookup });
       let isResolved = isIpLiteral(host);
       socket.once('lookup', (error) => (isResolved = error === null));

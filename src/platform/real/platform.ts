@@ -18,7 +18,7 @@ export async function openRealPlatform(options: { readonly dataDir: string }): P
   const dataDir = resolve(options.dataDir);
   await ensureWritable(dataDir);
   const disk = new RealDisk(dataDir);
-  await disk.sweep();
+  await disk.removeTrash();
   return { clock: realClock, random: realRandom, codec: realCodec, executor: openRealExecutor(), disk };
 }
 

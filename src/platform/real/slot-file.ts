@@ -1,7 +1,7 @@
 /**
  * Implements `SlotFile` on a real file system. The file's length never changes, so a write costs only an fdatasync, or
- * 0.2 to 0.5 ms (rule A1). With O_DSYNC, a write returns once it is durable, so each batch of entries needs one system
- * call and one trip to the thread pool.
+ * 0.2 to 0.5 ms (rule A1 in docs/protocol.md). With O_DSYNC, a write returns once it is durable, so each batch of
+ * entries needs one system call and one trip to the thread pool.
  *
  * The file is synced when it is opened, so everything that `read` returns is durable. Otherwise a node could act on a
  * term that the next power loss reverts.

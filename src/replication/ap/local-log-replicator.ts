@@ -1,7 +1,7 @@
 /**
- * Replicates the blocks of the local log into the Raft log, in order and exactly once (rule H2). A block that appears
- * lost is retransmitted, and the leader discards duplicates. A block counts as replicated once this node has applied it
- * from the Raft log, or has installed a base that covers it.
+ * Replicates the blocks of the local log into the Raft log, in order and exactly once (rule H2 in docs/protocol.md). A
+ * block that appears lost is retransmitted, and the leader discards duplicates. A block counts as replicated once this
+ * node has applied it from the Raft log, or has installed a base that covers it.
  *
  *   replicated <= sent <= end of the local log
  */
@@ -54,38 +54,38 @@ export class LocalLogReplicator {
   #inFlightBytes = 0;
   /** The newest block sent for each origin, which the next block names as its predecessor. */
   #predecessors = new Map<string, LocalPosition>();
-  #next: LogIndex;
+  #nextIndex: LogIndex;
   #replicatedTo: LogIndex;
   /** Blocks up to this index may be in the Raft log, because this process or an earlier one has sent them. */
   #sentTo: LogIndex;
   /** The newest block that was found to be unreplicated when it was read or scheduled for retransmission. */
   #knownUnreplicated: SentBlock | null = null;
   #lastProgressMs: number;
-  #sending = false;
+  #isSending = false;
   /** Whether there may be blocks to send that the running loop has not seen. */
   #hasPendingWork = false;
   #stopped = false;
   #cancelBatchDelay: (() => void) | null = null;
   /** Callers that are waiting for a block to be replicated, oldest first. */
   #waiters: Waiter[] = [];
-  /** The unreplicated blocks that have been counted so far. */
+  /** Totals of the unreplicated blocks that have been counted so far. */
   #backlog: BlockTotals = { blocks: 0, spans: 0, bytes: 0 };
   /** The blocks that the local log held at startup have been counted up to this index. */
   #countedTo: LogIndex;
-  readonly #initialEnd: LogIndex;
+  readonly #endAtStartup: LogIndex;
   /** The wall-clock time at which the oldest unreplicated block was acknowledged. */
-  #oldestMs: number | null = null;
+  #oldestUnreplicatedMs: number | null = null;
 
   constructor(options: LocalLogReplicatorOptions) {
     this.#options = options;
     const { localLog, clock } = options;
     this.#replicatedTo = localLog.base;
     this.#countedTo = localLog.base;
-    this.#initialEnd = localLog.end.index;
+    this.#endAtStartup = localLog.end.index;
     this.#sentTo = localLog.end.index;
-    this.#next = asIndex(localLog.base + 1);
+    this.#nextIndex = asIndex(localLog.base + 1);
     this.#lastProgressMs = clock.monotonicMs();
-    void this.#guard(this.#countInitialBacklog());
+    void this.#failOnError(this.#countInitialBacklog());
   }
 
   /** Every block up to this index is in the Raft log and has been applied by this node. */
@@ -97,7 +97,7 @@ export class LocalLogReplicator {
    * Whether `replicatedTo` covers all local blocks that are in the Raft log. After startup, this requires reading the
    * local log. From then on, `replicatedTo` advances synchronously when this node applies a block.
    */
-  get isExact(): boolean {
+  get isProgressKnown(): boolean {
     return (
       this.#replicatedTo >= this.#sentTo ||
       this.#inFlight.length > 0 ||
@@ -108,7 +108,10 @@ export class LocalLogReplicator {
   /** The spans that only this node has. After a restart with a large backlog, counting them takes some time. */
   get unreplicated(): UnreplicatedSpans {
     const isEmpty = this.#replicatedTo >= this.#options.localLog.end.index;
-    const ageMs = isEmpty || this.#oldestMs === null ? 0 : Math.max(0, this.#options.clock.nowMs() - this.#oldestMs);
+    const ageMs =
+      isEmpty || this.#oldestUnreplicatedMs === null
+        ? 0
+        : Math.max(0, this.#options.clock.nowMs() - this.#oldestUnreplicatedMs);
     const { blocks, spans, bytes } = this.#backlog;
     return { blocks: isEmpty ? 0 : Math.max(1, blocks), spans, bytes, ageMs: Math.round(ageMs) };
   }
@@ -116,7 +119,7 @@ export class LocalLogReplicator {
   /** Called when a new block is durable in the local log. */
   onAppended(entry: { readonly payload: Uint8Array }, timeMs: number): void {
     this.#adjustBacklog(getBlockTotals(entry), 1);
-    this.#oldestMs ??= timeMs;
+    this.#oldestUnreplicatedMs ??= timeMs;
     this.#cancelBatchDelay ??= this.#options.clock.after(batchDelayMs, () => {
       this.#cancelBatchDelay = null;
       this.#wake();
@@ -133,20 +136,21 @@ export class LocalLogReplicator {
 
   /** Called when this node has applied more of the Raft log. */
   onApplied(): void {
-    const previous = this.#replicatedTo;
+    const previousReplicatedTo = this.#replicatedTo;
     const candidate = this.#knownUnreplicated;
     // This block was sent before the last `resend`, or before startup.
-    if (this.#inFlight.length === 0 && candidate?.blockIndex === this.#next && this.#isReplicated(candidate))
+    if (this.#inFlight.length === 0 && candidate?.blockIndex === this.#nextIndex && this.#isReplicated(candidate))
       this.#recordSent(candidate);
     for (let [oldest] = this.#inFlight; oldest !== undefined && this.#isReplicated(oldest); [oldest] = this.#inFlight) {
       this.#inFlight.shift();
       this.#inFlightBytes -= oldest.bytes;
       this.#replicatedTo = oldest.blockIndex;
-      if (oldest.blockIndex > this.#initialEnd || oldest.blockIndex <= this.#countedTo) this.#adjustBacklog(oldest, -1);
+      if (oldest.blockIndex > this.#endAtStartup || oldest.blockIndex <= this.#countedTo)
+        this.#adjustBacklog(oldest, -1);
     }
-    if (this.#replicatedTo === previous) return;
+    if (this.#replicatedTo === previousReplicatedTo) return;
     this.#lastProgressMs = this.#options.clock.monotonicMs();
-    this.#oldestMs = this.#inFlight[0]?.timeMs ?? null;
+    this.#oldestUnreplicatedMs = this.#inFlight[0]?.timeMs ?? null;
     while (this.#waiters[0] !== undefined && this.#waiters[0].blockIndex <= this.#replicatedTo)
       this.#waiters.shift()?.resolve(true);
     this.#wake();
@@ -154,7 +158,7 @@ export class LocalLogReplicator {
 
   /** Retransmits all unreplicated blocks, because a new leader has started its term or the blocks appear lost. */
   resend(): void {
-    this.#next = asIndex(this.#replicatedTo + 1);
+    this.#nextIndex = asIndex(this.#replicatedTo + 1);
     this.#knownUnreplicated = this.#inFlight[0] ?? this.#knownUnreplicated;
     this.#inFlight = [];
     this.#inFlightBytes = 0;
@@ -181,9 +185,9 @@ export class LocalLogReplicator {
 
   #wake(): void {
     this.#hasPendingWork = true;
-    if (this.#sending || this.#stopped) return;
-    this.#sending = true;
-    void this.#guard(this.#runSendLoop());
+    if (this.#isSending || this.#stopped) return;
+    this.#isSending = true;
+    void this.#failOnError(this.#runSendLoop());
   }
 
   async #runSendLoop(): Promise<void> {
@@ -191,16 +195,16 @@ export class LocalLogReplicator {
       this.#hasPendingWork = false;
       await this.#sendBatch();
     }
-    this.#sending = false;
+    this.#isSending = false;
   }
 
   async #sendBatch(): Promise<void> {
     const { localLog, replica, logger } = this.#options;
-    while (!this.#stopped && this.#next <= localLog.end.index && this.#inFlightBytes < maxInFlightBytes) {
-      const blockIndex = this.#next;
+    while (!this.#stopped && this.#nextIndex <= localLog.end.index && this.#inFlightBytes < maxInFlightBytes) {
+      const blockIndex = this.#nextIndex;
       const entry = await localLog.read(blockIndex);
       // `resend` may have rewound the position during the read.
-      if (this.#next !== blockIndex) continue;
+      if (this.#nextIndex !== blockIndex) continue;
       const id = entry === null ? null : readLocalBlockId(entry.payload);
       if (entry === null || id === null) {
         logger.error(
@@ -210,45 +214,45 @@ export class LocalLogReplicator {
         for (const { resolve } of this.#waiters.splice(0)) resolve(false);
         this.#recordSent({ blockIndex, id: null, timeMs: 0, blocks: 0, spans: 0, bytes: 0 });
       } else {
-        const sent = { blockIndex, id, timeMs: entry.timeMs, ...getBlockTotals(entry) };
-        const after = this.#predecessors.get(id.origin) ?? null;
-        if (this.#inFlight.length === 0) this.#oldestMs = entry.timeMs;
-        if (!this.#isReplicated(sent)) {
-          this.#knownUnreplicated = sent;
-          if (!replica.sendLocalBlock(entry.payload, after)) return;
+        const sentBlock = { blockIndex, id, timeMs: entry.timeMs, ...getBlockTotals(entry) };
+        const predecessor = this.#predecessors.get(id.origin) ?? null;
+        if (this.#inFlight.length === 0) this.#oldestUnreplicatedMs = entry.timeMs;
+        if (!this.#isReplicated(sentBlock)) {
+          this.#knownUnreplicated = sentBlock;
+          if (!replica.sendLocalBlock(entry.payload, predecessor)) return;
         }
-        this.#recordSent(sent);
+        this.#recordSent(sentBlock);
       }
       if (this.#inFlight.length === 1) this.onApplied();
     }
   }
 
   /** Records that the next block is in flight or has already been replicated. */
-  #recordSent(sent: SentBlock): void {
-    if (sent.id !== null) this.#predecessors.set(sent.id.origin, sent.id);
-    this.#inFlight.push(sent);
-    this.#inFlightBytes += sent.bytes;
-    this.#next = asIndex(sent.blockIndex + 1);
-    if (sent.blockIndex > this.#sentTo) this.#sentTo = sent.blockIndex;
+  #recordSent(sentBlock: SentBlock): void {
+    if (sentBlock.id !== null) this.#predecessors.set(sentBlock.id.origin, sentBlock.id);
+    this.#inFlight.push(sentBlock);
+    this.#inFlightBytes += sentBlock.bytes;
+    this.#nextIndex = asIndex(sentBlock.blockIndex + 1);
+    if (sentBlock.blockIndex > this.#sentTo) this.#sentTo = sentBlock.blockIndex;
   }
 
   /** Counts the backlog that an earlier process left behind. */
   async #countInitialBacklog(): Promise<void> {
     const { localLog, executor } = this.#options;
-    while (this.#countedTo < this.#initialEnd && !this.#stopped) {
+    while (this.#countedTo < this.#endAtStartup && !this.#stopped) {
       const blockIndex = asIndex(Math.max(this.#countedTo, this.#replicatedTo) + 1);
-      if (blockIndex > this.#initialEnd) break;
+      if (blockIndex > this.#endAtStartup) break;
       const entry = await localLog.read(blockIndex).catch(() => null);
       if (blockIndex > this.#replicatedTo && entry !== null) {
         this.#adjustBacklog(getBlockTotals(entry), 1);
-        this.#oldestMs = Math.min(this.#oldestMs ?? Infinity, entry.timeMs);
+        this.#oldestUnreplicatedMs = Math.min(this.#oldestUnreplicatedMs ?? Infinity, entry.timeMs);
       }
       this.#countedTo = blockIndex;
       await executor.nextTurn();
     }
   }
 
-  async #guard(work: Promise<void>): Promise<void> {
+  async #failOnError(work: Promise<void>): Promise<void> {
     try {
       await work;
     } catch (error) {

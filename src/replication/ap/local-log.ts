@@ -1,6 +1,6 @@
 /**
- * A node's local log in AP mode (rules H1, H4, H12), which holds the blocks that the node acknowledges from its own
- * disk. A block stays here until the Raft log on this disk also contains it. Invariant:
+ * A node's local log in AP mode (rules H1, H4, H12 in docs/protocol.md), which holds the blocks that the node
+ * acknowledges from its own disk. A block stays here until the Raft log on this disk also contains it. Invariant:
  *
  *   base <= replicated <= durable end
  *
@@ -29,14 +29,14 @@ import { entriesEnd, entryKey, parseEntryKey } from '../../store/log/log-keys.ts
 import { TrimmedEntryDeleter } from '../maintenance/trimmed-entry-deleter.ts';
 
 /** The names of the two stores in the data directory. */
-export const localStores = { log: 'log-own', index: 'index-own' } as const;
+export const localStoreNames = { log: 'log-own', index: 'index-own' } as const;
 
 export interface LocalLogOptions {
   readonly platform: Platform;
   readonly logger: Logger;
   /** Identifies this disk in block IDs. */
   readonly origin: string;
-  /** Increases with every start of this node. */
+  /** A counter that increases with every start of this node. */
   readonly start: number;
   /** The end of the local log as recorded in the hard state, or null if none is recorded. */
   readonly recordedEnd: LogPosition | null;
@@ -57,7 +57,7 @@ export interface BlockTotals {
  * Used in place of a cluster ID and incarnation, because the local log belongs to its directory rather than to a
  * cluster.
  */
-const identity = 'own';
+const placeholderId = 'own';
 /** If the tail is corrupt, the maximum number of entries to scan for the newest intact one. */
 const maxScannedEntries = 1_024;
 /** The number of index windows per flush while a backlog is growing. */
@@ -95,14 +95,14 @@ export class LocalLog {
   /** Opens or creates the local log, and brings its index up to date. */
   static async open(options: LocalLogOptions): Promise<LocalLog> {
     const { platform, logger, recordedEnd } = options;
-    const keyValue = await platform.disk.openKeyValue(localStores.log).catch(rethrowWithAdvice);
+    const keyValue = await platform.disk.openKeyValue(localStoreNames.log).catch(rethrowWithRecoveryHint);
     const log = await openLocalBlockLog(keyValue);
     if (log.base === null)
-      await log.bootstrap({ clusterId: identity, configuration: createVoterConfiguration([]), formatLevel: 2 });
-    const missing = Math.max(0, (recordedEnd?.index ?? 0) - log.last.index);
-    if (missing > 0)
+      await log.bootstrap({ clusterId: placeholderId, configuration: createVoterConfiguration([]), formatLevel: 2 });
+    const missingBlockCount = Math.max(0, (recordedEnd?.index ?? 0) - log.last.index);
+    if (missingBlockCount > 0)
       logger.error(
-        { blocks: missing, end: log.last.index },
+        { blocks: missingBlockCount, end: log.last.index },
         'the disk of this node lost the newest blocks of spans that it had acknowledged in mode ap. Those that were copied to other nodes are safe. Check the disk',
       );
     const index = await TraceIndexer.open({
@@ -110,8 +110,8 @@ export class LocalLog {
       log,
       entries: { readRange: (first, last, maxBytes) => readRangeSkippingCorrupt(log, first, last, maxBytes) },
       logger,
-      store: localStores.index,
-      incarnation: identity,
+      store: localStoreNames.index,
+      incarnation: placeholderId,
       expiredWindows: 0,
       flushWindows: windowsPerFlush,
       flushEntries: maxUnflushedEntries,
@@ -238,8 +238,8 @@ export class LocalLog {
     return this.#index.exports;
   }
 
-  get rebuilding(): boolean {
-    return this.#index.rebuilding;
+  get isRebuilding(): boolean {
+    return this.#index.isRebuilding;
   }
 
   /**
@@ -248,11 +248,11 @@ export class LocalLog {
    */
   async trimTo(blockIndex: LogIndex): Promise<void> {
     if (blockIndex <= this.base || this.#stopped) return;
-    const expected = await this.#log.getExpectedHash(blockIndex).catch(() => null);
+    const expectedEntry = await this.#log.getExpectedHash(blockIndex).catch(() => null);
     // If the following entry is corrupt, a later trim will skip past it.
-    if (expected === null || blockIndex <= this.base || this.#stopped) return;
+    if (expectedEntry === null || blockIndex <= this.base || this.#stopped) return;
     const base = {
-      position: { index: blockIndex, term: emptyLog.term, hash: expected.hash },
+      position: { index: blockIndex, term: emptyLog.term, hash: expectedEntry.hash },
       timeMs: 0,
       configuration: createVoterConfiguration([]),
       configurationIndex: emptyLog.index,
@@ -279,11 +279,13 @@ export class LocalLog {
   }
 }
 
-/** The local log has no replica, so only the operator can decide to continue without it. */
-function rethrowWithAdvice(error: unknown): never {
+/**
+ * Explains how to start without a corrupt local log. No other node has a copy, so only the operator can decide that.
+ */
+function rethrowWithRecoveryHint(error: unknown): never {
   if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
   throw new Error(
-    `the spans that only this node may have cannot be read (${error.message}). Move the directory ${localStores.log} out of --data, and start the node again: it goes on without them`,
+    `the spans that only this node may have cannot be read (${error.message}). Move the directory ${localStoreNames.log} out of --data, and start the node again: it goes on without them`,
     { cause: error },
   );
 }
@@ -329,7 +331,7 @@ async function readRangeSkippingCorrupt(
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;
     const hash = await log.getExpectedHash(first).then(
-      (expected) => expected.hash,
+      (expectedEntry) => expectedEntry.hash,
       () => zeroHash,
     );
     const payload = new Uint8Array();

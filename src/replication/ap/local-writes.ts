@@ -40,7 +40,7 @@ interface PendingTrim {
   readonly commit: LogIndex;
 }
 
-/** How long `pause` suspends local acknowledgements. A departing node is paused again before this expires. */
+/** How long `pauseLocalAcks` suspends local acknowledgements. A departing node is paused again before this expires. */
 const pauseMs = 10_000;
 const pollIntervalMs = 5;
 /** Each trim costs a compaction, so local blocks are deleted in batches. */
@@ -60,7 +60,7 @@ export class LocalWrites implements LogConsumer {
   #trimming: Promise<void> = Promise.resolve();
   #lastTrimMs = 0;
   #pausedUntilMs = 0;
-  #leaving = false;
+  #isShuttingDown = false;
   #stopped = false;
 
   constructor(options: LocalWritesOptions) {
@@ -137,7 +137,7 @@ export class LocalWrites implements LogConsumer {
   get canAckLocally(): boolean {
     const { metadata, hardState, platform, self } = this.#options;
     const { modeEpoch } = metadata.current;
-    if (this.#replicator === null || this.#leaving || this.#stopped || !isAp({ modeEpoch })) return false;
+    if (this.#replicator === null || this.#isShuttingDown || this.#stopped || !isAp({ modeEpoch })) return false;
     if (hardState.state?.modeEpoch !== modeEpoch || platform.clock.monotonicMs() < this.#pausedUntilMs) return false;
     const status = this.#replica?.status;
     if (status === undefined || status.lostTail !== null) return false;
@@ -147,8 +147,8 @@ export class LocalWrites implements LogConsumer {
   }
 
   /**
-   * Stores a block in the local log. Resolves with `alone` once it is durable, after which the caller must call
-   * `confirm`.
+   * Stores a block in the local log. Resolves with `alone` (durable on this node only), after which the caller must
+   * call `confirmAck`.
    */
   async write(payload: Uint8Array): Promise<ProposalOutcome> {
     const [localLog, replicator] = [this.#localLog, this.#replicator];
@@ -163,10 +163,10 @@ export class LocalWrites implements LogConsumer {
    * since they were written (rule H6). Returns `alone` if the export may be acknowledged now. Otherwise resolves once
    * all blocks are in the Raft log, or with `unknown` if one was lost.
    */
-  confirm(): 'alone' | Promise<ProposalOutcome> {
+  confirmAck(): 'alone' | Promise<ProposalOutcome> {
     if (this.canAckLocally) return 'alone';
-    const last = this.#localLog?.end.index ?? emptyLog.index;
-    const replicated = this.#replicator?.waitUntilReplicated(last) ?? Promise.resolve(false);
+    const lastIndex = this.#localLog?.end.index ?? emptyLog.index;
+    const replicated = this.#replicator?.waitUntilReplicated(lastIndex) ?? Promise.resolve(false);
     return replicated.then((isReplicated) => (isReplicated ? 'committed' : 'unknown'));
   }
 
@@ -186,7 +186,7 @@ export class LocalWrites implements LogConsumer {
   }
 
   /** Whether this node has unreplicated spans, or still acknowledges in an older mode. */
-  get needsDrain(): boolean {
+  get isUndrained(): boolean {
     const isModeStale = (this.#options.hardState.state?.modeEpoch ?? 0) < this.#options.metadata.current.modeEpoch;
     return isModeStale || this.unreplicated.blocks > 0;
   }
@@ -197,7 +197,7 @@ export class LocalWrites implements LogConsumer {
    */
   async waitUntilDrained(deadlineMs: number): Promise<void> {
     const { clock } = this.#options.platform;
-    const isDone = (): boolean => !this.needsDrain || (this.appliedMode === 'ap' && !this.#leaving);
+    const isDone = (): boolean => !this.isUndrained || (this.appliedMode === 'ap' && !this.#isShuttingDown);
     await waitUntil(clock, () => isDone() || this.#stopped, { deadlineMs, pollIntervalMs });
     if (isDone()) return;
     throw new QuorateError(
@@ -207,9 +207,9 @@ export class LocalWrites implements LogConsumer {
   }
 
   /** Resolves once `readSource` reports exactly which blocks are also in the Raft log, or at `deadlineMs`. */
-  async waitUntilExact(deadlineMs: number): Promise<void> {
+  async waitUntilProgressKnown(deadlineMs: number): Promise<void> {
     const { clock } = this.#options.platform;
-    await waitUntil(clock, () => this.#replicator?.isExact !== false || this.#stopped, {
+    await waitUntil(clock, () => this.#replicator?.isProgressKnown !== false || this.#stopped, {
       deadlineMs,
       pollIntervalMs,
     });
@@ -225,12 +225,12 @@ export class LocalWrites implements LogConsumer {
     return { localLog: this.#localLog, replicatedTo, origin: this.#origin };
   }
 
-  get rebuilding(): boolean {
-    return this.#localLog?.rebuilding ?? false;
+  get isRebuilding(): boolean {
+    return this.#localLog?.isRebuilding ?? false;
   }
 
   /** Temporarily suspends local acknowledgements, because this node is leaving or has left the cluster (rule H11). */
-  pause(): void {
+  pauseLocalAcks(): void {
     this.#pausedUntilMs = this.#options.platform.clock.monotonicMs() + pauseMs;
   }
 
@@ -238,8 +238,8 @@ export class LocalWrites implements LogConsumer {
    * Permanently stops local acknowledgements. Resolves once the local log is drained, or after `timeoutMs`. Any
    * remaining blocks stay on disk, and the next start replicates them.
    */
-  async leave(timeoutMs: number): Promise<void> {
-    this.#leaving = true;
+  async drainForShutdown(timeoutMs: number): Promise<void> {
+    this.#isShuttingDown = true;
     const deadlineMs = this.#options.platform.clock.monotonicMs() + timeoutMs;
     if (this.unreplicated.blocks === 0) return;
     await this.waitUntilDrained(deadlineMs).catch(() => {
@@ -277,11 +277,11 @@ export class LocalWrites implements LogConsumer {
     localLog.poll();
     // Without a leader, this node would not learn that it has been removed, so extend the pause.
     const isPaused = this.#options.platform.clock.monotonicMs() < this.#pausedUntilMs;
-    if (isPaused && replica.status.leader === null) this.pause();
+    if (isPaused && replica.status.leader === null) this.pauseLocalAcks();
     this.#trim(localLog, replicator, replica);
-    // An idle Raft log does not write the hard state, but a pending trim has to wait for one.
-    const { own: saved = null } = this.#options.hardState.requested ?? {};
-    if (this.#pendingTrim !== null || localLog.end.index > (saved?.index ?? 0)) replica.saveHardState();
+    // An idle Raft log does not write the hard state, but a pending trim has to wait for such a write.
+    const { own: recordedEnd = null } = this.#options.hardState.requested ?? {};
+    if (this.#pendingTrim !== null || localLog.end.index > (recordedEnd?.index ?? 0)) replica.saveHardState();
   }
 
   /**

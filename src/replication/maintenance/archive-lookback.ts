@@ -1,7 +1,7 @@
 /**
- * Decides whether an archive file looks back at the spans that precede it (--archive-keep). The file's writer needs
- * this, and so does retention, which must not remove those spans early. The result depends only on the log, so both
- * agree (rule J1).
+ * Decides whether the writer of an archive file must also read the spans that precede the file, in order to evaluate
+ * the `--archive-keep` rules (the lookback). Retention uses the same decision, because it must not remove those spans
+ * early. The result depends only on the log, so the writer and retention always agree (rule J1 in docs/protocol.md).
  */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 
@@ -12,15 +12,15 @@ export async function hasBlockWithin(
   first: LogIndex,
   last: LogIndex,
   withinMs: number,
-  read: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>,
+  readRange: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>,
 ): Promise<boolean | null> {
   let deadlineMs: number | null = null;
-  for (let next = first; next <= last;) {
-    for (const { index, kind, timeMs } of await read(next, last)) {
+  for (let nextIndex = first; nextIndex <= last;) {
+    for (const { index, kind, timeMs } of await readRange(nextIndex, last)) {
       deadlineMs ??= timeMs + withinMs;
       if (timeMs >= deadlineMs) return false;
       if (kind === 'block') return true;
-      next = asIndex(index + 1);
+      nextIndex = asIndex(index + 1);
     }
   }
   return null;

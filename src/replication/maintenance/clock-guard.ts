@@ -1,6 +1,7 @@
 /**
- * Decides whether this node's wall clock can be trusted to timestamp entries and to compute their age (rule E3). If one
- * clock jumps eight days ahead, entries must not get that time, and no spans may expire because of it. Invariants:
+ * Decides whether this node's wall clock can be trusted to timestamp entries and to compute their age (rule E3 in
+ * docs/protocol.md). If one clock jumps eight days ahead, entries must not get that time, and no spans may expire
+ * because of it. Invariants:
  *
  *   lower bound <= median of all voters' clocks <= upper bound
  *   entry time    is within `toleranceMs` of these bounds, once a majority has reported and can agree
@@ -14,7 +15,7 @@
  * other, so if no majority can agree, the median is not trusted and nothing expires by age.
  *
  * Usage, where `now` is `readClock(platform.clock)`:
- * - The Raft core's `nowMs` is `() => guard.entryTimeMs(now, time of the last entry)`.
+ * - The Raft core's `nowMs` is `() => guard.computeEntryTimeMs(now, time of the last entry)`.
  * - Every node calls `guard.update(now, leaderState)` a few times per second, and the leader calls it right before it
  *   uses `guard.expiryTimeMs` to decide what expires.
  */
@@ -32,7 +33,7 @@ export interface ClockGuardOptions {
   readonly toleranceMs: number;
   readonly logger: Logger;
   /** Returns the configuration whose voters' clocks count, or null if this node has none yet. */
-  readonly configuration: () => Configuration | null;
+  readonly getConfiguration: () => Configuration | null;
   /** Returns a replica's last clock reading, or null if it has not reported one. */
   readonly getClockReading: (replica: ReplicaId) => ClockReading | null;
 }
@@ -56,10 +57,10 @@ export interface MedianBounds {
  */
 export function computeMedianBounds(reported: readonly number[], voterCount: number): MedianBounds | null {
   const clocks = reported.toSorted((a, b) => a - b);
-  const unreported = voterCount - reported.length;
+  const unreportedCount = voterCount - reported.length;
   // With an even number of clocks, the median lies between the middle two. Without a majority of readings, the lower
   // one may be an unreported clock.
-  const lower = clocks[Math.ceil(voterCount / 2) - 1 - unreported];
+  const lower = clocks[Math.ceil(voterCount / 2) - 1 - unreportedCount];
   const upper = clocks[Math.floor(voterCount / 2)];
   return lower === undefined || upper === undefined ? null : { lower, upper };
 }
@@ -69,9 +70,9 @@ export function computeMedianBounds(reported: readonly number[], voterCount: num
  * value.
  */
 function canMajorityAgree(reported: readonly number[], voterCount: number, spreadMs: number): boolean {
-  const needed = Math.floor(voterCount / 2) + 1 - (voterCount - reported.length);
+  const neededCount = Math.floor(voterCount / 2) + 1 - (voterCount - reported.length);
   const countFrom = (fromMs: number): number => reported.filter((ms) => ms >= fromMs && ms <= fromMs + spreadMs).length;
-  return needed <= 1 || reported.some((fromMs) => countFrom(fromMs) >= needed);
+  return neededCount <= 1 || reported.some((fromMs) => countFrom(fromMs) >= neededCount);
 }
 
 /** Returns how far a time lies outside the bounds: positive if it is later, and negative if it is earlier. */
@@ -94,7 +95,7 @@ export class ClockGuard {
    */
   #rateLimit: { readonly timeMs: number; readonly atMs: number } | null = null;
   #lastReading: ClockReading | null = null;
-  #jump: { readonly byMs: number; readonly atMs: number } | null = null;
+  #jump: { readonly deltaMs: number; readonly atMs: number } | null = null;
   #expiryTimeMs: number | null = null;
   #alarm: string | null = null;
 
@@ -118,26 +119,29 @@ export class ClockGuard {
   }
 
   /**
-   * Returns the timestamp for an entry that follows one with time `logMs`: this node's clock, clamped near the voters'
-   * median. If that is earlier than `logMs` but another voter's clock is not, uses that clock instead. Otherwise
-   * entries written after an idle period would appear as old as those before it.
+   * Returns the timestamp for an entry that follows one with time `lastEntryMs`: this node's clock, clamped near the
+   * voters' median. If that is earlier than `lastEntryMs` but another voter's clock is not, uses that clock instead.
+   * Otherwise entries written after an idle period would appear as old as those before it.
    */
-  entryTimeMs(now: ClockReading, logMs: number): number {
+  computeEntryTimeMs(now: ClockReading, lastEntryMs: number): number {
     const bounds = this.#computeBounds(now);
     // No majority confirms this clock, so freeze the entry time. A wrong time could affect the log for days.
-    if (bounds === null) return logMs > 0 ? logMs : now.wallMs;
+    if (bounds === null) return lastEntryMs > 0 ? lastEntryMs : now.wallMs;
     const { lower, upper } = bounds;
     const { toleranceMs } = this.#options;
-    const ownMs = Math.round(Math.min(Math.max(now.wallMs, lower - toleranceMs), upper + toleranceMs));
-    if (ownMs >= logMs) return ownMs;
-    // A median that lacks majority agreement and is far behind the log comes from a wrong clock, so it is no bound.
-    const latestMs = logMs > upper + toleranceMs && !this.#hasAgreement(now) ? Infinity : upper;
-    const others = this.#estimateClocks(this.#voters, now).filter((clockMs) => clockMs >= logMs && clockMs <= latestMs);
-    return others.length === 0 ? ownMs : Math.round(Math.min(...others));
+    const localMs = Math.round(Math.min(Math.max(now.wallMs, lower - toleranceMs), upper + toleranceMs));
+    if (localMs >= lastEntryMs) return localMs;
+    // If the median is far behind the log and no majority agrees with it, it comes from a wrong clock, so it must not
+    // limit the time.
+    const latestMs = lastEntryMs > upper + toleranceMs && !this.#hasAgreement(now) ? Infinity : upper;
+    const laterClocksMs = this.#estimateClocks(this.#voters, now).filter(
+      (clockMs) => clockMs >= lastEntryMs && clockMs <= latestMs,
+    );
+    return laterClocksMs.length === 0 ? localMs : Math.round(Math.min(...laterClocksMs));
   }
 
   /** Returns a time that no minority of wrong clocks can advance, or null if no majority is known to agree. */
-  safeTimeMs(now: ClockReading): number | null {
+  computeSafeTimeMs(now: ClockReading): number | null {
     const bounds = this.#computeBounds(now);
     return bounds === null || !this.#hasAgreement(now) ? null : Math.min(now.wallMs, bounds.lower);
   }
@@ -172,18 +176,18 @@ export class ClockGuard {
   }
 
   #computeAlarm(now: ClockReading, bounds: MedianBounds | null): string | null {
-    const enforcesAge = this.#options.ageMs !== null && this.#leaderSinceMs !== null;
+    const isEnforcingAge = this.#options.ageMs !== null && this.#leaderSinceMs !== null;
     if (bounds === null) {
-      const sinceMs = now.monotonicMs - (this.#leaderSinceMs ?? now.monotonicMs);
+      const leaderForMs = now.monotonicMs - (this.#leaderSinceMs ?? now.monotonicMs);
       // A new leader may not have received the other voters' clocks yet.
-      return enforcesAge && sinceMs > limits.clockReportMs ? noMajorityAlarm : null;
+      return isEnforcingAge && leaderForMs > limits.clockReportMs ? noMajorityAlarm : null;
     }
     if (!this.#hasAgreement(now)) return noAgreementAlarm;
     const skewMs = getDistanceFromBounds(now.wallMs, bounds);
     if (Math.abs(skewMs) > this.#options.toleranceMs)
       return `the clock of this node is ${formatSeconds(skewMs)} ${skewMs > 0 ? 'ahead of' : 'behind'} the clocks of the voters: set it right (NTP). Until then no spans expire by age while this node is the leader`;
-    if (enforcesAge && this.#jump !== null && this.#hasNoPeerReadings(now))
-      return `the clock of this node jumped ${formatSeconds(this.#jump.byMs)} ${this.#jump.byMs > 0 ? 'ahead' : 'back'}, and there is no other voter to compare it with: set it right (NTP) if it is wrong. No spans expire by age for a minute`;
+    if (isEnforcingAge && this.#jump !== null && this.#hasNoPeerReadings(now))
+      return `the clock of this node jumped ${formatSeconds(this.#jump.deltaMs)} ${this.#jump.deltaMs > 0 ? 'ahead' : 'back'}, and there is no other voter to compare it with: set it right (NTP) if it is wrong. No spans expire by age for a minute`;
     return null;
   }
 
@@ -191,8 +195,8 @@ export class ClockGuard {
   #detectJump(now: ClockReading): void {
     const last = this.#lastReading;
     this.#lastReading = now;
-    const byMs = last === null ? 0 : now.wallMs - last.wallMs - (now.monotonicMs - last.monotonicMs);
-    if (Math.abs(byMs) > this.#options.toleranceMs) this.#jump = { byMs, atMs: now.monotonicMs };
+    const deltaMs = last === null ? 0 : now.wallMs - last.wallMs - (now.monotonicMs - last.monotonicMs);
+    if (Math.abs(deltaMs) > this.#options.toleranceMs) this.#jump = { deltaMs, atMs: now.monotonicMs };
     else if (this.#jump !== null && now.monotonicMs - this.#jump.atMs > limits.clockReportMs) this.#jump = null;
   }
 
@@ -206,16 +210,16 @@ export class ClockGuard {
 
   /** During joint consensus, the bounds enclose the medians of both voter sets. */
   #computeBounds(now: ClockReading): MedianBounds | null {
-    const configuration = this.#options.configuration();
+    const configuration = this.#options.getConfiguration();
     if (configuration === null) return null;
     const boundsPerSet = getVoterSets(configuration).map((voters) =>
       computeMedianBounds(this.#estimateClocks(voters, now), voters.length),
     );
-    const known = boundsPerSet.filter((setBounds) => setBounds !== null);
-    if (known.length < boundsPerSet.length) return null;
+    const knownBounds = boundsPerSet.filter((setBounds) => setBounds !== null);
+    if (knownBounds.length < boundsPerSet.length) return null;
     return {
-      lower: Math.min(...known.map(({ lower }) => lower)),
-      upper: Math.max(...known.map(({ upper }) => upper)),
+      lower: Math.min(...knownBounds.map(({ lower }) => lower)),
+      upper: Math.max(...knownBounds.map(({ upper }) => upper)),
     };
   }
 
@@ -224,7 +228,7 @@ export class ClockGuard {
    * agree.
    */
   #hasAgreement(now: ClockReading): boolean {
-    const configuration = this.#options.configuration();
+    const configuration = this.#options.getConfiguration();
     const spreadMs = 2 * this.#options.toleranceMs;
     const voterSets = configuration === null ? [] : getVoterSets(configuration);
     return voterSets.every((voters) => canMajorityAgree(this.#estimateClocks(voters, now), voters.length, spreadMs));
@@ -241,7 +245,7 @@ export class ClockGuard {
   }
 
   get #voters(): readonly ReplicaId[] {
-    const configuration = this.#options.configuration();
+    const configuration = this.#options.getConfiguration();
     return configuration === null ? [] : listVoters(configuration);
   }
 

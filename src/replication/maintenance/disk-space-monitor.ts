@@ -1,10 +1,11 @@
 /**
- * Monitors the free space of the data directory (rule A5). Before the directory is opened, it frees space or waits for
- * some. It then polls the disk, and maintains the ballast while space is ample. A full disk does not exit the process,
- * because a supervisor would restart it into the same failure. A write that may be partly complete is never retried.
+ * Monitors the free space of the data directory (rule A5 in docs/protocol.md). Before the directory is opened, it frees
+ * space or waits for some. It then polls the disk and, while there is enough space, maintains the ballast: a file that
+ * reserves space for emergencies. A full disk does not exit the process, because a supervisor would restart it into the
+ * same failure. A write that may be partly complete is never retried.
  */
 import { toError, QuorateError } from '../../common/errors.ts';
-import { type FreeSpaceMin, limits } from '../../common/limits.ts';
+import { type FreeSpaceThreshold, limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { DiskSpace, SpaceLevel, DiskUsage } from '../../platform/disk-space.ts';
@@ -12,11 +13,11 @@ import type { Message } from '../../raft/message.ts';
 import { getBallastBytes, getLowWatermark, getMinStartupBytes, computeSpaceLevel } from './disk-watermarks.ts';
 
 export interface DiskSpaceMonitorOptions {
-  readonly space: DiskSpace;
+  readonly diskSpace: DiskSpace;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Defaults to the values in `limits`. */
-  readonly freeSpaceMin?: FreeSpaceMin | undefined;
+  readonly freeSpaceMin?: FreeSpaceThreshold | undefined;
   /** Aborts the wait for space when the node is asked to stop. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -70,7 +71,7 @@ export class DiskSpaceMonitor {
     if (this.#level === 'ample') return null;
     return new QuorateError(
       'no-space',
-      `${this.#description}: free disk space, lower --free-space-min, or send the spans to another node`,
+      `${this.#usageDescription}: free disk space, lower --free-space-min, or send the spans to another node`,
       { limit: 'spaceLowPercent' },
     );
   }
@@ -86,7 +87,7 @@ export class DiskSpaceMonitor {
     return getLowWatermark(this.#usage.totalBytes, this.#options.freeSpaceMin);
   }
 
-  get #description(): string {
+  get #usageDescription(): string {
     const { freeBytes, totalBytes } = this.#usage;
     const percent = ((100 * freeBytes) / totalBytes).toFixed(1);
     return `the disk of this node has ${formatSize(freeBytes)} free (${percent} %), and the node refuses exports below ${formatSize(this.#lowWatermark)}`;
@@ -103,12 +104,12 @@ export class DiskSpaceMonitor {
   }
 
   async #poll(): Promise<void> {
-    const { space, clock, logger } = this.#options;
+    const { diskSpace, clock, logger } = this.#options;
     try {
-      this.#usage = await space.getUsage();
-      const previous = this.#level;
-      this.#level = computeSpaceLevel(this.#usage, previous, this.#options.freeSpaceMin);
-      if (this.#level !== previous) this.#logLevel();
+      this.#usage = await diskSpace.getUsage();
+      const previousLevel = this.#level;
+      this.#level = computeSpaceLevel(this.#usage, previousLevel, this.#options.freeSpaceMin);
+      if (this.#level !== previousLevel) this.#logLevel();
       if (this.#level === 'ample' && clock.monotonicMs() >= this.#ballastDueMs) await this.#addBallast();
     } catch (error) {
       if (clock.monotonicMs() >= this.#ballastDueMs)
@@ -125,7 +126,7 @@ export class DiskSpaceMonitor {
     const { totalBytes, ballastBytes } = this.#usage;
     const missingBytes = getBallastBytes(totalBytes) - ballastBytes;
     if (missingBytes <= 0 || this.#stopped) return;
-    await this.#options.space.addBallast(Math.min(missingBytes, limits.ballastPieceBytes));
+    await this.#options.diskSpace.addBallast(Math.min(missingBytes, limits.ballastPieceBytes));
   }
 
   #logLevel(): void {
@@ -134,11 +135,12 @@ export class DiskSpaceMonitor {
     const fields = { level: this.#level, freeBytes, totalBytes };
     if (this.#level === 'ample')
       logger.info(fields, 'the disk has enough free space again, so this node takes exports again');
-    else if (this.#level === 'low') logger.warn(fields, `${this.#description}: free disk space. No restart is needed`);
+    else if (this.#level === 'low')
+      logger.warn(fields, `${this.#usageDescription}: free disk space. No restart is needed`);
     else
       logger.error(
         fields,
-        `${this.#description}. It also stores no spans from other nodes now: free disk space. No restart is needed`,
+        `${this.#usageDescription}. It also stores no spans from other nodes now: free disk space. No restart is needed`,
       );
   }
 
@@ -156,26 +158,26 @@ export class DiskSpaceMonitor {
 /**
  * Deletes the ballast if necessary, and waits until there is enough space. Resolves with the disk usage at that point.
  */
-async function waitForStartupSpace({ space, clock, logger, signal }: DiskSpaceMonitorOptions): Promise<DiskUsage> {
+async function waitForStartupSpace({ diskSpace, clock, logger, signal }: DiskSpaceMonitorOptions): Promise<DiskUsage> {
   let lastLoggedMs = -Infinity;
   for (;;) {
-    const usage = await space.getUsage();
+    const usage = await diskSpace.getUsage();
     const { freeBytes, totalBytes, ballastBytes } = usage;
-    const needed = getMinStartupBytes(totalBytes);
-    if (freeBytes >= needed) return usage;
+    const neededBytes = getMinStartupBytes(totalBytes);
+    if (freeBytes >= neededBytes) return usage;
     if (ballastBytes > 0) {
       logger.warn(
         { freeBytes, ballastBytes },
         'the disk is full, so this node deletes its ballast file to have room to start',
       );
-      await space.releaseBallast();
+      await diskSpace.releaseBallast();
       continue;
     }
     if (clock.monotonicMs() - lastLoggedMs >= logIntervalMs) {
       lastLoggedMs = clock.monotonicMs();
       logger.error(
         { freeBytes, totalBytes },
-        `the disk is full: free disk space. This node goes on by itself once ${formatSize(needed)} are free`,
+        `the disk is full: free disk space. This node goes on by itself once ${formatSize(neededBytes)} are free`,
       );
     }
     await new Promise<void>((resolve) => clock.after(limits.spaceLookMs, resolve));

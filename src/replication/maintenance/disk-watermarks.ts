@@ -1,5 +1,6 @@
 /**
- * The free space watermarks (rule A5). Space that the ballast has yet to occupy does not count as free.
+ * The free space watermarks (rule A5 in docs/protocol.md). Space that the ballast has yet to occupy does not count as
+ * free.
  *
  *   0 <= reserve watermark <= low watermark
  *
@@ -13,7 +14,7 @@
  * watermarks are absolute, and below 512 MiB they are proportional again. The low watermark is never below the reserve
  * watermark, whatever the configuration.
  */
-import { defaultFreeSpaceMin, type FreeSpaceMin, limits } from '../../common/limits.ts';
+import { defaultFreeSpaceThreshold, type FreeSpaceThreshold, limits } from '../../common/limits.ts';
 import { type SpaceLevel, spaceLevels, type DiskUsage } from '../../platform/disk-space.ts';
 
 const getCappedFraction = (totalBytes: number, divisor: number, maxBytes: number): number =>
@@ -27,7 +28,10 @@ export const getMinStartupBytes = (totalBytes: number): number =>
   getCappedFraction(totalBytes, 16, limits.spaceReserveBytes);
 
 /** Returns the free space below which a node accepts no data. */
-export const getLowWatermark = (totalBytes: number, { percent, bytes }: FreeSpaceMin = defaultFreeSpaceMin): number =>
+export const getLowWatermark = (
+  totalBytes: number,
+  { percent, bytes }: FreeSpaceThreshold = defaultFreeSpaceThreshold,
+): number =>
   Math.max(Math.min((totalBytes * percent) / 100, bytes), getCappedFraction(totalBytes, 8, limits.spaceLowBytesMin));
 
 const getReserveWatermark = getMinStartupBytes;
@@ -43,11 +47,15 @@ function getUsableBytes({ freeBytes, totalBytes, ballastBytes }: DiskUsage): num
 }
 
 /** @param previous the current level, for hysteresis */
-export function computeSpaceLevel(usage: DiskUsage, previous: SpaceLevel, freeSpaceMin?: FreeSpaceMin): SpaceLevel {
+export function computeSpaceLevel(
+  usage: DiskUsage,
+  previous: SpaceLevel,
+  freeSpaceMin?: FreeSpaceThreshold,
+): SpaceLevel {
   if (usage.totalBytes === 0) return 'ample';
-  const usable = getUsableBytes(usage);
+  const usableBytes = getUsableBytes(usage);
   const isBelow = (watermark: number, level: SpaceLevel): boolean =>
-    usable < watermark * (spaceLevels.indexOf(previous) >= spaceLevels.indexOf(level) ? recoveryFactor : 1);
+    usableBytes < watermark * (spaceLevels.indexOf(previous) >= spaceLevels.indexOf(level) ? recoveryFactor : 1);
   if (isBelow(getReserveWatermark(usage.totalBytes), 'reserve')) return 'reserve';
   return isBelow(getLowWatermark(usage.totalBytes, freeSpaceMin), 'low') ? 'low' : 'ample';
 }

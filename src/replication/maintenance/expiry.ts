@@ -27,9 +27,9 @@ export interface ExpiryOptions {
   readonly limits: Pick<Limits, 'archiveAroundMs' | 'trimEveryMs' | 'clockToleranceMs'>;
   /** Provides each peer's last clock reading, or null if it has not reported one. */
   readonly peers: { getClockReading(replica: ReplicaId): ClockReading | null };
-  readonly space: { readonly level: SpaceLevel };
+  readonly diskMonitor: { readonly level: SpaceLevel };
   readonly metadata: Pick<LogMetadataTracker, 'current'>;
-  /** Stops the node after a failed write or a violated invariant (rule A5). */
+  /** Stops the node after a failed write or a violated invariant (rule A5 in docs/protocol.md). */
   readonly fatal: (error: Error) => void;
 }
 
@@ -48,28 +48,28 @@ export function getRetentionStatus(retention: RetentionLimits, { base }: Pick<Bl
 
 export class Expiry {
   readonly #options: ExpiryOptions;
-  readonly #guard: ClockGuard;
+  readonly #clockGuard: ClockGuard;
   readonly #deleter: TrimmedEntryDeleter;
   #replica: Replica | null = null;
   #retention: Retention | null = null;
   #stopped = false;
 
   constructor(options: ExpiryOptions) {
-    const { self, clock, logger, log, peers, retention, limits, space, fatal } = options;
+    const { self, clock, logger, log, peers, retention, limits, diskMonitor, fatal } = options;
     this.#options = options;
-    this.#guard = new ClockGuard({
+    this.#clockGuard = new ClockGuard({
       self,
       ageMs: retention.ageMs,
       toleranceMs: limits.clockToleranceMs,
       logger,
-      configuration: () => this.#replica?.configuration.configuration ?? null,
+      getConfiguration: () => this.#replica?.configuration.configuration ?? null,
       getClockReading: (replica) => peers.getClockReading(replica),
     });
     this.#deleter = new TrimmedEntryDeleter({
       clock,
       logger,
       compactor: log.compactor,
-      isLowOnSpace: () => space.level !== 'ample',
+      isLowOnSpace: () => diskMonitor.level !== 'ample',
       fatal,
     });
   }
@@ -87,7 +87,7 @@ export class Expiry {
       // Do not wait for a corrupt entry to be repaired. A later poll reads it again.
       log: { readRange: (first, last, maxBytes) => entries.tryReadRange(first, last, maxBytes) },
       replica,
-      expiryTimeMs: () => this.#guard.expiryTimeMs,
+      expiryTimeMs: () => this.#clockGuard.expiryTimeMs,
       getTrimLimit: () => getTrimLimit(metadata.current, log.clusterId),
     });
     // A crash may have left trimmed entries on disk.
@@ -98,14 +98,14 @@ export class Expiry {
     return readClock(this.#options.clock);
   }
 
-  /** See `ClockGuard.entryTimeMs`. */
-  entryTimeMs(previousMs: number): number {
-    return this.#guard.entryTimeMs(this.#now, previousMs);
+  /** See `ClockGuard.computeEntryTimeMs`. */
+  computeEntryTimeMs(previousMs: number): number {
+    return this.#clockGuard.computeEntryTimeMs(this.#now, previousMs);
   }
 
-  /** See `ClockGuard.safeTimeMs`. */
+  /** See `ClockGuard.computeSafeTimeMs`. */
   get safeTimeMs(): number | null {
-    return this.#guard.safeTimeMs(this.#now);
+    return this.#clockGuard.computeSafeTimeMs(this.#now);
   }
 
   /**
@@ -113,7 +113,7 @@ export class Expiry {
    * leader may wait a quarter of a second for them, and accepts no spans meanwhile, because its clock may be wrong.
    */
   get hasTrustedClock(): boolean {
-    return this.#options.retention.ageMs === null || this.#guard.hasQuorumOfReadings(this.#now);
+    return this.#options.retention.ageMs === null || this.#clockGuard.hasQuorumOfReadings(this.#now);
   }
 
   /** Called a few times per second on every node. */
@@ -123,7 +123,7 @@ export class Expiry {
     if (log.compactor.hasTrimmed) this.#deleter.wake();
     const isLeader = this.#replica?.status.role === 'leader';
     const expiredMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
-    this.#guard.update(this.#now, isLeader ? { expiredMs } : null);
+    this.#clockGuard.update(this.#now, isLeader ? { expiredMs } : null);
     this.#retention?.poll().catch((error: unknown) => {
       // A read may fail because the node is stopping.
       if (!this.#stopped) this.#options.fatal(toError(error));
@@ -132,7 +132,7 @@ export class Expiry {
 
   /** See `ClockGuard.alarm`. */
   get clockAlarm(): string | null {
-    return this.#guard.alarm;
+    return this.#clockGuard.alarm;
   }
 
   stop(): void {

@@ -1,12 +1,12 @@
 /**
- * On the leader, finds expired entries and proposes a trim up to the last of them, X (rules E1, E3). Only whole index
- * windows expire, so that the index loses the same entries as the log. A trace that straddles the boundary is partly
- * removed.
+ * On the leader, finds expired entries and proposes a trim up to the last of them, X (rules E1, E3 in
+ * docs/protocol.md). Only whole index windows expire, so that the index loses the same entries as the log. A trace that
+ * straddles the boundary is partly removed.
  *
  *   base < X <= applied
  *   by age:   all entries up to X are older than the limit, measured against the clock guard's time
  *   by size:  X is the first window end above which the entries fit within the limit
- *   archive:  X is at most the last archived entry (rule J3), excluding what the next file looks back at (rule J1)
+ *   archive:  X is at most the last archived entry (rule J3), and precedes the next file's lookback (rule J1)
  *
  * - The newest window never expires by size, so that recently acknowledged spans remain readable.
  * - The archived part of the newest window may expire on its own, because an idle cluster might never start a later
@@ -42,7 +42,10 @@ export interface RetentionOptions {
   readonly expiryTimeMs: () => number | null;
   /** Returns the last entry that may expire. Later entries have not been archived yet. */
   readonly getTrimLimit: () => LogIndex;
-  /** How far the next archive file looks back. */
+  /**
+   * The length of the lookback: how far before its first entry the next archive file reads spans. See
+   * archive-lookback.ts.
+   */
   readonly archiveAroundMs: number;
 }
 
@@ -50,7 +53,7 @@ export class Retention {
   readonly #options: RetentionOptions;
   #isPolling = false;
   #proposedAtMs = -Infinity;
-  /** An entry after which the next archive file is known to look back. */
+  /** The value of `getTrimLimit` for which the next archive file is already known to need a lookback. */
   #lookbackAfter = emptyLog.index;
 
   constructor(options: RetentionOptions) {
@@ -97,19 +100,19 @@ export class Retention {
   }
 
   /**
-   * Returns the last entry up to `expiredTo` that is archived and that the next file does not look back at, or 0 if
-   * none.
+   * Returns the last entry up to `expiredTo` that is archived and outside the lookback of the next archive file, or 0
+   * if there is none.
    */
   async #limitToArchived(expiredTo: number, windows: readonly WindowInfo[]): Promise<number> {
     const { archiveAroundMs, log, replica } = this.#options;
     const archivedTo = this.#options.getTrimLimit();
     const end = Math.min(expiredTo, archivedTo);
-    if (archivedTo === noArchive || end <= this.#baseIndex) return end;
+    if (archivedTo === noTrimLimit || end <= this.#baseIndex) return end;
     if (this.#lookbackAfter !== archivedTo) {
       const read = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, lookbackReadBytes);
-      const looksBack = await hasBlockWithin(asIndex(archivedTo + 1), replica.status.applied, archiveAroundMs, read);
-      if (looksBack === false) return end;
-      if (looksBack === true) this.#lookbackAfter = archivedTo;
+      const hasLookback = await hasBlockWithin(asIndex(archivedTo + 1), replica.status.applied, archiveAroundMs, read);
+      if (hasLookback === false) return end;
+      if (hasLookback === true) this.#lookbackAfter = archivedTo;
     }
     const newestMs = windows.findLast(({ last }) => last <= archivedTo)?.timeMs ?? 0;
     return windows.findLast(({ last, timeMs }) => last <= end && timeMs <= newestMs - archiveAroundMs)?.last ?? 0;
@@ -129,16 +132,19 @@ export class Retention {
   #findExpiredBySize(windows: readonly WindowInfo[]): number {
     const { bytes } = this.#options.limits;
     if (bytes === null) return 0;
-    let sum = 0;
-    for (const [newerWindows, window] of windows.toReversed().entries()) {
-      sum += window.bytes;
-      if (sum > bytes && newerWindows > 0) return window.last;
+    let totalBytes = 0;
+    for (const [newerWindowCount, window] of windows.toReversed().entries()) {
+      totalBytes += window.bytes;
+      if (totalBytes > bytes && newerWindowCount > 0) return window.last;
     }
     return 0;
   }
 
-  /** Whether a trim up to `end` removes a block. Long ranges are assumed to, so only short ones are read. */
-  async #removesBlock(end: LogIndex): Promise<boolean> {
+  /**
+   * Whether a trim up to `end` would remove a block. A long range is assumed to contain one, so only short ranges are
+   * read.
+   */
+  async #wouldRemoveBlock(end: LogIndex): Promise<boolean> {
     const first = asIndex(this.#baseIndex + 1);
     if (end - first >= maxInspectedEntries) return true;
     for (let next = first; next <= end;) {
@@ -156,7 +162,7 @@ export class Retention {
       if (entry === undefined) throw new NotInLogError(`entry ${index} is not in the log any more`);
       return entry;
     };
-    if (!(await this.#removesBlock(end))) return null;
+    if (!(await this.#wouldRemoveBlock(end))) return null;
     const { base, configuration, status } = replica;
     const proposed = await buildBase(end, { read, base, configuration, formatLevel: status.formatLevel });
     if (!this.#isLeader || end <= this.#baseIndex || replica.control.proposeTrim(proposed) !== 'appended') return null;
@@ -168,7 +174,7 @@ export class Retention {
 const maxInspectedEntries = 16;
 const lookbackReadBytes = 4_096;
 /** The value of `getTrimLimit` if there is no archive. */
-const noArchive = Number.MAX_SAFE_INTEGER;
+const noTrimLimit = Number.MAX_SAFE_INTEGER;
 
 /** Returns the limits on an index window's time span and size, so that whole windows expire promptly. */
 export function computeWindowBounds(

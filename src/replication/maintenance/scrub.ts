@@ -1,7 +1,7 @@
 /**
  * Continuously rereads the whole log from disk at a low rate, to find corruption while other nodes still have intact
- * copies (rule F3). It also checks that the index finds each block through every trace in it (rule F2). Corruption is
- * repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
+ * copies (rule F3 in docs/protocol.md). It also checks that the index finds each block through every trace in it (rule
+ * F2). Corruption is repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
  *
  * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
  * while writes are queued. After a restart it begins with the oldest entry, because startup has verified the log's
@@ -29,7 +29,7 @@ export interface ScrubOptions {
   readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
   readonly logger: Logger;
   /** Returns the last entry that is committed and indexed. */
-  readonly applied: () => LogIndex;
+  readonly getAppliedIndex: () => LogIndex;
   /** Whether writes are queued, in which case the scrub pauses. */
   readonly isBusy: () => boolean;
   /** 0 disables the scrub. */
@@ -37,6 +37,7 @@ export interface ScrubOptions {
   readonly passDelayMs: number;
 }
 
+/** Totals since startup: the number of entries and bytes that were checked, and of problems that were found. */
 export interface ScrubStatus {
   readonly entries: number;
   readonly bytes: number;
@@ -49,9 +50,9 @@ export class Scrub {
   readonly #options: ScrubOptions;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
-  #entries = 0;
+  #entryCount = 0;
   #bytes = 0;
-  #findings = 0;
+  #findingCount = 0;
   #lastPassMs: number | null = null;
   #stopped = false;
   #running: Promise<void> = Promise.resolve();
@@ -69,9 +70,9 @@ export class Scrub {
 
   get status(): ScrubStatus {
     return {
-      entries: this.#entries,
+      entries: this.#entryCount,
       bytes: this.#bytes,
-      findings: this.#findings,
+      findings: this.#findingCount,
       lastPassMs: this.#lastPassMs,
     };
   }
@@ -95,17 +96,21 @@ export class Scrub {
 
   /** Scrubs from the oldest entry to the last one that was applied when the pass started. */
   async #runPass(): Promise<void> {
-    const { applied, bytesPerSecond, isBusy, log, platform } = this.#options;
+    const { getAppliedIndex, bytesPerSecond, isBusy, log, platform } = this.#options;
     const bytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
-    const last = applied();
-    let budget = 0;
+    const last = getAppliedIndex();
+    let budgetBytes = 0;
     for (let next = 1; next <= last && !this.#stopped;) {
       await this.#sleeper.sleep(limits.scrubTickMs);
       if (isBusy()) continue;
       // If a large entry exceeds the tick's budget, the following ticks read less.
-      for (budget = Math.min(0, budget) + bytesPerTick; budget > 0 && next <= last && !this.#stopped; next += 1) {
+      for (
+        budgetBytes = Math.min(0, budgetBytes) + bytesPerTick;
+        budgetBytes > 0 && next <= last && !this.#stopped;
+        next += 1
+      ) {
         next = Math.max(next, (log.base?.position.index ?? 0) + 1);
-        budget -= await this.#checkEntry(asIndex(next));
+        budgetBytes -= await this.#checkEntry(asIndex(next));
         await platform.executor.nextTurn();
       }
     }
@@ -117,16 +122,16 @@ export class Scrub {
     try {
       const entry = await entries.readStored(index);
       if (entry === null || this.#stopped) return 0;
-      this.#entries += 1;
+      this.#entryCount += 1;
       this.#bytes += entry.payload.length;
-      if (!(await this.#verifyBlock(entry))) this.#findings += 1;
+      if (!(await this.#verifyBlock(entry))) this.#findingCount += 1;
       return entry.payload.length + entryCostBytes;
     } catch (error) {
       // The entry was trimmed in the meantime, and may already be deleted (rule D3).
       const isTrimmed = index <= (log.base?.position.index ?? 0);
       if (error instanceof NotInLogError || isTrimmed || this.#stopped) return entryCostBytes;
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      this.#findings += 1;
+      this.#findingCount += 1;
       logger.warn(
         { index, error: error.message },
         'the scrub found damage in the log; this node repairs it from another node by itself',
@@ -141,7 +146,7 @@ export class Scrub {
     const reader = new BlockReader(entry.payload, platform.codec);
     const shouldCheckSummary = entry.index % summaryCheckInterval === 0;
     if (shouldCheckSummary && !(await platform.executor.run(reader.verifySummary(this.#summarizer)))) {
-      this.#findings += 1;
+      this.#findingCount += 1;
       logger.error(
         { index: entry.index },
         'a block says something else of itself than its spans do, so searches can miss some of them. This is a bug in Quorate: please report it',
@@ -161,7 +166,7 @@ export class Scrub {
   }
 }
 
-/** The summary of one block in this many is verified against its spans. */
+/** The scrub verifies the summary of every Nth block against its spans. */
 const summaryCheckInterval = 16;
 /** The fixed cost of reading an entry, expressed in bytes. */
 const entryCostBytes = 1_024;

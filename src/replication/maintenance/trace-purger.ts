@@ -1,13 +1,12 @@
 /**
  * Purges deleted traces from this node's files. Reads already hide them, and this removes their bytes. Each node purges
  * independently: the rewritten block depends only on the original and on the log's `erase` entries, so all nodes get
- * the same result (rule J7).
+ * the same result (rule J7 in docs/protocol.md).
  *
  *   find affected blocks -> rewrite them -> rebuild their index windows -> compact the old versions out of LevelDB
  *
  * - The hash chain is preserved, because entry headers do not change (`withPurgedPayload`).
- * - A deleted trace can reappear, resent by a client or by a node that has not purged it, so purging never finishes for
- *   good.
+ * - A deleted trace can reappear, resent by a client or by a node that has not purged it, so the purger keeps checking.
  * - A block is recorded on disk from before it is rewritten until its old version is compacted away, so a crash in
  *   between leaves no data behind.
  */
@@ -48,7 +47,7 @@ export interface TracePurgerOptions {
   /** The blocks that the index lists for deleted traces, in ascending order. */
   readonly unpurged: {
     readonly isEmpty: boolean;
-    find(): Promise<readonly LogIndex[]>;
+    listBlocks(): Promise<readonly LogIndex[]>;
     markPurged(block: LogIndex): void;
   };
 }
@@ -58,12 +57,13 @@ export interface PurgeState {
    * This node's files contain no data from the traces deleted up to this entry. 0 if that has not been verified yet.
    */
   readonly cleanTo: LogIndex;
-  /** The wall-clock time since which that holds, or null if `cleanTo` is 0. */
+  /** The wall-clock time at which the purge up to `cleanTo` finished, or null if `cleanTo` is 0. */
   readonly sinceMs: number | null;
 }
 
 /**
- * Data that may contain the traces deleted up to the entry `newest`, and that will be deleted rather than rewritten.
+ * Data that may contain deleted traces, and that will be removed entirely rather than rewritten. `newest` is the index
+ * of the latest `erase` entry at the time.
  */
 interface PendingRemoval {
   readonly newest: LogIndex;
@@ -140,24 +140,26 @@ export class TracePurger {
       this.#pendingRemoval = { newest, base: base.index, localEnd: end.index };
     }
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
-    const failed = new Map<LogIndex, Error>();
+    const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
-      const newestBefore = tombstones.newest;
-      const candidates = (await unpurged.find()).filter((block) => !failed.has(block)).slice(0, limits.cleanedAtOnce);
+      const newestAtStart = tombstones.newest;
+      const candidates = (await unpurged.listBlocks())
+        .filter((block) => !failedBlocks.has(block))
+        .slice(0, limits.cleanedAtOnce);
       if (this.#stopped) return;
-      const blocks = [...new Set([...record.blocks, ...candidates])].filter((block) => !failed.has(block));
+      const blocks = [...new Set([...record.blocks, ...candidates])].filter((block) => !failedBlocks.has(block));
       if (blocks.length === 0) break;
       this.#state = unpurgedState;
-      record = await this.#saveRecord({ ...record, blocks: [...failed.keys(), ...blocks] });
-      await this.#purge(blocks, failed);
+      record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks] });
+      await this.#purge(blocks, failedBlocks);
       if (this.#stopped) return;
       // Reset `cleanTo`, because previously purged traces may have reappeared.
-      record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failed.keys()] });
+      record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys()] });
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
-      if (tombstones.newest === newestBefore)
-        for (const block of candidates) if (!failed.has(block)) unpurged.markPurged(block);
+      if (tombstones.newest === newestAtStart)
+        for (const block of candidates) if (!failedBlocks.has(block)) unpurged.markPurged(block);
     }
-    const [failure] = failed.values();
+    const [failure] = failedBlocks.values();
     if (failure !== undefined) throw failure;
     // Truncated entries can also contain deleted traces.
     await log.compactor.compactReplaced();
@@ -184,20 +186,23 @@ export class TracePurger {
     return record;
   }
 
-  /** Adds the blocks that it cannot purge to `failed`. */
-  async #purge(blocks: readonly LogIndex[], failed: Map<LogIndex, Error>): Promise<void> {
+  /** Purges `blocks`, and adds those that fail to `failedBlocks`. */
+  async #purge(blocks: readonly LogIndex[], failedBlocks: Map<LogIndex, Error>): Promise<void> {
     const { tombstones, index, log } = this.#options;
     for (const block of this.#filterUnexpired(blocks)) {
       if (this.#stopped) return;
-      await this.#rewrite(block).catch((error: unknown) => failed.set(block, toError(error)));
+      await this.#rewrite(block).catch((error: unknown) => failedBlocks.set(block, toError(error)));
     }
-    const rewritten = blocks.filter((block) => !failed.has(block));
-    const unreadable = await index.purgeTraces(rewritten, (fingerprint) => tombstones.hasFingerprint(fingerprint));
-    for (const [block, error] of unreadable) failed.set(block, error);
-    for (const [first, last] of groupNearbyBlocks(this.#filterUnexpired(rewritten))) {
+    const rewrittenBlocks = blocks.filter((block) => !failedBlocks.has(block));
+    const unreadableBlocks = await index.purgeTraces(rewrittenBlocks, (fingerprint) =>
+      tombstones.hasFingerprint(fingerprint),
+    );
+    for (const [block, error] of unreadableBlocks) failedBlocks.set(block, error);
+    for (const [first, last] of groupNearbyBlocks(this.#filterUnexpired(rewrittenBlocks))) {
       if (this.#stopped) return;
       await log.compactor.compactRange(first, last).catch((error: unknown) => {
-        for (const block of rewritten) if (block >= first && block <= last) failed.set(block, toError(error));
+        for (const block of rewrittenBlocks)
+          if (block >= first && block <= last) failedBlocks.set(block, toError(error));
       });
       await this.#sleeper.sleep(limits.summaryRestMs);
     }

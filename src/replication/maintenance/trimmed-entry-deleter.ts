@@ -1,7 +1,7 @@
 /**
- * Deletes trimmed log entries in the background and reclaims their space (rule E2). To leave disk bandwidth for writes,
- * it works in steps and sleeps after each for a multiple of the step's duration, unless space is low. After a crash,
- * deletion resumes at the next start.
+ * Deletes trimmed log entries in the background and reclaims their space (rule E2 in docs/protocol.md). To leave disk
+ * bandwidth for writes, it works in steps and sleeps after each for a multiple of the step's duration, unless space is
+ * low. After a crash, deletion resumes at the next start.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';

@@ -4,7 +4,9 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 
-/** One node's latency histogram over the last `overMs`. See `toBucket`. */
+/**
+ * One node's latency histogram. `overMs` is the length of the window that it covers. See `toBucket` for the buckets.
+ */
 export interface AckCounts {
   readonly overMs: number;
   readonly counts: readonly number[];
@@ -61,18 +63,18 @@ export class AckTimes {
 }
 
 /** Returns null if nothing was acknowledged. */
-export function summarizeAcks(nodes: readonly AckCounts[]): AckSummary | null {
+export function summarizeAcks(histograms: readonly AckCounts[]): AckSummary | null {
   const sumCounts = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
   const counts = Array.from({ length: bucketCount }, (_, bucket) =>
-    sumCounts(nodes.map((node) => node.counts[bucket] ?? 0)),
+    sumCounts(histograms.map((histogram) => histogram.counts[bucket] ?? 0)),
   );
   const sum = sumCounts(counts);
   if (sum === 0) return null;
-  const perSecond = nodes.reduce(
-    (rate, node) => rate + (sumCounts(node.counts) * 1_000) / Math.max(1_000, node.overMs),
+  const perSecond = histograms.reduce(
+    (rate, histogram) => rate + (sumCounts(histogram.counts) * 1_000) / Math.max(1_000, histogram.overMs),
     0,
   );
-  const percentile = (quantile: number): number => {
+  const getPercentileMs = (quantile: number): number => {
     let rank = quantile * sum;
     for (const [bucket, count] of counts.entries()) {
       // Interpolate within the bucket.
@@ -81,7 +83,7 @@ export function summarizeAcks(nodes: readonly AckCounts[]): AckSummary | null {
     }
     return roundToMicros(firstBucketMs * 2 ** ((bucketCount - 1) / bucketsPerDoubling));
   };
-  return { perSecond: Math.round(10 * perSecond) / 10, p50Ms: percentile(0.5), p99Ms: percentile(0.99) };
+  return { perSecond: Math.round(10 * perSecond) / 10, p50Ms: getPercentileMs(0.5), p99Ms: getPercentileMs(0.99) };
 }
 
 const roundToMicros = (ms: number): number => Math.round(1_000 * ms) / 1_000;

@@ -1,6 +1,6 @@
 /**
- * Bootstraps a cluster (rule B1). An empty node never votes or campaigns. It first contacts every member of
- * `--cluster`.
+ * Bootstraps a cluster (rule B1 in docs/protocol.md). An empty node never votes or campaigns. It first contacts every
+ * member of `--cluster`.
  *
  * - If all of them are connected and empty, the node with the lowest ID creates the cluster. Every member syncs the
  *   bootstrap record before it takes part in an election.
@@ -14,7 +14,7 @@ import type { PeerLink } from '../transport/peer-link.ts';
 import type { BootstrapRecord, Hello, PeerMessage } from '../transport/transport.ts';
 import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import { type FormatRange, formatLevelOfModes } from '../../raft/format-level.ts';
-import { manualPage } from '../../common/program-files.ts';
+import { getManualPagePath } from '../../common/program-files.ts';
 
 export interface BootstrapperOptions {
   readonly self: ReplicaId;
@@ -40,8 +40,8 @@ const warningDelayMs = 3_000;
 export class Bootstrapper {
   readonly #options: BootstrapperOptions;
   readonly #members: readonly NodeId[];
-  readonly #connected = new Map<NodeId, Hello>();
-  #joining = false;
+  readonly #connectedPeers = new Map<NodeId, Hello>();
+  #isJoining = false;
   #notReadyReason: string | null = null;
 
   constructor(options: BootstrapperOptions) {
@@ -57,12 +57,12 @@ export class Bootstrapper {
   }
 
   onPeerUp(hello: Hello): void {
-    this.#connected.set(hello.node, hello);
+    this.#connectedPeers.set(hello.node, hello);
     this.#tryBootstrap();
   }
 
   onPeerDown(node: NodeId): void {
-    this.#connected.delete(node);
+    this.#connectedPeers.delete(node);
   }
 
   /**
@@ -70,25 +70,25 @@ export class Bootstrapper {
    * confirms that this incarnation was added later.
    */
   async #receive(message: PeerMessage & { readonly kind: 'found' }): Promise<void> {
-    const { founding: record, admits } = message;
+    const { founding: record, admits: admittedReplica } = message;
     const { self, clusterId, logger } = this.#options;
-    if (this.#joining || !(record.voters.includes(self) || admits === self)) return;
+    if (this.#isJoining || !(record.voters.includes(self) || admittedReplica === self)) return;
     if (clusterId !== null && clusterId !== record.clusterId) return;
-    this.#joining = true;
+    this.#isJoining = true;
     logger.info(
       { clusterId: record.clusterId },
-      admits === null ? 'this node is a member of the new cluster' : 'this node was added to the cluster',
+      admittedReplica === null ? 'this node is a member of the new cluster' : 'this node was added to the cluster',
     );
     await this.#options.joinCluster(record);
   }
 
   #tryBootstrap(): void {
-    if (this.#joining) return;
+    if (this.#isJoining) return;
     const { self, clusterId, random } = this.#options;
     const node = toNodeId(self);
     const members = this.#members;
-    const others = members.filter((member) => member !== node);
-    const existingMember = [...this.#connected.values()].find((hello) => hello.clusterId !== null);
+    const otherMembers = members.filter((member) => member !== node);
+    const existingMember = [...this.#connectedPeers.values()].find((hello) => hello.clusterId !== null);
     if (clusterId !== null) {
       this.#setNotReadyReason(
         `this node belongs to cluster ${clusterId} but lost its log: waiting for another member. Start the other nodes`,
@@ -99,7 +99,7 @@ export class Bootstrapper {
       this.#setNotReadyReason(
         members.length > 0
           ? `the data directory of this node is empty, and ${existingMember.node} belongs to cluster ${existingMember.clusterId}: waiting for the leader ` +
-              `to add this node again. After \`quorate recover\`, run \`quorate cluster add ${node}\` (${manualPage('recover')})`
+              `to add this node again. After \`quorate recover\`, run \`quorate cluster add ${node}\` (${getManualPagePath('recover')})`
           : `waiting to be added to cluster ${existingMember.clusterId}: run \`quorate cluster add ${node}\` with the --url of any member`,
       );
       return;
@@ -108,16 +108,19 @@ export class Bootstrapper {
       this.#setNotReadyReason('waiting for the node at --join: start it, or correct the address');
       return;
     }
-    if (!others.every((other) => this.#connected.has(other))) return;
+    if (!otherMembers.every((other) => this.#connectedPeers.has(other))) return;
     const mode = this.#options.mode ?? 'cp';
-    const mismatchedNode = others.find((other) => (this.#connected.get(other)?.mode ?? 'cp') !== mode);
+    const mismatchedNode = otherMembers.find((other) => (this.#connectedPeers.get(other)?.mode ?? 'cp') !== mode);
     if (mismatchedNode !== undefined) {
       this.#setNotReadyReason(
         `this node has --mode ${mode}, but ${mismatchedNode} has --mode ${mode === 'ap' ? 'cp' : 'ap'}: give the same --mode to all nodes of the new cluster`,
       );
       return;
     }
-    const formats = [this.#options.formats, ...others.flatMap((other) => this.#connected.get(other)?.formats ?? [])];
+    const formats = [
+      this.#options.formats,
+      ...otherMembers.flatMap((other) => this.#connectedPeers.get(other)?.formats ?? []),
+    ];
     const formatLevel = Math.min(...formats.map(({ newest }) => newest));
     if (mode === 'ap' && formatLevel < formatLevelOfModes) {
       this.#setNotReadyReason(
@@ -126,8 +129,11 @@ export class Bootstrapper {
       return;
     }
     if (members.toSorted()[0] !== node) return;
-    this.#joining = true;
-    const voters = [self, ...others.flatMap((other) => this.#connected.get(other)?.replica ?? [])].toSorted();
+    this.#isJoining = true;
+    const voters = [
+      self,
+      ...otherMembers.flatMap((other) => this.#connectedPeers.get(other)?.replica ?? []),
+    ].toSorted();
     const record: BootstrapRecord = {
       clusterId: Buffer.from(random.bytes(16)).toString('hex'),
       voters,
@@ -142,7 +148,7 @@ export class Bootstrapper {
     if (this.#notReadyReason === message) return;
     this.#notReadyReason = message;
     this.#options.clock.after(warningDelayMs, () => {
-      if (!this.#joining && this.#notReadyReason === message) this.#options.logger.warn({}, message);
+      if (!this.#isJoining && this.#notReadyReason === message) this.#options.logger.warn({}, message);
     });
   }
 }

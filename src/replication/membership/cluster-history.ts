@@ -12,7 +12,7 @@ import type { LeadershipTransfer } from './peers.ts';
 
 const historyMs = 600_000;
 const stepMs = 1_000;
-const steps = historyMs / stepMs;
+const stepCount = historyMs / stepMs;
 const startupGraceMs = 5_000;
 /** Bounds memory use in a cluster whose leadership is flapping. */
 const maxRecords = 250;
@@ -33,9 +33,9 @@ export interface LeaderRecord {
   readonly why: TransferReason | null;
 }
 
-/** The reason for a transfer may be reported later, and is looked up by the term that ended. */
+/** A stored `LeaderRecord`. The reason for a transfer may be reported later, so it is looked up by `previousTerm`. */
 interface KnownLeader extends Omit<LeaderRecord, 'why'> {
-  readonly termBefore: Term | null;
+  readonly previousTerm: Term | null;
 }
 
 /** The current state of one aspect of a node or the cluster. */
@@ -75,8 +75,8 @@ export class ClusterHistory implements LogConsumer {
   /** `#sinceMs` on the monotonic clock. */
   readonly #startedMs: number;
   /** A ring buffer of span counts per wall-clock second. `#seconds` holds the second that each slot represents. */
-  readonly #spans = new Float64Array(steps);
-  readonly #seconds = new Float64Array(steps);
+  readonly #spanCounts = new Float64Array(stepCount);
+  readonly #slotSeconds = new Float64Array(stepCount);
   #leaders: KnownLeader[] = [];
   #transfers: LeadershipTransfer[] = [];
   #changes: ObservationChange[] = [];
@@ -120,11 +120,11 @@ export class ClusterHistory implements LogConsumer {
   /** Uses the entry's timestamp, so an entry that is applied late counts toward the second in which it was written. */
   #countSpans({ timeMs, payload }: Entry): void {
     const second = Math.floor(timeMs / stepMs);
-    const slot = second % steps;
-    if ((this.#seconds[slot] ?? 0) > second) return;
-    if (this.#seconds[slot] !== second) this.#spans[slot] = 0;
-    this.#seconds[slot] = second;
-    this.#spans[slot] = (this.#spans[slot] ?? 0) + readSpanCount(payload);
+    const slot = second % stepCount;
+    if ((this.#slotSeconds[slot] ?? 0) > second) return;
+    if (this.#slotSeconds[slot] !== second) this.#spanCounts[slot] = 0;
+    this.#slotSeconds[slot] = second;
+    this.#spanCounts[slot] = (this.#spanCounts[slot] ?? 0) + readSpanCount(payload);
   }
 
   /** A newly elected leader must commit an entry of its own term before writes resume (thesis 3.6.2). */
@@ -137,8 +137,8 @@ export class ClusterHistory implements LogConsumer {
     const nowMs = this.#clock.monotonicMs();
     const gapMs = last === undefined ? null : Math.round(nowMs - this.#lastProgressMs);
     const atMs = Math.round(this.#clock.nowMs());
-    const [before, termBefore] = [last?.leader ?? null, last?.term ?? null];
-    this.#leaders.push({ atMs, term, leader: toNodeId(leader), before, termBefore, gapMs });
+    const [previousLeader, previousTerm] = [last?.leader ?? null, last?.term ?? null];
+    this.#leaders.push({ atMs, term, leader: toNodeId(leader), before: previousLeader, previousTerm, gapMs });
     this.#isProgressing = true;
     this.#lastProgressMs = nowMs;
     this.#leaders = this.#prune(this.#leaders, 1);
@@ -197,14 +197,14 @@ export class ClusterHistory implements LogConsumer {
   get snapshot(): HistorySnapshot {
     const toMs = Math.round(this.#clock.nowMs());
     const last = Math.floor(toMs / stepMs);
-    const spans = Array.from({ length: steps }, (_, index) => {
-      const second = last - steps + 1 + index;
-      return this.#seconds[second % steps] === second ? (this.#spans[second % steps] ?? 0) : 0;
+    const spans = Array.from({ length: stepCount }, (_, index) => {
+      const second = last - stepCount + 1 + index;
+      return this.#slotSeconds[second % stepCount] === second ? (this.#spanCounts[second % stepCount] ?? 0) : 0;
     });
     this.#leaders = this.#prune(this.#leaders, 1);
     this.#changes = this.#prune(this.#changes, 0);
-    const leaders = this.#leaders.map(({ termBefore, ...record }) => {
-      const transfer = this.#transfers.find(({ term, to }) => term === termBefore && to === record.leader);
+    const leaders = this.#leaders.map(({ previousTerm, ...record }) => {
+      const transfer = this.#transfers.find(({ term, to }) => term === previousTerm && to === record.leader);
       return { ...record, why: transfer?.why ?? null };
     });
     return { sinceMs: Math.round(this.#sinceMs), toMs, stepMs, spans, leaders, changes: this.#changes };

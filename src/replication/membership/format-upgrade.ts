@@ -1,7 +1,7 @@
 /**
- * Raises the cluster's format level (rule B4). The leader does so automatically once every member of the current
- * configuration is connected and has announced support for a higher level. Until then, no node writes anything that an
- * older member could not read.
+ * Raises the cluster's format level (rule B4 in docs/protocol.md). The leader does so automatically once every member
+ * of the current configuration is connected and has announced support for a higher level. Until then, no node writes
+ * anything that an older member could not read.
  */
 import type { Logger } from '../../common/logger.ts';
 import { listReplicas } from '../../raft/configuration.ts';

@@ -1,11 +1,11 @@
 /**
- * Decides whether a leader should transfer leadership because of its disk, and to which voter (rule G3). Only a voter
- * with a clearly better disk qualifies, so leadership stays put if all nodes share one disk or all disks are equally
- * slow.
+ * Decides whether a leader should transfer leadership because of its disk, and to which voter (rule G3 in
+ * docs/protocol.md). Only a voter with a clearly better disk qualifies, so leadership stays put if all nodes share one
+ * disk or all disks are equally slow.
  */
 import type { SpaceLevel } from '../../platform/disk-space.ts';
 import type { LogIndex, ReplicaId } from '../../raft/types.ts';
-import { chooseSuccessor, type Candidate } from './successor.ts';
+import { chooseSuccessor, type SuccessorCandidate } from './successor.ts';
 
 export interface DiskHealth {
   /** The median latency of synced log writes, or null if there were none recently. */
@@ -14,7 +14,7 @@ export interface DiskHealth {
 }
 
 /** Another voter, with the disk state that it last reported. */
-export interface TransferCandidate extends Candidate {
+export interface TransferCandidate extends SuccessorCandidate {
   readonly disk: DiskHealth | null;
 }
 
@@ -34,13 +34,13 @@ export function chooseHealthTransfer(
   candidates: readonly TransferCandidate[],
   commit: LogIndex,
 ): HealthTransfer | null {
-  const withSpace = candidates.filter(({ disk }) => disk?.space === 'ample');
+  const candidatesWithSpace = candidates.filter(({ disk }) => disk?.space === 'ample');
   const isLowOnSpace = localDisk.space !== 'ample';
-  const better = isLowOnSpace
-    ? withSpace
-    : withSpace.filter(({ disk }) => isClearlySlower(localDisk.writeMs, disk?.writeMs ?? null));
-  const to = chooseSuccessor(better, commit);
-  return to === null ? null : { to, reason: isLowOnSpace ? 'low space' : 'slow disk' };
+  const betterCandidates = isLowOnSpace
+    ? candidatesWithSpace
+    : candidatesWithSpace.filter(({ disk }) => isClearlySlower(localDisk.writeMs, disk?.writeMs ?? null));
+  const target = chooseSuccessor(betterCandidates, commit);
+  return target === null ? null : { to: target, reason: isLowOnSpace ? 'low space' : 'slow disk' };
 }
 
 function isClearlySlower(localMs: number | null, otherMs: number | null): boolean {

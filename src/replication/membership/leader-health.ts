@@ -1,7 +1,7 @@
 /**
- * Transfers leadership if the leader's disk is clearly slower than another voter's, or is low on space (rule G3). The
- * problem must persist for several seconds, and the cluster makes at most one such transfer per minute, so a single
- * slow write has no effect and leadership does not flap.
+ * Transfers leadership if the leader's disk is clearly slower than another voter's, or is low on space (rule G3 in
+ * docs/protocol.md). The problem must persist for several seconds, and the cluster makes at most one such transfer per
+ * minute, so a single slow write has no effect and leadership does not flap.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -13,7 +13,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { Expiry } from '../maintenance/expiry.ts';
 import type { DiskSpaceMonitor } from '../maintenance/disk-space-monitor.ts';
 import type { Leadership } from './leadership.ts';
-import type { Report } from './peers.ts';
+import type { PeerReport } from './peers.ts';
 import { type DiskHealth, type HealthTransfer, chooseHealthTransfer } from './health-transfer.ts';
 
 export interface LeaderHealthOptions {
@@ -21,7 +21,7 @@ export interface LeaderHealthOptions {
   readonly logger: Logger;
   readonly leadership: Leadership;
   readonly replica: Pick<Replica, 'status' | 'writeTimes'>;
-  readonly space: DiskSpaceMonitor;
+  readonly diskMonitor: DiskSpaceMonitor;
   readonly expiry: Pick<Expiry, 'hasTrustedClock'>;
 }
 
@@ -30,8 +30,8 @@ export class LeaderHealth {
   /** The current disk problem, with the time and term in which it started. */
   #problem: { readonly reason: HealthTransfer['reason']; readonly sinceMs: number; readonly term: Term } | null = null;
   /** Voters to which a transfer has failed. */
-  readonly #tried = new Set<ReplicaId>();
-  #notBeforeMs = 0;
+  readonly #failedTargets = new Set<ReplicaId>();
+  #nextAttemptMs = 0;
   #isTransferring = false;
 
   constructor(options: LeaderHealthOptions) {
@@ -39,8 +39,8 @@ export class LeaderHealth {
   }
 
   get #localDisk(): DiskHealth {
-    const { replica, space } = this.#options;
-    return { writeMs: replica.writeTimes.recent?.syncP50Ms ?? null, space: space.level };
+    const { replica, diskMonitor } = this.#options;
+    return { writeMs: replica.writeTimes.recent?.syncP50Ms ?? null, space: diskMonitor.level };
   }
 
   /**
@@ -49,26 +49,26 @@ export class LeaderHealth {
    * successive leader would step down (rule G2).
    */
   get canAcceptBlocks(): boolean {
-    const { leadership, space, expiry } = this.#options;
-    if (space.level !== 'ample' || !expiry.hasTrustedClock) return false;
+    const { leadership, diskMonitor, expiry } = this.#options;
+    if (diskMonitor.level !== 'ample' || !expiry.hasTrustedClock) return false;
     const { candidates } = leadership;
-    const fullVoters = candidates.filter(({ connected, disk }) => connected && disk?.space === 'reserve').length;
-    return candidates.length + 1 - fullVoters >= getQuorumSize(candidates.length + 1);
+    const fullVoterCount = candidates.filter(({ connected, disk }) => connected && disk?.space === 'reserve').length;
+    return candidates.length + 1 - fullVoterCount >= getQuorumSize(candidates.length + 1);
   }
 
   /** The fields of this node's peer report that describe its disk and its last leadership transfer. */
-  get report(): Pick<Report, 'writeMicros' | 'space' | 'handOver'> {
+  get report(): Pick<PeerReport, 'writeMicros' | 'space' | 'handOver'> {
     const { clock, leadership } = this.#options;
     const { writeMs, space } = this.#localDisk;
-    const last = leadership.lastLocalTransfer;
+    const lastTransfer = leadership.lastLocalTransfer;
     return {
       writeMicros: writeMs === null ? null : Math.round(writeMs * 1_000),
       space,
-      handOver: last && {
-        term: last.term,
-        to: last.to,
-        why: last.why,
-        agoMs: Math.max(0, Math.round(clock.monotonicMs() - last.atMs)),
+      handOver: lastTransfer && {
+        term: lastTransfer.term,
+        to: lastTransfer.to,
+        why: lastTransfer.why,
+        agoMs: Math.max(0, Math.round(clock.monotonicMs() - lastTransfer.atMs)),
       },
     };
   }
@@ -78,48 +78,48 @@ export class LeaderHealth {
     const { clock, leadership, replica } = this.#options;
     const nowMs = clock.monotonicMs();
     const { leaderTerm } = leadership;
-    const candidates = leadership.candidates.filter(({ voter }) => !this.#tried.has(voter));
+    const candidates = leadership.candidates.filter(({ voter }) => !this.#failedTargets.has(voter));
     const decision =
       leaderTerm === null ? null : chooseHealthTransfer(this.#localDisk, candidates, replica.status.commit);
     if (decision === null || leaderTerm === null) {
       this.#problem = null;
       // Either the problem is gone or every better voter has been tried, so all voters become eligible again.
-      if (!this.#isTransferring && nowMs >= this.#notBeforeMs) this.#tried.clear();
+      if (!this.#isTransferring && nowMs >= this.#nextAttemptMs) this.#failedTargets.clear();
       return;
     }
     if (this.#problem?.reason !== decision.reason || this.#problem.term !== leaderTerm)
       this.#problem = { reason: decision.reason, sinceMs: nowMs, term: leaderTerm };
     const durationMs = nowMs - this.#problem.sinceMs;
     if (durationMs < (decision.reason === 'low space' ? limits.reliefLowSpaceMs : limits.reliefSlowDiskMs)) return;
-    if (this.#isTransferring || nowMs < this.#notBeforeMs || this.#hasRecentTransfer(nowMs)) return;
+    if (this.#isTransferring || nowMs < this.#nextAttemptMs || this.#hasRecentTransfer(nowMs)) return;
     void this.#transfer(decision);
   }
 
   /** Whether any leader of this cluster has transferred leadership because of its disk within the last minute. */
   #hasRecentTransfer(nowMs: number): boolean {
-    const last = this.#options.leadership.lastHealthTransferMs;
-    return last !== null && nowMs - last < limits.reliefEveryMs;
+    const lastTransferMs = this.#options.leadership.lastHealthTransferMs;
+    return lastTransferMs !== null && nowMs - lastTransferMs < limits.reliefEveryMs;
   }
 
-  async #transfer({ to, reason }: HealthTransfer): Promise<void> {
+  async #transfer({ to: target, reason }: HealthTransfer): Promise<void> {
     const { leadership, logger, clock } = this.#options;
     this.#isTransferring = true;
     logger.warn(
-      { to: toNodeId(to), why: reason, own: this.#localDisk },
-      `the disk of this leader has a problem (${reason}), so it hands over to ${toNodeId(to)}`,
+      { to: toNodeId(target), why: reason, own: this.#localDisk },
+      `the disk of this leader has a problem (${reason}), so it hands over to ${toNodeId(target)}`,
     );
     try {
-      await leadership.executeTransfer(toNodeId(to), reason);
-      this.#tried.clear();
+      await leadership.executeTransfer(toNodeId(target), reason);
+      this.#failedTargets.clear();
     } catch (error) {
-      this.#tried.add(to);
+      this.#failedTargets.add(target);
       logger.warn(
-        { to: toNodeId(to), error: toError(error).message },
+        { to: toNodeId(target), error: toError(error).message },
         'the hand-over failed, so this node is still the leader. It tries again by itself',
       );
     }
     this.#isTransferring = false;
     this.#problem = null;
-    this.#notBeforeMs = clock.monotonicMs() + limits.reliefRetryMs;
+    this.#nextAttemptMs = clock.monotonicMs() + limits.reliefRetryMs;
   }
 }

@@ -88,7 +88,7 @@ export class LeaderRequests {
    * reports `waits`. Rejects with the leader's error, or with `unavailable` and `timeoutMessage`, in which case the
    * change may still take effect.
    */
-  async change<Result extends MemberChangeResult | ModeChangeResult | ArchiveChangeResult>(
+  async requestChange<Result extends MemberChangeResult | ModeChangeResult | ArchiveChangeResult>(
     request: LeaderRequest<Result>,
     isApplied: (started: Extract<Result, { readonly outcome: 'begun' }>) => boolean,
     timeoutMessage: string,

@@ -1,7 +1,7 @@
 /**
- * Transfers leadership to another voter (thesis 3.10, rule G2), on an operator's request and before shutdown. An
- * operator can send the request to any node. A follower forwards it to the leader, and then waits until it observes a
- * new leader.
+ * Transfers leadership to another voter (thesis 3.10, rule G2 in docs/protocol.md), on an operator's request and before
+ * shutdown. An operator can send the request to any node. A follower forwards it to the leader, and then waits until it
+ * observes a new leader.
  */
 import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -10,12 +10,12 @@ import type { Clock } from '../../platform/clock.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import { asIndex, type NodeId, toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
-import type { NewLeader } from '../replica/leader-changes.ts';
+import type { ElectedLeader } from '../replica/leader-changes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import { transferErrorCodes, type TransferReason, type PeerMessage } from '../transport/transport.ts';
 import type { LeaderRequests } from './leader-requests.ts';
-import type { LeadershipTransfer, Peers, Report } from './peers.ts';
+import type { LeadershipTransfer, Peers, PeerReport } from './peers.ts';
 import type { DiskHealth, TransferCandidate } from './health-transfer.ts';
 import { chooseSuccessor } from './successor.ts';
 
@@ -30,7 +30,7 @@ export interface LeadershipOptions {
   readonly requests: LeaderRequests;
 }
 
-export interface Leader {
+export interface LeaderInfo {
   readonly leader: NodeId;
   readonly term: Term;
 }
@@ -39,13 +39,13 @@ export class Leadership {
   readonly #options: LeadershipOptions;
   /** The last request ID from each peer, so that a duplicate message is executed only once. */
   readonly #lastRequestIds = new Map<NodeId, string>();
-  #counter = 0;
+  #requestCount = 0;
   #lastLocalTransfer: LeadershipTransfer | null = null;
   #lastHealthTransfer: LeadershipTransfer | null = null;
 
   constructor(options: LeadershipOptions) {
     this.#options = options;
-    options.link.register({ 'hand-over': (request, from) => void this.#receive(from.node, request) });
+    options.link.register({ 'hand-over': (request, sender) => void this.#receive(sender.node, request) });
   }
 
   get #voters(): readonly ReplicaId[] {
@@ -76,24 +76,24 @@ export class Leadership {
   /** The monotonic time of the last known transfer caused by a disk problem, or null if there is none. */
   get lastHealthTransferMs(): number | null {
     const reported = this.#options.peers.findLastTransfer(isHealthTransfer);
-    const times = [this.#lastHealthTransfer, reported].flatMap((transfer) =>
+    const transferTimesMs = [this.#lastHealthTransfer, reported].flatMap((transfer) =>
       transfer === null ? [] : [transfer.atMs],
     );
-    return times.length === 0 ? null : Math.max(...times);
+    return transferTimesMs.length === 0 ? null : Math.max(...transferTimesMs);
   }
 
   /**
-   * Transfers leadership to `to`, or to the best candidate if it is null. Resolves with the new leader, which is
-   * usually but not always `to`. Rejects with `bad-request` if `to` is unknown, `conflict` if it is not eligible, and
-   * `unavailable` if the transfer failed.
+   * Transfers leadership to `targetNode`, or to the best candidate if it is null. Resolves with the new leader, which
+   * is usually but not always the target. Rejects with `bad-request` if the target is unknown, `conflict` if it is not
+   * eligible, and `unavailable` if the transfer failed.
    */
-  async transfer(to: NodeId | null): Promise<Leader> {
+  async transfer(targetNode: NodeId | null): Promise<LeaderInfo> {
     const { replica } = this.#options;
     const members = listReplicas(replica.configuration.configuration).map(toNodeId);
-    if (to !== null && !members.includes(to)) {
+    if (targetNode !== null && !members.includes(targetNode)) {
       throw new QuorateError(
         'bad-request',
-        `${to} is not a member of this cluster: choose one of ${members.join(', ')}`,
+        `${targetNode} is not a member of this cluster: choose one of ${members.join(', ')}`,
       );
     }
     const { leader, term } = replica.status;
@@ -103,16 +103,16 @@ export class Leadership {
         'this node knows of no leader at the moment: retry in a few seconds, or ask another node',
       );
     const elected = await (this.#isLeader
-      ? this.executeTransfer(to, 'asked')
-      : this.#forwardTransfer({ leader, term }, to));
+      ? this.executeTransfer(targetNode, 'asked')
+      : this.#forwardTransfer({ leader, term }, targetNode));
     return { leader: toNodeId(elected.leader), term: elected.term };
   }
 
   /** Like `transfer`, but this node must be the leader. */
-  async executeTransfer(to: NodeId | null, reason: TransferReason): Promise<NewLeader> {
+  async executeTransfer(targetNode: NodeId | null, reason: TransferReason): Promise<ElectedLeader> {
     const { replica, logger, clock, self } = this.#options;
     const { term } = replica.status;
-    const target = to === null ? this.#chooseSuccessor(new Set()) : this.#resolveTarget(to);
+    const target = targetNode === null ? this.#chooseSuccessor(new Set()) : this.#resolveTarget(targetNode);
     if (target === null)
       throw new QuorateError(
         'conflict',
@@ -133,19 +133,19 @@ export class Leadership {
     return elected;
   }
 
-  #resolveTarget(to: NodeId): ReplicaId {
+  #resolveTarget(targetNode: NodeId): ReplicaId {
     const { self } = this.#options;
-    if (to === toNodeId(self)) throw new QuorateError('conflict', `${to} is the leader already`);
-    const target = this.#voters.find((voter) => toNodeId(voter) === to);
+    if (targetNode === toNodeId(self)) throw new QuorateError('conflict', `${targetNode} is the leader already`);
+    const target = this.#voters.find((voter) => toNodeId(voter) === targetNode);
     if (target === undefined)
       throw new QuorateError(
         'conflict',
-        `${to} is not a voter, and only voters can become the leader: choose one of ${this.#voters.map(toNodeId).join(', ')}`,
+        `${targetNode} is not a voter, and only voters can become the leader: choose one of ${this.#voters.map(toNodeId).join(', ')}`,
       );
     if (!this.#isConnected(target))
       throw new QuorateError(
         'conflict',
-        `${to} is not connected to the leader ${toNodeId(self)}: start ${to}, or check the network`,
+        `${targetNode} is not connected to the leader ${toNodeId(self)}: start ${targetNode}, or check the network`,
       );
     return target;
   }
@@ -160,8 +160,8 @@ export class Leadership {
   get candidates(): readonly TransferCandidate[] {
     const { self, peers, replica } = this.#options;
     const { followers } = replica;
-    const others = this.#voters.filter((voter) => voter !== self);
-    return others.map((voter) => {
+    const otherVoters = this.#voters.filter((voter) => voter !== self);
+    return otherVoters.map((voter) => {
       const report = peers.get(toNodeId(voter))?.report ?? null;
       const match = followers?.get(voter)?.match ?? asIndex(0);
       return { voter, connected: this.#isConnected(voter), report, match, disk: toDiskHealth(report) };
@@ -174,36 +174,36 @@ export class Leadership {
     return peer?.connected === true && peer.hello.replica === voter;
   }
 
-  #forwardTransfer(from: NewLeader, to: NodeId | null): Promise<NewLeader> {
+  #forwardTransfer(currentLeader: ElectedLeader, targetNode: NodeId | null): Promise<ElectedLeader> {
     const { boot, replica, requests } = this.#options;
-    this.#counter += 1;
-    const { next, fail } = replica.leaderChanges.waitForChange(from);
+    this.#requestCount += 1;
+    const { nextLeader, fail } = replica.leaderChanges.waitForChange(currentLeader);
     // The leader responds only on failure. On success, this node observes the new leader directly.
     const rejection = requests.send<QuorateError | null>({
       executeLocally: () => null,
-      createMessage: (id) => ({ kind: 'hand-over', id, to }),
-      id: `${boot}:${this.#counter}`,
+      createMessage: (id) => ({ kind: 'hand-over', id, to: targetNode }),
+      id: `${boot}:${this.#requestCount}`,
       noLeaderResult: null,
       timeoutResult: null,
     });
     void rejection.then((error) => error !== null && fail(error));
-    return next;
+    return nextLeader;
   }
 
   /**
    * Handles a transfer request that a peer has forwarded. Responds only on failure, because the peer observes success
    * directly.
    */
-  async #receive(peer: NodeId, { id, to }: PeerMessage & { readonly kind: 'hand-over' }): Promise<void> {
+  async #receive(peer: NodeId, { id, to: targetNode }: PeerMessage & { readonly kind: 'hand-over' }): Promise<void> {
     if (this.#lastRequestIds.get(peer) === id) return;
     this.#lastRequestIds.set(peer, id);
     try {
       if (!this.#isLeader)
         throw new QuorateError('unavailable', `${toNodeId(this.#options.self)} is no longer the leader: retry`);
-      await this.transfer(to);
+      await this.transfer(targetNode);
     } catch (error) {
       const { code, message } = error instanceof QuorateError ? error : { code: '', message: toError(error).message };
-      const errorCode = transferErrorCodes.find((known) => known === code) ?? 'conflict';
+      const errorCode = transferErrorCodes.find((candidate) => candidate === code) ?? 'conflict';
       this.#options.link.send(peer, { kind: 'not-handed-over', id, code: errorCode, reason: message });
     }
   }
@@ -212,15 +212,15 @@ export class Leadership {
    * If this node is the leader, transfers leadership so that the cluster does not have to wait for an election timeout.
    * Tries the voters one by one for at most `limits.handOverMs`. Never rejects.
    */
-  async leave(): Promise<void> {
+  async transferIfLeader(): Promise<void> {
     const { clock, logger } = this.#options;
     const deadlineMs = clock.monotonicMs() + limits.handOverMs;
-    const tried = new Set<ReplicaId>();
+    const triedVoters = new Set<ReplicaId>();
     for (;;) {
       const remainingMs = deadlineMs - clock.monotonicMs();
-      const target = this.#isLeader && remainingMs > 0 ? this.#chooseSuccessor(tried) : null;
+      const target = this.#isLeader && remainingMs > 0 ? this.#chooseSuccessor(triedVoters) : null;
       if (target === null) return;
-      tried.add(target);
+      triedVoters.add(target);
       const sleeper = new Sleeper(clock);
       const timeout = sleeper.sleep(remainingMs).then(() => Promise.reject(new Error('it took too long')));
       await Promise.race([this.executeTransfer(toNodeId(target), 'stopping'), timeout]).catch((error: unknown) =>
@@ -237,7 +237,7 @@ export class Leadership {
 const isHealthTransfer = ({ why: reason }: LeadershipTransfer): boolean =>
   reason === 'slow disk' || reason === 'low space';
 
-function toDiskHealth(report: Report | null): DiskHealth | null {
+function toDiskHealth(report: PeerReport | null): DiskHealth | null {
   if (report === null) return null;
   const { writeMicros, space } = report;
   return { writeMs: writeMicros === null ? null : writeMicros / 1_000, space };

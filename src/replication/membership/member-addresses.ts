@@ -23,13 +23,13 @@ export interface MemberAddressesOptions {
  * The cached addresses of all known nodes. The last three fields are recomputed whenever one of the first four changes.
  */
 interface AddressCache {
-  readonly logged: Readonly<Record<NodeId, string>>;
+  readonly fromLog: Readonly<Record<NodeId, string>>;
   readonly advertised: Readonly<Record<NodeId, string>>;
   readonly reported: Readonly<Record<NodeId, string>>;
   readonly seenNodes: ReadonlySet<NodeId>;
-  readonly routes: ReadonlyMap<NodeId, readonly string[]>;
-  readonly best: ReadonlyMap<NodeId, string>;
-  readonly forHello: Readonly<Record<NodeId, string>>;
+  readonly candidatesByNode: ReadonlyMap<NodeId, readonly string[]>;
+  readonly preferredByNode: ReadonlyMap<NodeId, string>;
+  readonly helloAddresses: Readonly<Record<NodeId, string>>;
 }
 
 const noAddresses: Readonly<Record<NodeId, string>> = {};
@@ -71,13 +71,13 @@ export class MemberAddresses {
   }
 
   get #addresses(): AddressCache {
-    const logged = this.#configuration?.addresses ?? noAddresses;
+    const fromLog = this.#configuration?.addresses ?? noAddresses;
     const advertised = this.#advertised;
     const reported = this.#reported;
     const seenNodes = this.#seenNodes;
     const cache = this.#cache;
     if (
-      cache?.logged === logged &&
+      cache?.fromLog === fromLog &&
       cache.advertised === advertised &&
       cache.reported === reported &&
       cache.seenNodes === seenNodes
@@ -85,59 +85,59 @@ export class MemberAddresses {
       return cache;
     const { node, address, members: configured } = this.#options;
     // The bootstrap record contains no addresses. Until the log has some, rely on what other nodes report.
-    const members = Object.keys(Object.keys(logged).length > 0 ? logged : reported) as NodeId[];
-    const routes = new Map<NodeId, readonly string[]>();
+    const members = Object.keys(Object.keys(fromLog).length > 0 ? fromLog : reported) as NodeId[];
+    const candidatesByNode = new Map<NodeId, readonly string[]>();
     for (const id of new Set([...members, ...seenNodes, ...configured.keys()])) {
-      const candidates = [advertised[id], configured.get(id), logged[id], reported[id]];
-      routes.set(id, [...new Set(candidates.filter((candidate) => candidate !== undefined))]);
+      const candidates = [advertised[id], configured.get(id), fromLog[id], reported[id]];
+      candidatesByNode.set(id, [...new Set(candidates.filter((candidate) => candidate !== undefined))]);
     }
-    routes.set(node, [address]);
-    const best = new Map([...routes].map(([id, [first = '']]) => [id, first]));
+    candidatesByNode.set(node, [address]);
+    const preferredByNode = new Map([...candidatesByNode].map(([id, [first = '']]) => [id, first]));
     return (this.#cache = {
-      logged,
+      fromLog,
       advertised,
       reported,
       seenNodes,
-      routes,
-      best,
-      forHello: Object.fromEntries(best),
+      candidatesByNode,
+      preferredByNode,
+      helloAddresses: Object.fromEntries(preferredByNode),
     });
   }
 
-  /** All known addresses of this node and every node to connect to, best first. */
-  get routes(): ReadonlyMap<NodeId, readonly string[]> {
-    return this.#addresses.routes;
+  /** All known addresses of this node and of every node to connect to, in order of preference. */
+  get candidatesByNode(): ReadonlyMap<NodeId, readonly string[]> {
+    return this.#addresses.candidatesByNode;
   }
 
-  /** Like `routes`, with only the best address of each node. */
-  get best(): ReadonlyMap<NodeId, string> {
-    return this.#addresses.best;
+  /** The most preferred address of each node. */
+  get preferredByNode(): ReadonlyMap<NodeId, string> {
+    return this.#addresses.preferredByNode;
   }
 
-  /** Like `best`, as the plain object that a hello requires. */
-  get forHello(): Readonly<Record<NodeId, string>> {
-    return this.#addresses.forHello;
-  }
-
-  /**
-   * The addresses to write to the log. Prefers each node's advertised address and then the logged one, because
-   * `--cluster` may be stale.
-   */
-  get forLog(): Readonly<Record<NodeId, string>> {
-    const { node, address, members } = this.#options;
-    const logged = this.#configuration?.addresses ?? noAddresses;
-    return { ...this.#reported, ...Object.fromEntries(members), ...logged, ...this.#advertised, [node]: address };
+  /** `preferredByNode` as the plain object that a hello requires. */
+  get helloAddresses(): Readonly<Record<NodeId, string>> {
+    return this.#addresses.helloAddresses;
   }
 
   /**
-   * Returns those of this node and `others` whose address differs from the log, or from `--cluster` if the log has
-   * none.
+   * The addresses to write to the Raft log. Prefers each node's advertised address and then the one already in the log,
+   * because `--cluster` may be stale.
    */
-  findMoved(others: readonly Hello[]): readonly (readonly [NodeId, string])[] {
+  get addressesToPersist(): Readonly<Record<NodeId, string>> {
     const { node, address, members } = this.#options;
-    const logged = this.#configuration?.addresses ?? noAddresses;
-    const present = [[node, address] as const, ...others.map((other) => [other.node, other.peer] as const)];
-    return present.filter(([member, current]) => (logged[member] ?? members.get(member)) !== current);
+    const fromLog = this.#configuration?.addresses ?? noAddresses;
+    return { ...this.#reported, ...Object.fromEntries(members), ...fromLog, ...this.#advertised, [node]: address };
+  }
+
+  /**
+   * Among this node and `peers`, returns the nodes whose address differs from the one in the log, or from the one in
+   * `--cluster` if the log has none.
+   */
+  findMoved(peers: readonly Hello[]): readonly (readonly [NodeId, string])[] {
+    const { node, address, members } = this.#options;
+    const fromLog = this.#configuration?.addresses ?? noAddresses;
+    const currentAddresses = [[node, address] as const, ...peers.map((other) => [other.node, other.peer] as const)];
+    return currentAddresses.filter(([member, current]) => (fromLog[member] ?? members.get(member)) !== current);
   }
 
   /** Records the address that a connecting node advertises. Returns true if it has changed. */
@@ -165,13 +165,13 @@ export class MemberAddresses {
   pruneAbsent(connected: readonly Hello[]): void {
     const configuration = this.#configuration;
     if (configuration === null) return;
-    const present = new Set<string>([
+    const presentNodes = new Set<string>([
       ...listReplicas(configuration).map(toNodeId),
       ...connected.map(({ node }) => node),
     ]);
-    const retained = [...this.#seenNodes].filter((node) => present.has(node));
+    const retained = [...this.#seenNodes].filter((node) => presentNodes.has(node));
     if (retained.length < this.#seenNodes.size) this.#seenNodes = new Set(retained);
-    const advertised = Object.entries(this.#advertised).filter(([node]) => present.has(node));
+    const advertised = Object.entries(this.#advertised).filter(([node]) => presentNodes.has(node));
     if (advertised.length < Object.keys(this.#advertised).length) this.#advertised = Object.fromEntries(advertised);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Membership changes (rules B2, G4). An operator can request one through any node. The leader automatically replaces a
- * replica whose disk was lost, but only an operator can add a new node.
+ * Membership changes (rules B2, G4 in docs/protocol.md). An operator can request one through any node. The leader
+ * automatically replaces a replica whose disk was lost, but only an operator can add a new node.
  */
 import { QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -41,7 +41,7 @@ export interface MembershipOptions {
     readonly unreplicated: UnreplicatedSpans;
     readonly canAckLocally: boolean;
     /** Temporarily stops this node from acknowledging locally. */
-    pause(): void;
+    pauseLocalAcks(): void;
   };
   readonly link: Pick<PeerLink, 'send' | 'register'>;
   readonly requests: LeaderRequests;
@@ -79,19 +79,19 @@ export class Membership {
     const { index, configuration } = replica.configuration;
     // A bootstrapped node can also be an applicant, because a leader change may have rolled back the entry that added
     // it.
-    for (const { node, replica: returned } of this.applicants) {
+    for (const { node, replica: returnedReplica } of this.applicants) {
       const voter = configuration.voters.find((member) => toNodeId(member) === node);
       // A learner can also lose its disk. Its new incarnation then replaces the same voter.
       const learner = configuration.learners.find((member) => toNodeId(member.replica) === node);
-      const lost = voter ?? learner?.replica;
-      if (lost === undefined) continue;
+      const lostReplica = voter ?? learner?.replica;
+      if (lostReplica === undefined) continue;
       const result = replica.changeConfiguration(
-        this.#createAddChange(returned, voter ?? learner?.replaces ?? null),
+        this.#createAddChange(returnedReplica, voter ?? learner?.replaces ?? null),
         index,
       );
       if (result.outcome === 'appended') {
         logger.info(
-          { node, lost, returned },
+          { node, lost: lostReplica, returned: returnedReplica },
           'a node came back with an empty data directory, so this leader adds it again in its old place',
         );
         return;
@@ -100,7 +100,7 @@ export class Membership {
   }
 
   #createAddChange(replica: ReplicaId, replaces: ReplicaId | null): ConfigurationChange {
-    return { kind: 'add', replica, replaces, addresses: this.#options.addresses.forLog };
+    return { kind: 'add', replica, replaces, addresses: this.#options.addresses.addressesToPersist };
   }
 
   /** On the leader, writes the new address of any member that has moved to the log. */
@@ -109,14 +109,17 @@ export class Membership {
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
     const sinceMs = clock.monotonicMs() - stableAddressMs;
-    const stable = peers.connected.filter(
+    const stablePeers = peers.connected.filter(
       (hello) => hasMember(configuration, hello.replica) && (peers.get(hello.node)?.sinceMs ?? Infinity) <= sinceMs,
     );
-    const moved = addresses.findMoved(stable);
-    if (moved.length === 0) return;
-    const change = { kind: 'move', addresses: { ...addresses.forLog, ...Object.fromEntries(moved) } } as const;
+    const movedMembers = addresses.findMoved(stablePeers);
+    if (movedMembers.length === 0) return;
+    const change = {
+      kind: 'move',
+      addresses: { ...addresses.addressesToPersist, ...Object.fromEntries(movedMembers) },
+    } as const;
     if (replica.changeConfiguration(change, index).outcome !== 'appended') return;
-    for (const [node, peer] of moved)
+    for (const [node, peer] of movedMembers)
       logger.info({ member: node, peer }, `${node} moved to ${peer}: the log names its new address`);
   }
 
@@ -128,7 +131,7 @@ export class Membership {
   async change(change: MemberChange): Promise<IndexedConfiguration> {
     const { replica, requests } = this.#options;
     let current = replica.configuration;
-    await requests.change<MemberChangeResult>(
+    await requests.requestChange<MemberChangeResult>(
       {
         executeLocally: () => this.#startChange(change),
         createMessage: (requestId) => ({ kind: 'change-members', requestId, change }),
@@ -155,33 +158,35 @@ export class Membership {
     const { index, configuration } = replica.configuration;
     const resolved = this.#resolveChange(change, configuration);
     if (typeof resolved === 'string') return rejectAsConflict(resolved);
-    const leaving = resolved.kind === 'remove' ? resolved.replica : resolved.kind === 'add' ? resolved.replaces : null;
-    const blocked = leaving === null || change.force === true ? null : this.#checkDrained(leaving);
-    if (blocked !== null) return blocked;
+    const departingReplica =
+      resolved.kind === 'remove' ? resolved.replica : resolved.kind === 'add' ? resolved.replaces : null;
+    const drainResult =
+      departingReplica === null || change.force === true ? null : this.#checkDrained(departingReplica);
+    if (drainResult !== null) return drainResult;
     return toMemberChangeResult(replica.changeConfiguration(resolved, change.expected ?? index), index);
   }
 
   /**
-   * A departing node must first drain its local log (rule H11). Returns null if it has. Otherwise stops it from
-   * acknowledging locally, and returns the result that makes the operator wait.
+   * A departing node must first drain its local log (rule H11). Returns null if it has done so. Otherwise stops the
+   * node from acknowledging locally, and returns a result that asks the operator to retry.
    */
-  #checkDrained(leaving: ReplicaId): MemberChangeResult | null {
+  #checkDrained(departingReplica: ReplicaId): MemberChangeResult | null {
     const { self, peers, localWrites, link } = this.#options;
     const { modeEpoch } = localWrites;
-    const node = toNodeId(leaving);
+    const node = toNodeId(departingReplica);
     const isSelf = node === toNodeId(self);
-    if (modeEpoch === 0 || (!isSelf && peers.getDrainedEpoch(leaving) >= modeEpoch)) return null;
+    if (modeEpoch === 0 || (!isSelf && peers.getDrainedEpoch(departingReplica) >= modeEpoch)) return null;
     const peer = isSelf
       ? { connected: true, report: { uncopied: localWrites.unreplicated, acksEarly: localWrites.canAckLocally } }
       : peers.get(node);
-    const { uncopied: unreplicated = noUnreplicatedSpans, acksEarly = true } = peer?.report ?? {};
+    const { uncopied: unreplicated = noUnreplicatedSpans, acksEarly: canAckLocally = true } = peer?.report ?? {};
     if (peer?.connected !== true)
       return rejectAsConflict(
         `${node} is not connected, and may have acknowledged spans in mode ap that no other node has (${unreplicated.spans} when it was last heard): ` +
           `start ${node}, so that it copies them, or lose them with --force`,
       );
-    if (unreplicated.blocks === 0 && !acksEarly) return null;
-    if (isSelf) localWrites.pause();
+    if (unreplicated.blocks === 0 && !canAckLocally) return null;
+    if (isSelf) localWrites.pauseLocalAcks();
     else link.send(node, { kind: 'settle' });
     const message = `${node} is still copying ${unreplicated.spans} acknowledged spans that no other node has: retry later, or lose them with --force`;
     return { outcome: 'waits', sentence: message };
@@ -190,10 +195,10 @@ export class Membership {
   /** Resolves the node IDs in a change to replica IDs. Returns an error message if the change is impossible. */
   #resolveChange({ kind, node, replaces }: MemberChange, configuration: Configuration): ConfigurationChange | string {
     if (kind === 'remove') {
-      const leaving = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
-      return leaving === undefined
+      const departingReplica = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
+      return departingReplica === undefined
         ? `${node} is not a member of this cluster: \`quorate cluster status\` lists the members`
-        : { kind, replica: leaving };
+        : { kind, replica: departingReplica };
     }
     const applicant = this.applicants.find((hello) => hello.node === node);
     if (applicant === undefined) {
@@ -201,10 +206,11 @@ export class Membership {
         ? `${node} is a member already: no action is needed`
         : `${node} is not connected to the leader: start ${node} with --join and the peer address of any member, then retry`;
     }
-    const leaving = replaces === null ? null : configuration.voters.find((voter) => toNodeId(voter) === replaces);
-    return leaving === undefined
+    const departingReplica =
+      replaces === null ? null : configuration.voters.find((voter) => toNodeId(voter) === replaces);
+    return departingReplica === undefined
       ? `${replaces} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`
-      : this.#createAddChange(applicant.replica, leaving);
+      : this.#createAddChange(applicant.replica, departingReplica);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Switches the mode of a running cluster (rule H9). The leader appends the next epoch to the log, and each node
- * switches when it applies that entry. An operator can send the request to any node.
+ * Switches the mode of a running cluster (rule H9 in docs/protocol.md). The leader appends the next epoch to the log,
+ * and each node switches when it applies that entry. An operator can send the request to any node.
  */
 import type { Logger } from '../../common/logger.ts';
 import { formatLevelOfModes } from '../../raft/format-level.ts';
@@ -29,8 +29,9 @@ const rejectAsUnavailable = (message: string): ModeChangeResult => ({
 const noLeaderResult = rejectAsUnavailable(
   'this node cannot reach a leader, so the mode was not changed: retry, or ask another node',
 );
-const unknownOutcome = 'the mode may have changed or not: look at `quorate cluster status`, then retry if needed';
-const timeoutResult = rejectAsUnavailable(`the leader did not answer in time, so ${unknownOutcome}`);
+const unknownOutcomeMessage =
+  'the mode may have changed or not: look at `quorate cluster status`, then retry if needed';
+const timeoutResult = rejectAsUnavailable(`the leader did not answer in time, so ${unknownOutcomeMessage}`);
 
 export class ModeSwitch {
   readonly #options: ModeSwitchOptions;
@@ -49,7 +50,7 @@ export class ModeSwitch {
    */
   change(change: ModeChange): Promise<void> {
     const { hardState, requests } = this.#options;
-    return requests.change<ModeChangeResult>(
+    return requests.requestChange<ModeChangeResult>(
       {
         executeLocally: () => this.#startChange(change),
         createMessage: (requestId) => ({ kind: 'change-mode', requestId, change }),
@@ -57,17 +58,17 @@ export class ModeSwitch {
         timeoutResult,
       },
       ({ epoch }) => (hardState.state?.modeEpoch ?? 0) >= epoch,
-      `this takes longer than usual: ${unknownOutcome}`,
+      `this takes longer than usual: ${unknownOutcomeMessage}`,
     );
   }
 
   /** Starts a change if this node is the leader. */
-  #startChange({ mode, expected }: ModeChange): ModeChangeResult {
+  #startChange({ mode, expected: expectedEpoch }: ModeChange): ModeChangeResult {
     const { replica, metadata, logger } = this.#options;
     if (replica.status.role !== 'leader') return noLeaderResult;
     const { modeEpoch: epoch } = metadata.current;
     const currentMode: Mode = isAp(metadata.current) ? 'ap' : 'cp';
-    if (expected !== null && expected !== epoch)
+    if (expectedEpoch !== null && expectedEpoch !== epoch)
       return {
         outcome: 'refused',
         code: 'conflict',

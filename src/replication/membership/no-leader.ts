@@ -1,4 +1,6 @@
-/** Explains from this node's perspective why there is no leader, for readiness and status (rule A2). */
+/**
+ * Explains from this node's perspective why there is no leader, for readiness and status (rule A2 in docs/protocol.md).
+ */
 import type { ReplicaStatus } from '../replica/replica.ts';
 import type { NodeId } from '../../raft/types.ts';
 

@@ -1,4 +1,7 @@
-/** Tracks this node's peers: which are connected, what each has reported, and which must be rejected (rules A3, B3). */
+/**
+ * Tracks this node's peers: which are connected, what each has reported, and which must be rejected (rules A3, B3 in
+ * docs/protocol.md).
+ */
 import type { Logger } from '../../common/logger.ts';
 import type { Clock, ClockReading } from '../../platform/clock.ts';
 import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
@@ -15,14 +18,15 @@ import {
 import type { TransferReason, Hello, PeerMessage, PeerRejection } from '../transport/transport.ts';
 import type { MemberAddresses } from './member-addresses.ts';
 
-export type Report = PeerMessage & { readonly kind: 'report' };
+/** The status that a node periodically broadcasts to its peers. */
+export type PeerReport = PeerMessage & { readonly kind: 'report' };
 
 export interface Peer {
   readonly hello: Hello;
   /** When the hello arrived, on this node's monotonic clock. */
   readonly sinceMs: number;
   connected: boolean;
-  report: Report | null;
+  report: PeerReport | null;
   /**
    * The number of committed entries that the peer lacked at its last report, or null if it does not report its log
    * position.
@@ -47,7 +51,7 @@ export interface PeersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The known nodes, including this one. */
-  readonly addresses: Pick<MemberAddresses, 'best'>;
+  readonly addresses: Pick<MemberAddresses, 'preferredByNode'>;
 }
 
 /**
@@ -101,8 +105,8 @@ export class Peers {
   admit(hello: Hello, clusterId: string | null): PeerRejection | null {
     const mismatch = findClusterMismatch({ node: this.#options.node, clusterId }, hello);
     if (mismatch !== null) return mismatch;
-    const unknownRejection = this.#checkUnknownNode(hello, clusterId);
-    if (unknownRejection !== null) return unknownRejection;
+    const unknownNodeRejection = this.#checkUnknownNode(hello, clusterId);
+    if (unknownNodeRejection !== null) return unknownNodeRejection;
     const seen = this.#counters.get(hello.replica);
     if (seen !== undefined && seen.boot !== hello.boot && hello.hardStateCounter < seen.counter) {
       const message = `--data of ${hello.node} is an old copy (version ${hello.hardStateCounter} of its hard state, but version ${seen.counter} was seen before): start ${hello.node} with an empty --data, and the other nodes give it all data again`;
@@ -113,7 +117,7 @@ export class Peers {
 
   /** Rejects an unknown node, unless it could be a new member or may wait to be added. */
   #checkUnknownNode(hello: Hello, clusterId: string | null): PeerRejection | null {
-    const members = this.#options.addresses.best;
+    const members = this.#options.addresses.preferredByNode;
     // A node that knows no other nodes, such as one that is joining, accepts any peer.
     if (members.has(hello.node) || members.size <= 1) return null;
     // This node's member list may be stale, so admit any peer that already belongs to the cluster.
@@ -123,9 +127,9 @@ export class Peers {
         code: 'stranger',
         sentence: `${hello.node} is not in --cluster of ${this.#options.node}: give the same --cluster to all nodes`,
       };
-    const waiting = [...this.#peers.values()].filter((peer) => peer.connected && !members.has(peer.hello.node));
-    const others = waiting.filter((peer) => peer.hello.node !== hello.node);
-    if (others.length < maxApplicants) return null;
+    const applicants = [...this.#peers.values()].filter((peer) => peer.connected && !members.has(peer.hello.node));
+    const otherApplicants = applicants.filter((peer) => peer.hello.node !== hello.node);
+    if (otherApplicants.length < maxApplicants) return null;
     return { code: 'busy', sentence: `${maxApplicants} nodes wait to be added already: add or stop one of them first` };
   }
 
@@ -142,7 +146,7 @@ export class Peers {
   }
 
   /** `commit` is this node's commit index. */
-  recordReport(hello: Hello, report: Report, commit: LogIndex): void {
+  recordReport(hello: Hello, report: PeerReport, commit: LogIndex): void {
     const peer = this.#peers.get(hello.node);
     if (peer !== undefined) {
       peer.report = report;
@@ -162,7 +166,7 @@ export class Peers {
     return this.#drainedEpochs.get(replica) ?? -1;
   }
 
-  #recordClock({ node, replica }: Hello, { clockMs }: Report): void {
+  #recordClock({ node, replica }: Hello, { clockMs }: PeerReport): void {
     this.#clocks.set(node, { replica, wallMs: clockMs, monotonicMs: this.#options.clock.monotonicMs() });
   }
 
@@ -175,7 +179,7 @@ export class Peers {
     return reading?.replica === replica ? reading : null;
   }
 
-  #recordTransfer(from: NodeId, { handOver: transfer }: Report): void {
+  #recordTransfer(from: NodeId, { handOver: transfer }: PeerReport): void {
     if (transfer === null) return;
     const { term, to, why, agoMs } = transfer;
     const atMs = this.#options.clock.monotonicMs() - agoMs;
@@ -187,8 +191,8 @@ export class Peers {
 
   /** Returns the most recent reported transfer that matches `predicate`. */
   findLastTransfer(predicate: (transfer: LeadershipTransfer) => boolean): LeadershipTransfer | null {
-    const newest = [...this.#transfers.values()].filter(predicate).toSorted((a, b) => b.term - a.term);
-    return newest[0] ?? null;
+    const newestFirst = [...this.#transfers.values()].filter(predicate).toSorted((a, b) => b.term - a.term);
+    return newestFirst[0] ?? null;
   }
 
   /**
@@ -199,7 +203,7 @@ export class Peers {
   recordRejection(node: NodeId, { code, sentence: message }: PeerRejection): string | null {
     const { clock, logger, addresses } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (!addresses.best.has(node)) return null;
+    if (!addresses.preferredByNode.has(node)) return null;
     if (this.#rejections.get(node)?.sentence !== message)
       logger.warn({ peer: node }, `${node} refused this node: ${message}`);
     this.#rejections.set(node, { code, sentence: message, atMs: nowMs });
@@ -208,7 +212,7 @@ export class Peers {
     const rejectingNodes = [...this.#rejections]
       .filter(([, rejection]) => nowMs - rejection.atMs < rejectionTtlMs && !transientCodes.has(rejection.code))
       .map(([rejectingNode]) => rejectingNode);
-    return rejectingNodes.length >= getQuorumSize(addresses.best.size)
+    return rejectingNodes.length >= getQuorumSize(addresses.preferredByNode.size)
       ? `${rejectingNodes.join(' and ')} refused this node: ${message}`
       : null;
   }

@@ -11,7 +11,7 @@ import {
 } from '../../raft/types.ts';
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import type { RetentionStatus } from '../maintenance/expiry.ts';
-import type { UnreplicatedSpans, Vitals } from '../transport/transport.ts';
+import type { UnreplicatedSpans, NodeStats } from '../transport/transport.ts';
 import type { SpaceStatus } from '../maintenance/disk-space-monitor.ts';
 import { type AckSummary, summarizeAcks } from './ack-times.ts';
 import type { LeadershipTransfer, Peer, Peers } from './peers.ts';
@@ -20,6 +20,7 @@ export interface MemberStatus {
   readonly id: NodeId;
   readonly replica: ReplicaId;
   readonly connected: boolean;
+  /** The member's peer address, as `host:port`. `http` is the base URL of its HTTP API. */
   readonly peer: string;
   readonly http: string | null;
   /** The release that the member runs or last ran, or null if it has never connected. */
@@ -48,8 +49,8 @@ export interface MemberStatus {
   readonly firstIndex: LogIndex | null;
   readonly lastIndex: LogIndex | null;
   /**
-   * The number of committed entries that the member lacked at its last report. `behindMs` is the time since it had all
-   * of them.
+   * `behind` is the number of committed entries that the member lacked at its last report. `behindMs` is the time since
+   * it last had all committed entries.
    */
   readonly behind: number | null;
   readonly behindMs: number | null;
@@ -62,7 +63,7 @@ export interface MemberStatus {
 
 /** The mode, which determines what an acknowledgement guarantees. */
 export interface ModeStatus {
-  /** This node's mode, which persists across crashes (rule H6). */
+  /** This node's mode, which persists across crashes (rule H6 in docs/protocol.md). */
   readonly mode: Mode;
   /** Incremented by every mode switch. An operator can pass it as the expected epoch of the next switch. */
   readonly epoch: number;
@@ -94,10 +95,10 @@ export interface StoreStatus {
   readonly stalledMs: number | null;
   readonly acks: AckSummary | null;
   /** The leader's timeline of a recent sampled write, or null if there is none. */
-  readonly lastWrite: Vitals['write'];
+  readonly lastWrite: NodeStats['write'];
 }
 
-export interface StatusSources {
+export interface MemberStatusInputs {
   /** This node, represented like a peer. */
   readonly self: Omit<Peer, 'sinceMs'>;
   readonly nowMs: number;
@@ -116,7 +117,7 @@ export function buildMemberStatuses({
   peers,
   configuration,
   replica,
-}: StatusSources): MemberStatus[] {
+}: MemberStatusInputs): MemberStatus[] {
   const replicas = configuration === null ? [] : listReplicas(configuration);
   const leader = replica?.status.leader;
   // Only the leader tracks follower progress.
@@ -146,32 +147,32 @@ export function buildMemberStatuses({
       modeEpoch: peer?.report?.modeEpoch ?? null,
       askedMode: peer?.hello.mode ?? null,
       uncopied: peer?.report?.uncopied ?? null,
-      ...toMemberVitals(peer, nowMs),
+      ...toMemberStats(peer, nowMs),
     };
   });
 }
 
-type MemberVitals = Pick<
+type MemberStats = Pick<
   MemberStatus,
   'firstIndex' | 'lastIndex' | 'behind' | 'behindMs' | 'disk' | 'syncP50Ms' | 'acks'
 >;
 
-function toMemberVitals(peer: Omit<Peer, 'sinceMs'> | undefined, nowMs: number): MemberVitals {
+function toMemberStats(peer: Omit<Peer, 'sinceMs'> | undefined, nowMs: number): MemberStats {
   const { report = null, behind = null, upToDateMs = null, connected = false } = peer ?? {};
-  const vitals = report?.vitals ?? null;
+  const stats = report?.vitals ?? null;
   const level = report?.space;
   return {
-    firstIndex: vitals?.first ?? null,
-    lastIndex: vitals?.last ?? null,
+    firstIndex: stats?.first ?? null,
+    lastIndex: stats?.last ?? null,
     behind,
     behindMs: behind === 0 ? 0 : upToDateMs === null ? null : Math.round(nowMs - upToDateMs),
-    disk: vitals === null || level === undefined ? null : { ...pickSpace(vitals), level },
+    disk: stats === null || level === undefined ? null : { ...pickDiskSizes(stats), level },
     syncP50Ms: report?.writeMicros == null ? null : report.writeMicros / 1_000,
-    acks: vitals === null || !connected ? null : summarizeAcks([vitals.acks]),
+    acks: stats === null || !connected ? null : summarizeAcks([stats.acks]),
   };
 }
 
-const pickSpace = ({ freeBytes, totalBytes }: Vitals): Pick<Vitals, 'freeBytes' | 'totalBytes'> => ({
+const pickDiskSizes = ({ freeBytes, totalBytes }: NodeStats): Pick<NodeStats, 'freeBytes' | 'totalBytes'> => ({
   freeBytes,
   totalBytes,
 });

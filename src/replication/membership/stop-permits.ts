@@ -29,7 +29,7 @@ export interface StopPermitsOptions {
   readonly replica: Replica;
   readonly leadership: Leadership;
   readonly peers: Peers;
-  readonly addresses: Pick<MemberAddresses, 'best'>;
+  readonly addresses: Pick<MemberAddresses, 'preferredByNode'>;
   readonly link: PeerLink;
   readonly requests: LeaderRequests;
   readonly isReady: () => boolean;
@@ -37,9 +37,9 @@ export interface StopPermitsOptions {
   readonly broadcastReport: () => void;
 }
 
-export interface StopAdvice {
+export interface StopDecision {
   readonly okToStop: boolean;
-  /** A clause to display after a colon. */
+  /** The reason for the decision, as a lowercase clause to append to a message. */
   readonly reason: string;
 }
 
@@ -50,9 +50,9 @@ interface Requester {
 
 const deny = (reason: string): StopResponse => ({ term: null, reason });
 /** Responses that a node generates locally, without contacting the leader. */
-const allMayStop: StopResponse = { term: asTerm(0), reason: 'an operator lets all nodes stop' };
-const notAVoter: StopResponse = { term: asTerm(0), reason: 'the other nodes do not count on it' };
-const noLeader = deny('the cluster has no leader');
+const allMayStopResponse: StopResponse = { term: asTerm(0), reason: 'an operator lets all nodes stop' };
+const notAVoterResponse: StopResponse = { term: asTerm(0), reason: 'the other nodes do not count on it' };
+const noLeaderResponse = deny('the cluster has no leader');
 
 export class StopPermits {
   readonly #options: StopPermitsOptions;
@@ -60,7 +60,7 @@ export class StopPermits {
   #permitExpiresMs = 0;
   #clusterPermitExpiresMs = 0;
   /** The last logged message about a stop request. */
-  #lastLogged = '';
+  #lastLoggedMessage = '';
   /** The last permit that this node granted as leader. */
   #lastPermit: (Requester & { readonly expiresMs: number }) | null = null;
 
@@ -68,7 +68,7 @@ export class StopPermits {
     this.#options = options;
     options.link.register({
       'ask-to-stop': ({ requestId }, from) =>
-        options.link.send(from.node, { kind: 'stop-answered', requestId, answer: this.#decide(from) }),
+        options.link.send(from.node, { kind: 'stop-answered', requestId, answer: this.#decideStop(from) }),
       'all-may-stop': () => this.#grantClusterPermit(),
     });
   }
@@ -83,11 +83,12 @@ export class StopPermits {
   }
 
   /** Requests permission to stop. On success, this node holds a permit and has transferred leadership if possible. */
-  async requestStop(): Promise<StopAdvice> {
-    const { term, reason } = this.#nowMs < this.#clusterPermitExpiresMs ? allMayStop : await this.#requestPermit();
+  async requestStop(): Promise<StopDecision> {
+    const { term, reason } =
+      this.#nowMs < this.#clusterPermitExpiresMs ? allMayStopResponse : await this.#requestPermit();
     const okToStop = term !== null;
     const message = `this node ${okToStop ? 'may stop now' : 'waits before it stops'}: ${reason}`;
-    if (message !== this.#lastLogged) this.#options.logger.info({}, (this.#lastLogged = message));
+    if (message !== this.#lastLoggedMessage) this.#options.logger.info({}, (this.#lastLoggedMessage = message));
     return { okToStop, reason };
   }
 
@@ -95,10 +96,10 @@ export class StopPermits {
   async #requestPermit(): Promise<StopResponse> {
     const { self, boot, replica, leadership, requests, broadcastReport } = this.#options;
     // A removed node no longer hears from any leader.
-    if (!isVoter(replica.configuration.configuration, self)) return notAVoter;
-    if (replica.status.leader === null) return noLeader;
+    if (!isVoter(replica.configuration.configuration, self)) return notAVoterResponse;
+    if (replica.status.leader === null) return noLeaderResponse;
     const response = await requests.send({
-      executeLocally: () => this.#decide({ replica: self, boot }),
+      executeLocally: () => this.#decideStop({ replica: self, boot }),
       createMessage: (requestId) => ({ kind: 'ask-to-stop', requestId }),
       noLeaderResult: deny('the leader is not connected'),
       timeoutResult: deny('the leader does not answer'),
@@ -107,7 +108,7 @@ export class StopPermits {
     if (response.term !== replica.status.term) return deny('the leader has just changed');
     this.#permitExpiresMs = this.#nowMs + limits.stopPermitMs;
     broadcastReport();
-    await leadership.leave();
+    await leadership.transferIfLeader();
     return response;
   }
 
@@ -115,7 +116,7 @@ export class StopPermits {
   allowAllToStop(): NodeId[] {
     const { self, addresses, link } = this.#options;
     this.#grantClusterPermit();
-    return [...addresses.best.keys()].filter(
+    return [...addresses.preferredByNode.keys()].filter(
       (node) => node === toNodeId(self) || link.send(node, { kind: 'all-may-stop' }),
     );
   }
@@ -125,22 +126,24 @@ export class StopPermits {
   }
 
   /** On the leader, decides whether `requester` may stop now. */
-  #decide({ replica: requester, boot }: Requester): StopResponse {
+  #decideStop({ replica: requester, boot }: Requester): StopResponse {
     const { status } = this.#options.replica;
     if (status.role !== 'leader') return deny('the leader has just changed');
-    const stopping = this.#permitHolders.find((holder) => holder !== requester);
-    if (stopping !== undefined)
-      return deny(`${toNodeId(stopping)} is stopping or starting, and nodes do so one at a time`);
+    const otherHolder = this.#permitHolders.find((holder) => holder !== requester);
+    if (otherHolder !== undefined)
+      return deny(`${toNodeId(otherHolder)} is stopping or starting, and nodes do so one at a time`);
     let reason = 'the other nodes go on without it';
     for (const voters of getVoterSets(status.configuration.configuration)) {
       if (!voters.includes(requester)) continue;
-      const others = voters.filter((voter) => voter !== requester);
-      const missing = others.filter((voter) => !this.#isUp(voter));
+      const otherVoters = voters.filter((voter) => voter !== requester);
+      const unavailableVoters = otherVoters.filter((voter) => !this.#isUp(voter));
       // With one or two voters, each is needed for a quorum. Waiting would not change that, so grant the permit.
-      if (others.length < getQuorumSize(voters.length))
+      if (otherVoters.length < getQuorumSize(voters.length))
         reason = 'clients must wait until it is back, because no majority is left';
-      else if (others.length - missing.length < getQuorumSize(voters.length))
-        return deny(`${missing.map(toNodeId).join(' and ')} must be ready first, or no majority would be left`);
+      else if (otherVoters.length - unavailableVoters.length < getQuorumSize(voters.length))
+        return deny(
+          `${unavailableVoters.map(toNodeId).join(' and ')} must be ready first, or no majority would be left`,
+        );
     }
     this.#lastPermit = { replica: requester, boot, expiresMs: this.#nowMs + limits.stopPermitMs };
     return { term: status.term, reason };

@@ -2,7 +2,7 @@
 import type { LogIndex, ReplicaId } from '../../raft/types.ts';
 
 /** Another voter, from the leader's perspective. */
-export interface Candidate {
+export interface SuccessorCandidate {
   readonly voter: ReplicaId;
   readonly connected: boolean;
   /** The voter's last report, or null if none has arrived. */
@@ -14,7 +14,7 @@ export interface Candidate {
 /**
  * Chooses among the connected voters that have all committed entries, preferring ready ones and then the longest log.
  */
-export function chooseSuccessor(candidates: readonly Candidate[], commit: LogIndex): ReplicaId | null {
+export function chooseSuccessor(candidates: readonly SuccessorCandidate[], commit: LogIndex): ReplicaId | null {
   const eligible = candidates.flatMap(({ voter, connected, report, match }) =>
     connected && report !== null && !report.recovering && match >= commit
       ? [{ voter, match, ready: report.ready ? 1 : 0 }]

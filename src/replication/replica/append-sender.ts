@@ -3,7 +3,7 @@
  * Older ones are read from disk, without delaying other followers.
  *
  * During a read, this replica may lose leadership, and a new leader may overwrite its log. An append is therefore sent
- * only if this replica is still the leader of the append's term, because a leader never modifies its own log (bug e14).
+ * only if this replica is still the leader of the append's term, because a leader never modifies its own log.
  */
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -35,16 +35,16 @@ export class AppendSender {
   }
 
   send(range: AppendRange): void {
-    const queue = this.#queues.get(range.to);
-    const entries = queue === undefined ? this.#getCached(range) : null;
+    const previousSend = this.#queues.get(range.to);
+    const entries = previousSend === undefined ? this.#getCached(range) : null;
     if (entries !== null) {
-      this.#emit(range, entries);
+      this.#sendAppend(range, entries);
       return;
     }
-    const sent = (queue ?? Promise.resolve()).then(() => this.#readAndSend(range));
-    this.#queues.set(range.to, sent);
-    void sent.then(() => {
-      if (this.#queues.get(range.to) === sent) this.#queues.delete(range.to);
+    const currentSend = (previousSend ?? Promise.resolve()).then(() => this.#readAndSend(range));
+    this.#queues.set(range.to, currentSend);
+    void currentSend.then(() => {
+      if (this.#queues.get(range.to) === currentSend) this.#queues.delete(range.to);
     });
   }
 
@@ -57,29 +57,29 @@ export class AppendSender {
    * Entries read from disk may be larger than the core estimated, in which case they are split over several appends.
    */
   async #readAndSend(range: AppendRange): Promise<void> {
-    let remaining = range;
+    let remainingRange = range;
     try {
       do {
         if (!this.#isLeaderOf(range.term)) return;
         const entries =
-          this.#getCached(remaining) ??
+          this.#getCached(remainingRange) ??
           (await this.#options.entries.tryReadRange(
-            asIndex(remaining.previousIndex + 1),
-            remaining.lastIndex,
+            asIndex(remainingRange.previousIndex + 1),
+            remainingRange.lastIndex,
             limits.appendBytesMax,
           ));
         if (!this.#isLeaderOf(range.term)) return;
-        this.#emit(remaining, entries);
+        this.#sendAppend(remainingRange, entries);
         const last = entries.at(-1);
         if (last === undefined) return;
-        remaining = { ...remaining, previousIndex: last.index, previousTerm: last.term };
-      } while (remaining.previousIndex < remaining.lastIndex);
+        remainingRange = { ...remainingRange, previousIndex: last.index, previousTerm: last.term };
+      } while (remainingRange.previousIndex < remainingRange.lastIndex);
     } catch (error) {
       // An entry that is being repaired is not logged as an error. The core requests it again after the next
       // heartbeats.
       if (!(error instanceof CorruptEntryError) || this.#options.entries.getRepairError(error.index) === null) {
         this.#options.logger.error(
-          { peer: range.to, from: remaining.previousIndex + 1, error: String(error) },
+          { peer: range.to, from: remainingRange.previousIndex + 1, error: String(error) },
           'this leader cannot read log entries that a follower needs. It tries again by itself; check its disk',
         );
       }
@@ -87,7 +87,7 @@ export class AppendSender {
     }
   }
 
-  #emit(range: AppendRange, entries: readonly Entry[]): void {
+  #sendAppend(range: AppendRange, entries: readonly Entry[]): void {
     const first = entries[0];
     invariant(
       first === undefined || first.index === range.previousIndex + 1,

@@ -103,7 +103,9 @@ export class Applier {
     }
   }
 
-  /** This node acknowledges in the new mode only once its hard state records that mode (rule H6). */
+  /**
+   * This node acknowledges in the new mode only once its hard state records that mode (rule H6 in docs/protocol.md).
+   */
   #persistMode(): void {
     if (this.#deps.metadata.current.modeEpoch > (this.#deps.hardState.requested?.modeEpoch ?? 0))
       this.#deps.saveHardState();

@@ -1,8 +1,10 @@
 /**
- * Proposes the entries that the leader originates itself: trims, archive steps, deletions, mode changes, notices and no-ops.
+ * Proposes the entries that the leader originates itself: trims, archive records, tombstones, mode changes, change
+ * events and no-ops.
  *
- * These are validated against applied state, so, except for a no-op, a proposal returns `busy` until the leader has applied an entry of its
- * own term. At most one trim, `archive` or `erase` entry is unapplied at a time, because each changes what the next may contain.
+ * These entries are validated against applied state. Except for a no-op, a proposal therefore returns `busy` until the
+ * leader has applied an entry of its own term. At most one trim, `archive` or `erase` entry is unapplied at a time,
+ * because each changes what the next may contain.
  */
 import { getRequiredFormatLevel } from '../../raft/format-level.ts';
 import type { ProposeResult } from '../../raft/options.ts';
@@ -45,8 +47,8 @@ export class ControlProposer {
   }
 
   /**
-   * Proposes a trim. Each node drops its log up to `base` when it applies the entry (rule E1). Returns `busy` if the
-   * applied state does not allow the trim yet.
+   * Proposes a trim. Each node drops its log up to `base` when it applies the entry (rule E1 in docs/protocol.md).
+   * Returns `busy` if the applied state does not allow the trim yet.
    */
   proposeTrim(base: LogBase): ProposeResult {
     if (!this.#isLeader) return 'not-leader';
@@ -62,8 +64,8 @@ export class ControlProposer {
   }
 
   /**
-   * Proposes an `archive` entry that continues the one at index `after` (rule J2). Returns `busy` if that is not the
-   * newest.
+   * Proposes an `archive` entry that follows the one at index `after` (rule J2). Returns `busy` if a newer `archive`
+   * entry exists.
    */
   proposeArchive(record: ArchiveRecord, after: LogIndex): ProposeResult {
     const { metadata, log } = this.#deps;
@@ -84,8 +86,8 @@ export class ControlProposer {
   }
 
   /**
-   * Whether a trim, `archive` or `erase` entry of this term is still unapplied. The next one depends on it: the archive
-   * starts where the log does, and from then on limits trimming.
+   * Whether a trim, `archive` or `erase` entry of this term is still unapplied. Each of these entries depends on the
+   * previous one. For example, a new archive starts at the log's base, and from then on limits trimming.
    */
   get #hasPendingExclusive(): boolean {
     return this.#lastExclusive.term === this.#core.term && this.#lastExclusive.index > this.#deps.applier.applied;
@@ -104,7 +106,7 @@ export class ControlProposer {
   /**
    * Proposes a change event for all nodes, if this replica is the leader of `term`. See `#proposeWhenReady` for `busy`.
    */
-  proposeNotice(payload: Uint8Array, term: Term): ProposeResult {
+  proposeChangeEvent(payload: Uint8Array, term: Term): ProposeResult {
     return this.#core.term === term ? this.#proposeWhenReady('notice', payload) : 'not-leader';
   }
 

@@ -2,8 +2,8 @@
  * The leader's inbox for blocks, to which any replica submits with `send`. The leader batches blocks and appends them
  * together (group commit), because many blocks cost little more CPU time than one.
  *
- * - A block enters the log at most once, and only in the term for which it was sent (rule C1). It may arrive twice,
- *   because its sender retransmits it if it appears lost.
+ * - A block enters the log at most once, and only in the term for which it was sent (rule C1 in docs/protocol.md). It
+ *   may arrive twice, because its sender retransmits it if it appears lost.
  * - A node's local blocks enter the log in the order of its local log (rule H2). A block that overtakes its predecessor
  *   on the network waits here.
  */
@@ -61,9 +61,9 @@ export class Inbox {
   #batchBytes = 0;
   #cancelTimer: (() => void) | null = null;
   /** Local blocks that are waiting for their predecessor. */
-  #outOfOrder: ReceivedBlock[] = [];
+  #outOfOrderBlocks: ReceivedBlock[] = [];
   /** The last batch that this leader appended, or null once it is committed. */
-  #uncommittedBatch: { readonly end: LogIndex; readonly blocks: number } | null = null;
+  #uncommittedBatch: { readonly end: LogIndex; readonly blockCount: number } | null = null;
   /** Estimates when the senders of the last batch will send again. */
   readonly #delayEstimator: BatchDelayEstimator;
   /** The term to which `#ids` and `#newestLocal` apply. */
@@ -90,9 +90,9 @@ export class Inbox {
       this.receive({ term, payload, after, sender: self });
       return true;
     }
-    const to = toNodeId(leader);
-    if (after === undefined) return link.send(to, { kind: 'forward', term, payload }, 'bulk');
-    return link.send(to, { kind: 'early', term, after, payload }, 'bulk');
+    const leaderNode = toNodeId(leader);
+    if (after === undefined) return link.send(leaderNode, { kind: 'forward', term, payload }, 'bulk');
+    return link.send(leaderNode, { kind: 'early', term, after, payload }, 'bulk');
   }
 
   /** Accepts a block if this replica is the leader of its term. Otherwise drops it, and the sender retries. */
@@ -148,7 +148,7 @@ export class Inbox {
   /** Called when the commit index may have advanced. Once the last batch is committed, its senders will send again. */
   onCommit(): void {
     if (this.#uncommittedBatch === null || this.#options.core.commit < this.#uncommittedBatch.end) return;
-    this.#delayEstimator.recordAcknowledged(this.#uncommittedBatch.blocks);
+    this.#delayEstimator.recordAcknowledged(this.#uncommittedBatch.blockCount);
     this.#uncommittedBatch = null;
     this.cancelDelay();
     this.scheduleAppend();
@@ -172,7 +172,7 @@ export class Inbox {
     const blocks = received.filter((block) => block.term === core.term && this.#tryAdmit(block, appliedTerm));
     if (blocks.length === 0) return false;
     if (core.propose(this.#toProposals(blocks)) === 'appended') {
-      this.#uncommittedBatch = { end: core.last.index, blocks: blocks.length };
+      this.#uncommittedBatch = { end: core.last.index, blockCount: blocks.length };
       return true;
     }
     this.#newestLocal = newestLocal;
@@ -182,18 +182,18 @@ export class Inbox {
 
   /** Removes and returns all waiting blocks. Local blocks come first, in local log order. */
   #takeBlocks(): readonly ReceivedBlock[] {
-    const all = [...this.#outOfOrder, ...this.#batch];
-    this.#outOfOrder = [];
+    const allBlocks = [...this.#outOfOrderBlocks, ...this.#batch];
+    this.#outOfOrderBlocks = [];
     this.#batch = [];
     this.#batchBytes = 0;
-    const regular = all.filter(({ after }) => after === undefined);
-    if (regular.length === all.length) return all;
-    const local = all.flatMap((block) => {
+    const regularBlocks = allBlocks.filter(({ after }) => after === undefined);
+    if (regularBlocks.length === allBlocks.length) return allBlocks;
+    const localBlocks = allBlocks.flatMap((block) => {
       const position = block.after === undefined ? null : readLocalBlockId(block.payload);
       return position === null ? [] : [{ block, position }];
     });
-    local.sort((a, b) => a.position.start - b.position.start || a.position.number - b.position.number);
-    return [...local.map(({ block }) => block), ...regular];
+    localBlocks.sort((a, b) => a.position.start - b.position.start || a.position.number - b.position.number);
+    return [...localBlocks.map(({ block }) => block), ...regularBlocks];
   }
 
   /** Returns true if the block is not a duplicate and may be appended now. The caller must then append it. */
@@ -208,13 +208,16 @@ export class Inbox {
   #tryAdmitLocal(block: ReceivedBlock, after: LocalPosition | null): boolean {
     const position = readLocalBlockId(block.payload);
     if (position === null) return false;
-    const newest = [this.#newestLocal.get(position.origin), this.#options.metadata.current.early[position.origin]];
+    const newestPositions = [
+      this.#newestLocal.get(position.origin),
+      this.#options.metadata.current.early[position.origin],
+    ];
     const isInLog = (candidate: LocalPosition): boolean =>
-      newest.some((known) => known !== undefined && isAtOrBefore(candidate, known));
+      newestPositions.some((newestPosition) => newestPosition !== undefined && isAtOrBefore(candidate, newestPosition));
     if (isInLog(position)) return false;
     if (after !== null && !isInLog(after)) {
-      const bytes = this.#outOfOrder.reduce((sum, { payload }) => sum + payload.length, block.payload.length);
-      if (bytes <= limits.unsyncedBytesMax) this.#outOfOrder.push(block);
+      const bytes = this.#outOfOrderBlocks.reduce((sum, { payload }) => sum + payload.length, block.payload.length);
+      if (bytes <= limits.unsyncedBytesMax) this.#outOfOrderBlocks.push(block);
       return false;
     }
     this.#newestLocal = new Map(this.#newestLocal).set(position.origin, position);

@@ -1,6 +1,6 @@
 /**
  * Starts leadership transfers, and notifies the callers that are waiting for a new leader: the transferring leader and
- * the node that requested the transfer. Each caller gets exactly one outcome (bug l12).
+ * the node that requested the transfer. Each caller gets exactly one outcome.
  */
 import { type ErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -9,7 +9,7 @@ import type { TransferResult } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 
-export interface NewLeader {
+export interface ElectedLeader {
   readonly leader: ReplicaId;
   readonly term: Term;
 }
@@ -18,15 +18,15 @@ export interface LeaderChange {
   /**
    * Resolves with the leader of a later term. Rejects if the same replica is reelected, on timeout, or through `fail`.
    */
-  readonly next: Promise<NewLeader>;
+  readonly nextLeader: Promise<ElectedLeader>;
   readonly fail: (error: QuorateError) => void;
 }
 
 interface Waiter {
-  readonly from: NewLeader;
+  readonly previous: ElectedLeader;
   /** The transfer target if this replica is transferring leadership, or null otherwise. */
   readonly target: ReplicaId | null;
-  readonly settle: (outcome: NewLeader | QuorateError) => void;
+  readonly settle: (outcome: ElectedLeader | QuorateError) => void;
 }
 
 export interface LeaderChangesOptions {
@@ -46,17 +46,17 @@ export class LeaderChanges {
     this.#options = options;
   }
 
-  /** Waits for a leader other than `from` in a later term. */
-  waitForChange(from: NewLeader, target: ReplicaId | null = null): LeaderChange {
-    const { promise, resolve, reject } = Promise.withResolvers<NewLeader>();
+  /** Waits for a leader other than `previous`, in a later term. */
+  waitForChange(previous: ElectedLeader, target: ReplicaId | null = null): LeaderChange {
+    const { promise, resolve, reject } = Promise.withResolvers<ElectedLeader>();
     const { transferDeadlineMs: timeoutMs } = limits;
-    const settle = (outcome: NewLeader | QuorateError): void => {
+    const settle = (outcome: ElectedLeader | QuorateError): void => {
       if (!this.#waiters.delete(waiter)) return;
       cancelDeadline();
       if (outcome instanceof QuorateError) reject(outcome);
       else resolve(outcome);
     };
-    const waiter: Waiter = { from, target, settle };
+    const waiter: Waiter = { previous, target, settle };
     this.#waiters.add(waiter);
     const cancelDeadline = this.#options.clock.after(timeoutMs, () =>
       settle(
@@ -66,14 +66,14 @@ export class LeaderChanges {
         ),
       ),
     );
-    return { next: promise, fail: settle };
+    return { nextLeader: promise, fail: settle };
   }
 
   /** Called when this replica learns that `leader` is the leader of `term`. */
   onLeaderElected(term: Term, leader: ReplicaId): void {
-    for (const { from, settle } of [...this.#waiters]) {
-      if (term <= from.term) continue;
-      const isReelected = leader === from.leader;
+    for (const { previous, settle } of [...this.#waiters]) {
+      if (term <= previous.term) continue;
+      const isReelected = leader === previous.leader;
       settle(
         isReelected
           ? new QuorateError('unavailable', `${toNodeId(leader)} was elected again, in term ${term}: retry`)
@@ -86,20 +86,20 @@ export class LeaderChanges {
    * Brings `target` up to date and transfers leadership to it (thesis 3.10). Resolves with the next leader. Rejects
    * with `conflict` if `target` is not eligible, and with `unavailable` if no other replica was elected.
    */
-  transfer(target: ReplicaId): Promise<NewLeader> {
+  transfer(target: ReplicaId): Promise<ElectedLeader> {
     const { core, self } = this.#options;
     const result = this.#closed ? 'not-leader' : core.transfer(target);
     if (result !== 'begun') return Promise.reject(createTransferError(result, target));
     this.#options.wake();
-    return this.waitForChange({ leader: self, term: core.term }, target).next;
+    return this.waitForChange({ leader: self, term: core.term }, target).nextLeader;
   }
 
   /** Fails any transfer that the core has aborted while this replica is still the leader. */
   failAbortedTransfers(): void {
     const { core } = this.#options;
     if (core.role !== 'leader' || core.transferTarget !== null) return;
-    for (const { from, target, settle } of this.#waiters) {
-      if (target === null || from.term !== core.term) continue;
+    for (const { previous, target, settle } of this.#waiters) {
+      if (target === null || previous.term !== core.term) continue;
       const message = `${toNodeId(target)} did not become the leader in time, because it does not answer or is too far behind: retry later, or choose another node`;
       settle(new QuorateError('unavailable', message));
     }

@@ -10,7 +10,7 @@ export interface LogConsumer {
    */
   readonly applied: LogIndex | null;
   /** While this is true, the node is not ready. */
-  readonly rebuilding?: boolean;
+  readonly isRebuilding?: boolean;
   /** Called with every committed entry, in log order. */
   apply(entry: Entry): void;
   /** Called after the log has been trimmed up to `base`, an entry that the consumer has already applied. */

@@ -1,9 +1,9 @@
 /**
- * Tracks the blocks that this node has built until they are committed (rules C1, C2).
+ * Tracks the blocks that this node has built until they are committed (rules C1, C2 in docs/protocol.md).
  *
  * A block is sent to the leader of one term, and is known to be committed when this node applies it. If this node first
  * applies an entry of a later term, the block is certainly lost, and is resent to the new leader. At the deadline, the
- * outcome is unknown. Every proposal resolves exactly once (bug l12).
+ * outcome is unknown. Every proposal resolves exactly once.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';

@@ -1,7 +1,7 @@
 /**
- * Linearizable reads through Raft's ReadIndex (rule D1). A reader proceeds once this node has applied everything that
- * was committed when the reader arrived. Only one request is in flight at a time, and readers that arrive meanwhile
- * share the next one.
+ * Linearizable reads through Raft's ReadIndex (rule D1 in docs/protocol.md). A reader proceeds once this node has
+ * applied everything that was committed when the reader arrived. Only one request is in flight at a time, and readers
+ * that arrive meanwhile share the next one.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -18,7 +18,7 @@ interface Reader {
 
 export interface ReadIndexQueueOptions {
   readonly clock: Clock;
-  /** Included in each request ID, so that a response from before a restart cannot match a new request (bug r2). */
+  /** Included in each request ID, so that a response from before a restart cannot match a new request. */
   readonly boot: string;
   readonly core: Pick<Raft, 'leader' | 'readIndex'>;
   readonly entries: Pick<LogReader, 'getRepairError'>;
@@ -34,7 +34,7 @@ export class ReadIndexQueue {
   /** Readers that have a read index and are waiting for it to be applied, in ascending order. */
   #waiting: { readonly index: LogIndex; readonly readers: Set<Reader> }[] = [];
   #applied: LogIndex;
-  #counter = 0;
+  #requestCount = 0;
   #closed = false;
 
   constructor(options: ReadIndexQueueOptions, applied: LogIndex) {
@@ -64,8 +64,8 @@ export class ReadIndexQueue {
 
   #requestNext(): void {
     if (this.#inFlight !== null || this.#queued.size === 0) return;
-    this.#counter += 1;
-    this.#inFlight = { requestId: `${this.#options.boot}:${this.#counter}`, readers: this.#queued };
+    this.#requestCount += 1;
+    this.#inFlight = { requestId: `${this.#options.boot}:${this.#requestCount}`, readers: this.#queued };
     this.#queued = new Set();
     // The request or its response may be lost.
     this.#cancelRetry = this.#options.clock.after(limits.readRetryMs, () => this.retry());

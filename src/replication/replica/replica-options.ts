@@ -26,14 +26,14 @@ export interface ReplicaOptions {
   readonly terms: readonly TermRun[];
   /**
    * Returns the timestamp for a new entry: the leader's clock, bounded by those of the other voters. `previousMs` is
-   * the timestamp of the last entry (rule E3).
+   * the timestamp of the last entry (rule E3 in docs/protocol.md).
    */
-  readonly entryTimeMs: (previousMs: number) => number;
+  readonly computeEntryTimeMs: (previousMs: number) => number;
   /** Reads the log, waiting for corrupt entries to be repaired. Its owner closes it when the replica stops. */
   readonly entries: LogReader;
   /**
-   * Receive every committed entry. After a restart, the replica resumes after the last entry that all of them have
-   * applied.
+   * The components that receive every committed entry. After a restart, the replica resumes after the last entry that
+   * all of them have applied.
    */
   readonly consumers: readonly LogConsumer[];
   /** The log metadata as of the last entry that the consumers have applied, or later (rule H3). */

@@ -1,7 +1,7 @@
 /**
  * Drives the Raft core, and is its only connection to the disk, the network and the clock.
  *
- * Effects happen in this order (rules A1, C7):
+ * Effects happen in this order (rules A1, C7 in docs/protocol.md):
  *
  *   sync the log -> sync the hard state, which records the log's durable tail -> send what depends on both
  *
@@ -67,6 +67,7 @@ export class Replica {
   readonly leaderChanges: LeaderChanges;
   /** The uncommitted blocks that this node has built. */
   readonly proposals: Proposals;
+  /** Proposes the entries that the leader originates itself. */
   readonly control: ControlProposer;
   readonly writeTimes: WriteTimes;
   readonly writeSampler: WriteSampler;
@@ -82,9 +83,9 @@ export class Replica {
   #termVoteVersion = 0;
   #durableTermVoteVersion = 0;
   #durableTail: LogPosition;
-  #baseSeen: LogIndex;
-  #configurationSeen: LogIndex | null = null;
-  #formatLevelSeen: number;
+  #lastNotifiedBase: LogIndex;
+  #lastNotifiedConfiguration: LogIndex | null = null;
+  #lastNotifiedFormatLevel: number;
   readonly #caughtUpAtMs = new Map<ReplicaId, number>();
   /** Whether an iteration is scheduled but has not started. */
   #isScheduled = false;
@@ -103,8 +104,8 @@ export class Replica {
     this.writeSampler = new WriteSampler(options.clock);
     this.#leaderlessSinceMs = options.clock.monotonicMs();
     this.#durableTail = options.log.last;
-    this.#baseSeen = options.log.durableBase;
-    this.#formatLevelSeen = core.formatLevel;
+    this.#lastNotifiedBase = options.log.durableBase;
+    this.#lastNotifiedFormatLevel = core.formatLevel;
     options.entries.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
     this.#sender = new AppendSender({ ...options, core });
     this.#inbox = new Inbox({
@@ -138,8 +139,8 @@ export class Replica {
     const replica = new Replica(options, await restoreCore(options, applied));
     // After a crash, the log may extend beyond the recorded durable tail. Record the new tail before acknowledging it.
     await replica.#writeHardState();
-    // A faulty disk can lose the base record of a trim that the index has already passed, and that would never be
-    // replayed (rule F1).
+    // A faulty disk can lose the base record of a trim that the consumers have already applied. That trim entry would
+    // never be replayed, so apply it again here (rule F1).
     const trim = options.log.opened.trims.findLast(({ index }) => index <= applied);
     if (trim !== undefined) replica.#core.trimTo(decodeTrim(trim.payload));
     replica.#scheduleTick();
@@ -158,7 +159,7 @@ export class Replica {
    * corrupt here and has expired elsewhere.
    */
   adoptBase(base: LogBase): void {
-    this.#guard(() => {
+    this.#runOrFail(() => {
       const { index, term } = base.position;
       if (index > this.#core.commit || this.#core.termAt(index) !== term) return;
       this.#core.trimTo(base);
@@ -166,14 +167,14 @@ export class Replica {
     });
   }
 
-  /** The base, after which the log starts. */
+  /** The snapshot metadata from which the log starts. */
   get base(): LogBase {
     return this.#core.base;
   }
 
   /**
    * Whether this replica has applied everything that was committed before it learned of the current leader. Its own
-   * disk cannot reveal what was committed while the node was down (bug d8).
+   * disk cannot reveal what was committed while the node was down.
    */
   get isCaughtUp(): boolean {
     return this.#isCaughtUp;
@@ -185,25 +186,25 @@ export class Replica {
   }
 
   /** Starts a membership change on the leader. See `Raft.changeConfiguration`. */
-  changeConfiguration(change: ConfigurationChange, expected: LogIndex): ChangeResult {
+  changeConfiguration(change: ConfigurationChange, expectedIndex: LogIndex): ChangeResult {
     if (this.#stopped) return { outcome: 'not-leader' };
-    const result = this.#core.changeConfiguration(change, expected);
+    const result = this.#core.changeConfiguration(change, expectedIndex);
     this.#wake();
     return result;
   }
 
   /**
-   * Sends a local block to the leader, which may be this replica. `after` is its predecessor, or null if that is known
+   * Sends a local block to the leader, which may be this replica. `predecessor` is null if the preceding block is known
    * to be in the log. Returns false if the block cannot be sent now. It may also be lost in transit, so the caller
    * retransmits it until it is applied (rule H2).
    */
-  sendLocalBlock(payload: Uint8Array, after: LocalPosition | null): boolean {
-    return !this.#stopped && this.#inbox.send(this.#core.term, payload, after);
+  sendLocalBlock(payload: Uint8Array, predecessor: LocalPosition | null): boolean {
+    return !this.#stopped && this.#inbox.send(this.#core.term, payload, predecessor);
   }
 
   /** Rewrites the hard state, for example because the end of the local log has advanced (rule H12). */
   saveHardState(): void {
-    this.#guard(() => void this.#writeHardState().catch(this.#fatal));
+    this.#runOrFail(() => void this.#writeHardState().catch(this.#fatal));
   }
 
   /** Raises the format level on the leader. See `Raft.raiseFormatLevel`. */
@@ -220,12 +221,13 @@ export class Replica {
     if (progress === null) return null;
     const nowMs = this.#options.clock.monotonicMs();
     const selfStatus = [this.#options.self, { match: durable, lagMs: 0 }] as const;
-    const others = [...progress].map(([peer, { match }]) => {
-      const caughtUpAt = this.#caughtUpAtMs.get(peer);
-      const lagMs = match >= this.#core.commit ? 0 : caughtUpAt === undefined ? null : Math.round(nowMs - caughtUpAt);
+    const followerStatuses = [...progress].map(([peer, { match }]) => {
+      const caughtUpAtMs = this.#caughtUpAtMs.get(peer);
+      const lagMs =
+        match >= this.#core.commit ? 0 : caughtUpAtMs === undefined ? null : Math.round(nowMs - caughtUpAtMs);
       return [peer, { match, lagMs }] as const;
     });
-    return new Map([selfStatus, ...others]);
+    return new Map([selfStatus, ...followerStatuses]);
   }
 
   /** Records which followers currently have all committed entries. */
@@ -237,7 +239,7 @@ export class Replica {
 
   /** Handles a Raft message from a peer. */
   receive(message: Message): void {
-    this.#guard(() => {
+    this.#runOrFail(() => {
       this.#core.step(message);
       if (message.type === 'append-reply' && message.result.accepted)
         this.writeSampler.onDurable(message.from, message.result.match);
@@ -255,7 +257,7 @@ export class Replica {
 
   /** On the leader, appends the blocks in the inbox to the log. */
   readonly #appendBlocks = (): void =>
-    this.#guard(() => {
+    this.#runOrFail(() => {
       if (this.#inbox.append(this.#applier.appliedTerm)) this.writeSampler.onAppend(this.#core.last.index);
       this.#wake();
     });
@@ -323,7 +325,7 @@ export class Replica {
 
   #tick(): void {
     if (this.#stopped) return;
-    this.#guard(() => {
+    this.#runOrFail(() => {
       this.#core.tick();
       this.proposals.tick();
       if (this.isLeaderless) {
@@ -342,7 +344,7 @@ export class Replica {
     this.#isScheduled = true;
     void Promise.resolve().then(() => {
       this.#isScheduled = false;
-      this.#guard(() => this.#processReady());
+      this.#runOrFail(() => this.#processReady());
     });
   };
 
@@ -363,7 +365,7 @@ export class Replica {
         .catch(this.#fatal)
         .finally(() => {
           this.#flushing = null;
-          this.#guard(() => this.#inbox.scheduleAppend());
+          this.#runOrFail(() => this.#inbox.scheduleAppend());
         });
   }
 
@@ -381,7 +383,7 @@ export class Replica {
       this.#notifyBase();
       this.#durableTail = position;
       this.#writeHardState().then(() => {
-        this.#guard(() => this.#core.onLogDurable(position.index, sequence));
+        this.#runOrFail(() => this.#core.onLogDurable(position.index, sequence));
         this.#applier.persistTombstoneCommit();
         this.writeSampler.onDurable(this.#options.self, position.index);
         this.#wake();
@@ -389,7 +391,7 @@ export class Replica {
       if (!this.#inbox.isReadyForNextWrite) continue;
       this.#appendBlocks();
       // Run an iteration now, or these blocks would miss the next batch.
-      this.#guard(() => this.#processReady());
+      this.#runOrFail(() => this.#processReady());
     }
   }
 
@@ -462,27 +464,27 @@ export class Replica {
 
   #notifyBase(): void {
     const { durableBase } = this.#options.log;
-    if (durableBase === this.#baseSeen) return;
-    this.#baseSeen = durableBase;
+    if (durableBase === this.#lastNotifiedBase) return;
+    this.#lastNotifiedBase = durableBase;
     this.#options.logger.info({ base: durableBase }, 'expired log entries were removed');
     for (const consumer of this.#options.consumers) consumer.trimTo(durableBase);
   }
 
   #notifyConfiguration(): void {
     const { index, configuration } = this.#core.configuration;
-    if (this.#configurationSeen === index) return;
-    const isFirst = this.#configurationSeen === null;
-    this.#configurationSeen = index;
+    if (this.#lastNotifiedConfiguration === index) return;
+    const isFirst = this.#lastNotifiedConfiguration === null;
+    this.#lastNotifiedConfiguration = index;
     if (!isFirst) this.#options.logger.info({ index, ...configuration }, 'the members of the cluster changed');
     this.#options.onMembershipChange();
   }
 
   #notifyFormatLevel(): void {
     const { formatLevel } = this.#core;
-    const before = this.#formatLevelSeen;
-    if (before === formatLevel) return;
-    this.#formatLevelSeen = formatLevel;
-    this.#options.logger.info({ level: formatLevel, before }, 'the format level was raised');
+    const previousLevel = this.#lastNotifiedFormatLevel;
+    if (previousLevel === formatLevel) return;
+    this.#lastNotifiedFormatLevel = formatLevel;
+    this.#options.logger.info({ level: formatLevel, before: previousLevel }, 'the format level was raised');
     this.#options.onFormatLevelChange(formatLevel);
   }
 
@@ -516,7 +518,7 @@ export class Replica {
     }
   }
 
-  #guard(action: () => void): void {
+  #runOrFail(action: () => void): void {
     if (this.#stopped) return;
     try {
       action();

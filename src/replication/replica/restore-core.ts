@@ -1,6 +1,7 @@
 /**
  * Rebuilds the Raft core from the log and the hard state at startup. If the log no longer reaches the durable tail in
- * the hard state, the core starts in recovery, and only applied entries count as committed (rule A2).
+ * the hard state, the core starts in recovery, and only applied entries count as committed (rule A2 in
+ * docs/protocol.md).
  */
 import { limits } from '../../common/limits.ts';
 import { decodeFormatLevel, type StoredFormatLevel } from '../../raft/format-level.ts';
@@ -43,10 +44,10 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
     maxMembers: limits.votersMax,
     maxUncommittedBytes: limits.uncommittedBytesMax,
     maxUnsyncedBytes: limits.unsyncedBytesMax,
-    nowMs: () => options.entryTimeMs(log.lastTimeMs),
+    nowMs: () => options.computeEntryTimeMs(log.lastTimeMs),
     lastEntryTimeMs: log.lastTimeMs,
     randomBelow: (bound) => random.below(bound),
-    hashHeader: (draft) => computeEntryHash(draft),
+    hashHeader: (header) => computeEntryHash(header),
     hashPayload,
     encodeConfiguration,
     decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,

@@ -1,6 +1,7 @@
 /**
  * Tracks the latency of recent log writes, split into queueing behind the previous write and the synced write itself
- * (rules F4, G3). A write that hangs counts with its current age, so an unresponsive disk is detected as slow.
+ * (rules F4, G3 in docs/protocol.md). A write that hangs counts with its duration so far, so an unresponsive disk is
+ * detected as slow.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
@@ -70,21 +71,22 @@ export class WriteTimes {
     const nowMs = this.#clock.monotonicMs();
     const first = this.#samples.findIndex(({ atMs }) => nowMs - atMs <= windowMs);
     this.#samples = first < 0 ? [] : this.#samples.slice(first);
-    const queue = new Float64Array(this.#samples.map(({ queueMs }) => queueMs)).sort();
-    let sync = new Float64Array(this.#samples.map(({ syncMs }) => syncMs)).sort();
-    const ageMs = this.#writingSinceMs === null ? 0 : nowMs - this.#writingSinceMs;
+    const queueTimesMs = new Float64Array(this.#samples.map(({ queueMs }) => queueMs)).sort();
+    let syncTimesMs = new Float64Array(this.#samples.map(({ syncMs }) => syncMs)).sort();
+    const currentWriteMs = this.#writingSinceMs === null ? 0 : nowMs - this.#writingSinceMs;
     // A write that has only just started is no evidence of a slow disk.
-    if (ageMs > Math.max(percentile(sync, 50), 1)) sync = Float64Array.of(...sync, Math.max(ageMs, sync.at(-1) ?? 0));
-    if (sync.length === 0) return null;
+    if (currentWriteMs > Math.max(getPercentile(syncTimesMs, 50), 1))
+      syncTimesMs = Float64Array.of(...syncTimesMs, Math.max(currentWriteMs, syncTimesMs.at(-1) ?? 0));
+    if (syncTimesMs.length === 0) return null;
     return {
-      syncP50Ms: percentile(sync, 50),
-      syncP99Ms: percentile(sync, 99),
-      queueP50Ms: percentile(queue, 50),
-      queueP99Ms: percentile(queue, 99),
+      syncP50Ms: getPercentile(syncTimesMs, 50),
+      syncP99Ms: getPercentile(syncTimesMs, 99),
+      queueP50Ms: getPercentile(queueTimesMs, 50),
+      queueP99Ms: getPercentile(queueTimesMs, 99),
     };
   }
 }
 
-function percentile(ascending: Float64Array, percent: number): number {
+function getPercentile(ascending: Float64Array, percent: number): number {
   return ascending[Math.min(ascending.length - 1, Math.floor((ascending.length * percent) / 100))] ?? 0;
 }

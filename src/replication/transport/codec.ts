@@ -67,40 +67,40 @@ function splitMessage(message: Message | Exclude<PeerMessage, { kind: 'raft' }>)
 export function decodeMessage(frame: Frame): PeerMessage {
   return readHeader(() => {
     const header = getHeaderFields(frame);
-    const inner = header.get('kind') === 'raft' ? header.get('message') : null;
+    const raftFields = header.get('kind') === 'raft' ? header.get('message') : null;
     const hasBody =
-      inner instanceof Map ? attachBody(inner, 'type', frame.body) : attachBody(header, 'kind', frame.body);
+      raftFields instanceof Map ? attachBody(raftFields, 'type', frame.body) : attachBody(header, 'kind', frame.body);
     const message = peerMessage(header);
     if (hasBody || frame.body.length === 0) return message;
     throw new FrameError(`a ${message.kind === 'raft' ? message.message.type : message.kind} with a body`);
   });
 }
 
-const appendHeader = shape({ sizes: list(wholeNumber, limits.appendEntriesMax), previousIndex: logIndex });
-const checksumHeader = shape({ crc: wholeNumber });
-const indexHeader = shape({ index: logIndex });
+const parseAppendHeader = shape({ sizes: list(wholeNumber, limits.appendEntriesMax), previousIndex: logIndex });
+const parseChecksumHeader = shape({ crc: wholeNumber });
+const parseIndexHeader = shape({ index: logIndex });
 
 /** Restores the field that `encodeMessage` moved into the body. Returns false if this kind of message has no body. */
 function attachBody(message: HeaderFields, tag: 'kind' | 'type', body: Uint8Array): boolean {
   switch (message.get(tag)) {
     case 'append': {
-      const { sizes, previousIndex } = appendHeader(message);
+      const { sizes, previousIndex } = parseAppendHeader(message);
       message.set('entries', decodeEntries(body, sizes, previousIndex));
       return true;
     }
     case 'snapshot':
     case 'trimmed':
-      message.set('base', decodeVerifiedBase(body, checksumHeader(message).crc));
+      message.set('base', decodeVerifiedBase(body, parseChecksumHeader(message).crc));
       return true;
     case 'forward':
     case 'early':
     case 'archive-written':
     case 'erase-traces':
-      if (crc32(body) !== checksumHeader(message).crc) throw new FrameError('a payload was damaged on the way');
+      if (crc32(body) !== parseChecksumHeader(message).crc) throw new FrameError('a payload was damaged on the way');
       message.set('payload', body);
       return true;
     case 'fetched':
-      message.set('entry', decodeVerifiedEntry(body, indexHeader(message).index));
+      message.set('entry', decodeVerifiedEntry(body, parseIndexHeader(message).index));
       return true;
     default:
       return false;
@@ -112,13 +112,13 @@ function decodeEntries(body: Uint8Array, sizes: readonly number[], previousIndex
   const entries: Entry[] = [];
   let offset = 0;
   for (const size of sizes) {
-    const expected = previousIndex + 1 + entries.length;
-    if (offset + size > body.length || !Number.isSafeInteger(expected))
+    const expectedIndex = previousIndex + 1 + entries.length;
+    if (offset + size > body.length || !Number.isSafeInteger(expectedIndex))
       throw new FrameError('an append that is cut short');
-    const entry = decodeVerifiedEntry(body.subarray(offset, offset + size), asIndex(expected));
+    const entry = decodeVerifiedEntry(body.subarray(offset, offset + size), asIndex(expectedIndex));
     const previous = entries.at(-1);
     if (previous !== undefined && (entry.previousHash !== previous.hash || entry.term < previous.term)) {
-      throw new FrameError(`entry ${expected} does not follow the entry before it`);
+      throw new FrameError(`entry ${expectedIndex} does not follow the entry before it`);
     }
     entries.push(entry);
     offset += size;
@@ -127,14 +127,14 @@ function decodeEntries(body: Uint8Array, sizes: readonly number[], previousIndex
   return entries;
 }
 
-function decodeVerifiedEntry(record: Uint8Array, expected: LogIndex): Entry {
+function decodeVerifiedEntry(record: Uint8Array, expectedIndex: LogIndex): Entry {
   try {
-    const entry = decodeEntry(record, expected);
+    const entry = decodeEntry(record, expectedIndex);
     verifyEntry(entry);
     attachRecord(entry, record);
     return entry;
   } catch (error) {
-    throw new FrameError(`entry ${expected} arrived damaged (${toError(error).message})`);
+    throw new FrameError(`entry ${expectedIndex} arrived damaged (${toError(error).message})`);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * A framed connection over one pipe. It reads frames and responds to pings, and closes after an idle timeout or on
- * malformed input. `closed` is called exactly once with the reason, whichever side closed the connection.
+ * malformed input. `onClosed` is called exactly once with the reason, whichever side closed the connection.
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -11,24 +11,24 @@ import type { PeerRejection } from './transport.ts';
 import { FrameError } from './frame-header.ts';
 
 export interface ConnectionEvents {
-  /** May throw a FrameError, which closes the connection. */
+  /** Handles a handshake signal. May throw a `FrameError`, which closes the connection. */
   signal(signal: Signal): void;
-  /** May throw a FrameError, which closes the connection. */
+  /** Handles a frame that holds a peer message. May throw a `FrameError`, which closes the connection. */
   message(frame: Frame): void;
   /** @param isProtocolError whether this node closed the connection because of invalid input from the peer */
-  closed(reason: string, isProtocolError: boolean): void;
+  onClosed(reason: string, isProtocolError: boolean): void;
 }
 
-const ping = encodeSignal({ signal: 'ping' });
-const pong = encodeSignal({ signal: 'pong' });
+const pingFrame = encodeSignal({ signal: 'ping' });
+const pongFrame = encodeSignal({ signal: 'pong' });
 
 export class Connection {
   readonly #pipe: Pipe;
   readonly #clock: Clock;
   readonly #reader: FrameReader;
   readonly #events: ConnectionEvents;
-  #open = true;
-  #admitted = false;
+  #isOpen = true;
+  #isAdmitted = false;
   #lastActivityMs: number;
   #lastCheckMs: number;
   #lastQueuedBytes = 0;
@@ -52,16 +52,16 @@ export class Connection {
   }
 
   /** Marks the peer as admitted, which allows large frames and starts the idle timer. */
-  admit(options: { readonly idleTimeoutMs: number; readonly sendsPings: boolean }): void {
-    this.#admitted = true;
+  admit(options: { readonly idleTimeoutMs: number; readonly shouldSendPings: boolean }): void {
+    this.#isAdmitted = true;
     this.#reader.setMaxFrameBytes(limits.frameBytesMax);
     this.#cancelTimer();
     this.#lastActivityMs = this.#lastCheckMs = this.#clock.monotonicMs();
-    this.#scheduleIdleCheck(options.idleTimeoutMs, options.sendsPings);
+    this.#scheduleIdleCheck(options.idleTimeoutMs, options.shouldSendPings);
   }
 
   send(chunks: readonly Uint8Array[]): void {
-    if (this.#open) this.#pipe.write(chunks);
+    if (this.#isOpen) this.#pipe.write(chunks);
   }
 
   sendSignal(signal: Signal): void {
@@ -77,16 +77,16 @@ export class Connection {
   }
 
   close(reason: string, isProtocolError = false): void {
-    if (!this.#open) return;
-    this.#open = false;
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
     this.#cancelTimer();
     this.#reader.stop();
     this.#pipe.close();
-    this.#events.closed(reason, isProtocolError);
+    this.#events.onClosed(reason, isProtocolError);
   }
 
   #receive(bytes: Uint8Array): void {
-    if (!this.#open) return;
+    if (!this.#isOpen) return;
     this.#lastActivityMs = this.#clock.monotonicMs();
     try {
       this.#reader.push(bytes);
@@ -99,27 +99,28 @@ export class Connection {
   #handleFrame(frame: Frame): void {
     const signal = decodeSignal(frame);
     if (signal === null) {
-      if (!this.#admitted) throw new FrameError('a message before it said who it is');
+      if (!this.#isAdmitted) throw new FrameError('a message before it said who it is');
       this.#events.message(frame);
-    } else if (signal.signal === 'ping') this.send(pong);
+    } else if (signal.signal === 'ping') this.send(pongFrame);
     else if (signal.signal !== 'pong') this.#events.signal(signal);
   }
 
-  #scheduleIdleCheck(idleTimeoutMs: number, sendsPings: boolean): void {
+  #scheduleIdleCheck(idleTimeoutMs: number, shouldSendPings: boolean): void {
     this.#cancelTimer = this.#clock.after(limits.pingMs, () => {
       const nowMs = this.#clock.monotonicMs();
-      const queued = this.#pipe.queuedBytes;
+      const queuedBytes = this.#pipe.queuedBytes;
       // A shrinking queue shows that the peer is reading. A late check means that this process was paused, not the
       // peer, so it also resets the idle timer.
-      if (queued < this.#lastQueuedBytes || nowMs - this.#lastCheckMs > 2 * limits.pingMs) this.#lastActivityMs = nowMs;
-      this.#lastQueuedBytes = queued;
+      if (queuedBytes < this.#lastQueuedBytes || nowMs - this.#lastCheckMs > 2 * limits.pingMs)
+        this.#lastActivityMs = nowMs;
+      this.#lastQueuedBytes = queuedBytes;
       this.#lastCheckMs = nowMs;
       if (nowMs - this.#lastActivityMs > idleTimeoutMs) {
         this.close(`nothing came for ${idleTimeoutMs} ms`);
         return;
       }
-      if (sendsPings) this.send(ping);
-      this.#scheduleIdleCheck(idleTimeoutMs, sendsPings);
+      if (shouldSendPings) this.send(pingFrame);
+      this.#scheduleIdleCheck(idleTimeoutMs, shouldSendPings);
     });
   }
 }

@@ -31,13 +31,13 @@ export function encodeFrame(header: Uint8Array, body: readonly Uint8Array[] = []
   if (header.length > limits.frameHeaderBytesMax || prefixBytes + header.length + bodyBytes > limits.frameBytesMax) {
     throw new RangeError(`a message of ${header.length} + ${bodyBytes} bytes is larger than any node takes`);
   }
-  const head = new Uint8Array(prefixBytes + header.length);
-  const view = new DataView(head.buffer);
+  const prefixAndHeader = new Uint8Array(prefixBytes + header.length);
+  const view = new DataView(prefixAndHeader.buffer);
   view.setUint32(0, bodyBytes);
   view.setUint32(4, header.length);
-  head.set(header, prefixBytes);
-  view.setUint32(8, computeChecksum(head.subarray(0, 8), header));
-  return [head, ...body];
+  prefixAndHeader.set(header, prefixBytes);
+  view.setUint32(8, computeChecksum(prefixAndHeader.subarray(0, 8), header));
+  return [prefixAndHeader, ...body];
 }
 
 function computeChecksum(lengths: Uint8Array, header: Uint8Array): number {
@@ -49,10 +49,10 @@ export class FrameReader {
   readonly #onFrame: (frame: Frame) => void;
   #maxFrameBytes: number;
   /** Buffers the prefix and header of the current frame while they are incomplete. */
-  #head: Uint8Array = new Uint8Array(0);
+  #partialHeader: Uint8Array = new Uint8Array(0);
   #header: Uint8Array | null = null;
   #body: Uint8Array = new Uint8Array(0);
-  #bodyFilled = 0;
+  #bodyBytesRead = 0;
   #stopped = false;
 
   constructor(options: { readonly maxFrameBytes: number; readonly onFrame: (frame: Frame) => void }) {
@@ -68,34 +68,35 @@ export class FrameReader {
   /** Stops delivering frames, including any that remain in the bytes currently being pushed. */
   stop(): void {
     this.#stopped = true;
-    this.#head = this.#body = new Uint8Array(0);
+    this.#partialHeader = this.#body = new Uint8Array(0);
   }
 
   /** Consumes the next bytes of the stream and delivers every frame that they complete. Throws `FrameError`. */
   push(bytes: Uint8Array): void {
     let remaining = bytes;
     while (remaining.length > 0 && !this.#stopped) {
-      remaining = this.#header === null ? this.#readHead(remaining) : this.#readBody(remaining);
+      remaining = this.#header === null ? this.#readHeader(remaining) : this.#readBody(remaining);
     }
   }
 
-  #readHead(bytes: Uint8Array): Uint8Array {
+  #readHeader(bytes: Uint8Array): Uint8Array {
     // A complete prefix and header are read without copying. Otherwise they are buffered until the rest arrives.
-    const buffered = this.#head.length === 0 ? bytes : new Uint8Array(Buffer.concat([this.#head, bytes]));
+    const buffered =
+      this.#partialHeader.length === 0 ? bytes : new Uint8Array(Buffer.concat([this.#partialHeader, bytes]));
     const view = new DataView(buffered.buffer, buffered.byteOffset, buffered.length);
     const headerBytes = buffered.length < prefixBytes ? 0 : view.getUint32(4);
     if (buffered.length >= prefixBytes) this.#checkLengths(view.getUint32(0), headerBytes);
     if (buffered.length < prefixBytes + headerBytes || buffered.length < prefixBytes) {
-      this.#head = buffered === bytes ? bytes.slice() : buffered;
+      this.#partialHeader = buffered === bytes ? bytes.slice() : buffered;
       return new Uint8Array(0);
     }
     const header = buffered.subarray(prefixBytes, prefixBytes + headerBytes);
     if (view.getUint32(8) !== computeChecksum(buffered.subarray(0, 8), header))
       throw new FrameError('a checksum does not match');
-    this.#head = new Uint8Array(0);
+    this.#partialHeader = new Uint8Array(0);
     // Give the body its own exactly sized buffer, because entries are cached and must not pin socket buffers.
     this.#body = allocateUninitialized(view.getUint32(0));
-    this.#bodyFilled = 0;
+    this.#bodyBytesRead = 0;
     this.#header = this.#body.length === 0 ? header : header.slice();
     if (this.#body.length === 0) this.#emitFrame();
     return buffered.subarray(prefixBytes + headerBytes);
@@ -112,10 +113,10 @@ export class FrameReader {
   }
 
   #readBody(bytes: Uint8Array): Uint8Array {
-    const chunk = bytes.subarray(0, this.#body.length - this.#bodyFilled);
-    this.#body.set(chunk, this.#bodyFilled);
-    this.#bodyFilled += chunk.length;
-    if (this.#bodyFilled === this.#body.length) this.#emitFrame();
+    const chunk = bytes.subarray(0, this.#body.length - this.#bodyBytesRead);
+    this.#body.set(chunk, this.#bodyBytesRead);
+    this.#bodyBytesRead += chunk.length;
+    if (this.#bodyBytesRead === this.#body.length) this.#emitFrame();
     return bytes.subarray(chunk.length);
   }
 

@@ -1,22 +1,22 @@
 /**
- * The signals that open a connection and keep it alive (rule B3). The dialer sends `hello`, and the other node responds
- * with `welcome` or `refuse`. The dialer may still send `refuse` after a `welcome`. A node rejects a peer that speaks
- * another protocol version, belongs to another cluster, has the same ID or is not the expected node, or if either side
- * cannot read the other's format level.
+ * The signals that open a connection and keep it alive (rule B3 in docs/protocol.md). The dialer sends `hello`, and the
+ * other node responds with `welcome` or `refuse`. The dialer may still send `refuse` after a `welcome`. A node rejects
+ * a peer that speaks another protocol version, belongs to another cluster, has the same ID or is not the expected node,
+ * or if either side cannot read the other's format level.
  */
 import { formatCertificateNames } from '../../platform/certificates.ts';
 import type { TlsIdentity } from '../../platform/pipe.ts';
 import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
-import { formatReleases } from '../../raft/format-level.ts';
+import { firstReleaseByFormatLevel } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
 import { oneOf, nodeId, nullable, type Read, shortString, variants } from '../../store/shape.ts';
 import { packFields, FrameError, readHeader } from './frame-header.ts';
 import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
 import { hello, type Hello, type PeerRejection, rejectionCodes, longString } from './transport.ts';
-import { manualPage } from '../../common/program-files.ts';
+import { getManualPagePath } from '../../common/program-files.ts';
 
-export type Signal = Read<typeof anySignal>;
-const anySignal = variants('signal', {
+export type Signal = Read<typeof signalSchema>;
+const signalSchema = variants('signal', {
   /**
    * `to` is the node that the dialer expects at this address. It is null for the `--join` address, where any member may
    * respond.
@@ -38,13 +38,13 @@ function readValidHello(value: unknown): Hello {
 
 function readRejectionCode(value: unknown): PeerRejection['code'] {
   const code = shortString(value);
-  return rejectionCodes.find((known) => known === code) ?? 'other';
+  return rejectionCodes.find((candidate) => candidate === code) ?? 'other';
 }
 
 /** The maximum frame size before a peer is admitted. */
 export const maxHandshakeBytes = 4 * 1024;
-/** This build uses the same format level numbers with different meanings. */
-const incompatibleBuild = '0.2.0-dev';
+/** A development build that uses the same format level numbers with different meanings, so its nodes are rejected. */
+const incompatibleVersion = '0.2.0-dev';
 
 export function encodeSignal(signal: Signal): Uint8Array[] {
   return encodeFrame(packFields(signal));
@@ -56,7 +56,7 @@ export function decodeSignal(frame: Frame): Signal | null {
   const fields = getHeaderFields(frame);
   if (!fields.has('signal')) return null;
   if (frame.body.length > 0) throw new FrameError('a signal with a body');
-  return readHeader(() => anySignal(fields));
+  return readHeader(() => signalSchema(fields));
 }
 
 /**
@@ -68,7 +68,7 @@ export function checkPeerCompatibility(ours: Hello, theirs: Hello, expected: Nod
     const message = `${ours.node} and ${theirs.node} run versions that cannot talk to each other (protocol ${ours.protocol} and ${theirs.protocol}): run the same version on both`;
     return { code: 'protocol', sentence: message };
   }
-  if (theirs.version === incompatibleBuild) {
+  if (theirs.version === incompatibleVersion) {
     const message = `${theirs.node} runs Quorate ${theirs.version}, which cannot be in one cluster with Quorate ${ours.version}: stop all nodes, then start Quorate ${ours.version} on all of them`;
     return { code: 'protocol', sentence: message };
   }
@@ -89,8 +89,8 @@ export function checkFormatLevel(member: Hello, node: Hello): PeerRejection | nu
   const context = `${node.node} runs Quorate ${node.version}, and the cluster of ${member.node} is at format level ${level}`;
   const message =
     level > node.formats.newest
-      ? `${context}: start ${node.node} with Quorate ${formatReleases[level] ?? member.version} or newer`
-      : `${context}: upgrade the cluster to a version in between first (${manualPage('upgrade')})`;
+      ? `${context}: start ${node.node} with Quorate ${firstReleaseByFormatLevel[level] ?? member.version} or newer`
+      : `${context}: upgrade the cluster to a version in between first (${getManualPagePath('upgrade')})`;
   return { code: 'format-level', sentence: message };
 }
 

@@ -1,9 +1,9 @@
 /**
- * Determines the format level that a node needs in order to read a message (rule B4). An older node would close the
- * connection, so transports drop messages that the peer cannot read, just as they do when a queue is full. A sender
- * that is waiting for a response then tries another node. Add each new message kind here with its level.
+ * Determines the format level that a node needs in order to read a message (rule B4 in docs/protocol.md). An older node
+ * would close the connection, so transports drop messages that the peer cannot read, just as they do when a queue is
+ * full. A sender that is waiting for a response then tries another node. Add each new message kind here with its level.
  */
-import { formatLevelOfTakeOver, formatRange, getRequiredFormatLevel } from '../../raft/format-level.ts';
+import { formatLevelOfTakeOver, supportedFormatLevels, getRequiredFormatLevel } from '../../raft/format-level.ts';
 import type { PeerMessage } from './transport.ts';
 
 const level2Kinds: ReadonlySet<PeerMessage['kind']> = new Set([
@@ -32,5 +32,5 @@ export function getMessageFormatLevel(message: PeerMessage): number {
   if (level2Kinds.has(message.kind)) return 2;
   if (message.kind === 'fetched') return getRequiredFormatLevel(message.entry);
   const entries = message.kind === 'raft' && message.message.type === 'append' ? message.message.entries : [];
-  return entries.reduce((level, entry) => Math.max(level, getRequiredFormatLevel(entry)), formatRange.oldest);
+  return entries.reduce((level, entry) => Math.max(level, getRequiredFormatLevel(entry)), supportedFormatLevels.oldest);
 }

@@ -19,12 +19,12 @@ export interface OutboundConnectionOptions {
   readonly peer: NodeId | null;
   readonly channel: Channel;
   /** The peer's candidate addresses, most likely first. Called for every attempt. */
-  readonly addresses: () => readonly Address[];
+  readonly getAddresses: () => readonly Address[];
   readonly network: PipeNetwork;
   readonly clock: Clock;
   readonly random: Random;
   /** This node's hello. Called for every attempt. */
-  readonly hello: () => Hello;
+  readonly getHello: () => Hello;
   /** Returns the reason for rejecting the peer's hello, or null to accept it. */
   readonly checkHello: (hello: Hello) => PeerRejection | null;
   readonly onUp: (hello: Hello, identity: TlsIdentity | undefined) => void;
@@ -33,7 +33,7 @@ export interface OutboundConnectionOptions {
   /** Called when the peer is unreachable at all of its addresses. */
   readonly onFailed: (reasons: string) => void;
   /** Called when one side rejected the other, and the peer is unreachable at all of its other addresses. */
-  readonly onRejected: (rejection: PeerRejection, byPeer: boolean) => void;
+  readonly onRejected: (rejection: PeerRejection, isFromPeer: boolean) => void;
 }
 
 const maxQueueBytes = { control: limits.controlQueueBytesMax, bulk: limits.bulkQueueBytesMax } as const;
@@ -46,16 +46,16 @@ export class OutboundConnection {
   #peerHello: Hello | null = null;
   readonly #backoff = new Backoff(limits.reconnectMsMin, limits.reconnectMsMax);
   #cancelRedial: (() => void) | null = null;
-  #dialing = false;
+  #isDialing = false;
   /** The address of the current connection or attempt. */
   #address = '';
   /** The addresses that have failed, with the reasons. If the peer is reached elsewhere, the next round skips them. */
   readonly #failures = new Map<string, string>();
   /**
-   * The first rejection in this round. A rejection from the peer replaces one from a node that has taken over the
-   * peer's old address.
+   * The first rejection in this round. If it came from another node that has taken over the peer's old address, a later
+   * rejection replaces it.
    */
-  #rejection: { readonly reason: PeerRejection; readonly byPeer: boolean } | null = null;
+  #rejection: { readonly reason: PeerRejection; readonly isFromPeer: boolean } | null = null;
   #closed = false;
 
   constructor(options: OutboundConnectionOptions) {
@@ -69,7 +69,7 @@ export class OutboundConnection {
 
   /** Dials immediately, unless a connection or an attempt already exists. */
   dial(): void {
-    if (this.#closed || this.#dialing || this.#connection !== null) return;
+    if (this.#closed || this.#isDialing || this.#connection !== null) return;
     this.#cancelRedial?.();
     this.#cancelRedial = null;
     const address = this.#nextAddress;
@@ -78,22 +78,22 @@ export class OutboundConnection {
       return;
     }
     this.#address = formatAddress(address);
-    this.#dialing = true;
+    this.#isDialing = true;
     this.#options.network.connect(address, { timeoutMs: limits.connectTimeoutMs }).then(
       (pipe) => {
-        this.#dialing = false;
+        this.#isDialing = false;
         if (this.#closed) pipe.close();
         else this.#open(pipe);
       },
       (error: unknown) => {
-        this.#dialing = false;
+        this.#isDialing = false;
         this.#onAttemptFailed(error instanceof Error ? error.message : String(error));
       },
     );
   }
 
   get #nextAddress(): Address | undefined {
-    return this.#options.addresses().find((address) => !this.#failures.has(formatAddress(address)));
+    return this.#options.getAddresses().find((address) => !this.#failures.has(formatAddress(address)));
   }
 
   /** Records a failure at the current address and tries the next one immediately. The round ends when none is left. */
@@ -111,7 +111,7 @@ export class OutboundConnection {
     if (rejection !== null) this.#backoff.saturate();
     this.#scheduleRedial();
     if (rejection === null) this.#options.onFailed(reasons);
-    else this.#options.onRejected(rejection.reason, rejection.byPeer);
+    else this.#options.onRejected(rejection.reason, rejection.isFromPeer);
   }
 
   /** Dials immediately and retries all addresses. Call it when the peer is known to be up. */
@@ -151,13 +151,13 @@ export class OutboundConnection {
   }
 
   #open(pipe: Pipe): void {
-    const { peer, channel, clock, hello } = this.#options;
+    const { peer, channel, clock, getHello } = this.#options;
     const connection = new Connection(pipe, clock, {
       signal: (signal) => this.#onSignal(connection, signal),
       message: () => {
         throw new FrameError('a message on a connection that only carries answers');
       },
-      closed: (reason) => this.#onClosed(reason),
+      onClosed: (reason) => this.#onClosed(reason),
     });
     this.#connection = connection;
     this.#identity = pipe.identity;
@@ -167,7 +167,7 @@ export class OutboundConnection {
       connection.reject(rejection);
       return;
     }
-    connection.sendSignal({ signal: 'hello', to: peer, channel, hello: hello() });
+    connection.sendSignal({ signal: 'hello', to: peer, channel, hello: getHello() });
   }
 
   #onSignal(connection: Connection, signal: Signal): void {
@@ -184,7 +184,7 @@ export class OutboundConnection {
         this.#backoff.reset();
         this.#rejection = null;
         this.#peerHello = signal.hello;
-        connection.admit({ idleTimeoutMs: idleTimeoutsMs[this.#options.channel], sendsPings: true });
+        connection.admit({ idleTimeoutMs: idleTimeoutsMs[this.#options.channel], shouldSendPings: true });
         this.#options.onUp(signal.hello, this.#identity);
         return;
       }
@@ -201,9 +201,9 @@ export class OutboundConnection {
     }
   }
 
-  #recordRejection(rejection: PeerRejection, byPeer: boolean): void {
+  #recordRejection(rejection: PeerRejection, isFromPeer: boolean): void {
     if (this.#rejection === null || isWrongNode(this.#rejection.reason))
-      this.#rejection = { reason: rejection, byPeer };
+      this.#rejection = { reason: rejection, isFromPeer };
   }
 
   #onClosed(reason: string): void {
@@ -219,8 +219,8 @@ export class OutboundConnection {
   #scheduleRedial(): void {
     if (this.#closed || this.#cancelRedial !== null) return;
     // Randomize half of the delay, so that nodes that were disconnected together do not redial together.
-    const half = Math.ceil(this.#backoff.next() / 2);
-    const delayMs = half + this.#options.random.below(half);
+    const halfDelayMs = Math.ceil(this.#backoff.next() / 2);
+    const delayMs = halfDelayMs + this.#options.random.below(halfDelayMs);
     this.#cancelRedial = this.#options.clock.after(delayMs, () => {
       this.#cancelRedial = null;
       this.dial();

@@ -50,7 +50,7 @@ export interface TcpTransportOptions {
 /** The delay before reconnecting, which lets recently written bytes be sent. */
 const reconnectDelayMs = 10;
 /** The log subject for all connections that have not been identified as a node. */
-const unknownPeers = 'strangers';
+const unknownPeersSubject = 'strangers';
 
 type RunningState = { readonly hello: () => Hello; readonly handlers: TransportHandlers };
 
@@ -65,13 +65,13 @@ export class TcpTransport implements Transport {
   readonly #unidentified = new Set<Connection>();
   /** Admitted control connections from nodes that are not in the peer list. */
   readonly #unlisted = new Map<string, Hello>();
-  #running: RunningState | null = null;
+  #runningState: RunningState | null = null;
   #listener: PipeListener | null = null;
   #cancelReconnect: (() => void) | null = null;
   /**
    * The last message logged for each subject: each outbound peer, each inbound peer, and all unknown peers together.
    */
-  readonly #lastLogged = new Map<string, string>();
+  readonly #lastLoggedBySubject = new Map<string, string>();
 
   constructor(options: TcpTransportOptions) {
     this.#options = options;
@@ -83,8 +83,8 @@ export class TcpTransport implements Transport {
   }
 
   async start(hello: () => Hello, handlers: TransportHandlers): Promise<void> {
-    if (this.#running !== null) throw new Error('the transport has been started');
-    this.#running = { hello, handlers };
+    if (this.#runningState !== null) throw new Error('the transport has been started');
+    this.#runningState = { hello, handlers };
     const { listen, network } = this.#options;
     const accept = (pipe: Pipe): void => this.#accept(pipe);
     this.#listener = await network.listen(listen, accept).catch((error: unknown) => {
@@ -97,7 +97,7 @@ export class TcpTransport implements Transport {
 
   setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void {
     this.#peers = new Map([...peers].filter(([peer]) => peer !== this.#options.self));
-    if (this.#listener !== null && this.#running !== null) this.#dialAll();
+    if (this.#listener !== null && this.#runningState !== null) this.#dialAll();
   }
 
   #dialAll(): void {
@@ -134,7 +134,7 @@ export class TcpTransport implements Transport {
   }
 
   onHelloChanged(): void {
-    if (this.#running === null || this.#cancelReconnect !== null) return;
+    if (this.#runningState === null || this.#cancelReconnect !== null) return;
     this.#cancelReconnect = this.#options.clock.after(reconnectDelayMs, () => {
       this.#cancelReconnect = null;
       const reason = 'this node connects again, to announce a change';
@@ -148,7 +148,7 @@ export class TcpTransport implements Transport {
   }
 
   async close(): Promise<void> {
-    this.#running = null;
+    this.#runningState = null;
     this.#cancelReconnect?.();
     for (const pair of this.#outbound.values()) closePair(pair, 'this node is stopping');
     this.#joinConnection?.close('this node is stopping');
@@ -163,49 +163,49 @@ export class TcpTransport implements Transport {
     return new OutboundConnection({
       peer,
       channel,
-      addresses: () => {
+      getAddresses: () => {
         if (peer === null) return join === undefined ? [] : [join];
         return (this.#peers.get(peer) ?? []).flatMap((text) => parseHostPort(text) ?? []);
       },
       network,
       clock,
       random,
-      hello: () => this.#hello(),
+      getHello: () => this.#getHello(),
       checkHello: (hello) => this.#checkHello(hello, peer),
       onUp: (hello, identity) => {
         if (channel === 'bulk') return;
         const plaintextNote = identity?.kind === 'plain' ? ` without TLS (${identity.reason})` : '';
         this.#log(name, `connected to ${hello.node}${plaintextNote}`);
-        this.#running?.handlers.onUp(hello);
+        this.#runningState?.handlers.onUp(hello);
       },
       onDown: (reason) => {
         if (channel === 'bulk') return;
         this.#log(name, `lost the connection to ${name}: ${reason}`);
-        if (peer !== null) this.#running?.handlers.onDown(peer);
+        if (peer !== null) this.#runningState?.handlers.onDown(peer);
       },
       onFailed: (reason) => {
         if (channel === 'bulk') return;
         this.#log(name, `this node cannot reach ${name} (${reason}). It keeps trying; ${suggestFix(reason, name)}`);
       },
-      onRejected: ({ code, sentence: message }, byPeer) => {
-        this.#log(name, byPeer ? `${name} refused this node: ${message}` : `this node refused ${name}: ${message}`);
-        if (byPeer && peer !== null) this.#running?.handlers.onRejected(peer, { code, sentence: message });
+      onRejected: ({ code, sentence: message }, isFromPeer) => {
+        this.#log(name, isFromPeer ? `${name} refused this node: ${message}` : `this node refused ${name}: ${message}`);
+        if (isFromPeer && peer !== null) this.#runningState?.handlers.onRejected(peer, { code, sentence: message });
       },
     });
   }
 
-  #hello(): Hello {
-    if (this.#running === null) throw new Error('the transport is not running');
-    return this.#running.hello();
+  #getHello(): Hello {
+    if (this.#runningState === null) throw new Error('the transport is not running');
+    return this.#runningState.hello();
   }
 
   #checkHello(theirs: Hello, expected: NodeId | null): PeerRejection | null {
-    if (this.#running === null) return { code: 'busy', sentence: `${this.#options.self} is stopping` };
-    return checkPeerCompatibility(this.#hello(), theirs, expected) ?? this.#running.handlers.admit(theirs);
+    if (this.#runningState === null) return { code: 'busy', sentence: `${this.#options.self} is stopping` };
+    return checkPeerCompatibility(this.#getHello(), theirs, expected) ?? this.#runningState.handlers.admit(theirs);
   }
 
   #accept(pipe: Pipe): void {
-    if (this.#running === null) {
+    if (this.#runningState === null) {
       pipe.close();
       return;
     }
@@ -218,7 +218,7 @@ export class TcpTransport implements Transport {
       signal: (signal) => {
         if (peer === null && signal.signal === 'refuse' && pipe.identity?.kind === 'certificate') {
           this.#log(
-            unknownPeers,
+            unknownPeersSubject,
             `the node ${formatCertificateNames(pipe.identity.names)} refused this node: ${signal.sentence}`,
           );
           connection.close(signal.sentence);
@@ -232,9 +232,9 @@ export class TcpTransport implements Transport {
         if (message.kind === 'raft' && message.message.from !== peer.hello.replica) {
           throw new FrameError(`a message of ${message.message.from} on a connection of ${peer.hello.replica}`);
         }
-        this.#running?.handlers.onMessage(peer.hello, message);
+        this.#runningState?.handlers.onMessage(peer.hello, message);
       },
-      closed: (reason, isProtocolError) => {
+      onClosed: (reason, isProtocolError) => {
         this.#unidentified.delete(connection);
         if (peer !== null && this.#inbound.get(peer.name) === connection) {
           this.#inbound.delete(peer.name);
@@ -242,7 +242,7 @@ export class TcpTransport implements Transport {
         }
         if (isProtocolError)
           this.#log(
-            peer?.name ?? unknownPeers,
+            peer?.name ?? unknownPeersSubject,
             `this node closed the ${peer?.name ?? 'connection of an unknown program'}, because ${reason}`,
           );
       },
@@ -250,7 +250,7 @@ export class TcpTransport implements Transport {
     this.#unidentified.add(connection);
     const rejection = checkTlsAuthentication(pipe.identity);
     if (rejection === null) return;
-    this.#log(unknownPeers, `this node refused a connection: ${rejection.sentence}`);
+    this.#log(unknownPeersSubject, `this node refused a connection: ${rejection.sentence}`);
     connection.reject(rejection);
   }
 
@@ -270,7 +270,7 @@ export class TcpTransport implements Transport {
     const rejection =
       isWrongNode && certificateRejection === null ? createMisdirectedRejection(self, to, hello.node) : localRejection;
     if (rejection !== null) {
-      const subject = this.#peers.has(hello.node) ? `from ${hello.node}` : unknownPeers;
+      const subject = this.#peers.has(hello.node) ? `from ${hello.node}` : unknownPeersSubject;
       this.#log(subject, `this node refused ${hello.node}: ${rejection.sentence}`);
       connection.reject(rejection);
       return null;
@@ -280,13 +280,13 @@ export class TcpTransport implements Transport {
     const previous = this.#inbound.get(name);
     this.#inbound.set(name, connection);
     previous?.close('a newer connection replaced it');
-    connection.sendSignal({ signal: 'welcome', hello: this.#hello() });
-    connection.admit({ idleTimeoutMs: idleTimeoutsMs[channel], sendsPings: false });
+    connection.sendSignal({ signal: 'welcome', hello: this.#getHello() });
+    connection.admit({ idleTimeoutMs: idleTimeoutsMs[channel], shouldSendPings: false });
     this.#ensureOutbound(hello, channel);
     // This node does not dial nodes outside its peer list, so this connection is the only sign that the node is up.
     if (channel === 'control' && !this.#peers.has(hello.node)) {
       this.#unlisted.set(name, hello);
-      this.#running?.handlers.onUp(hello);
+      this.#runningState?.handlers.onUp(hello);
     }
     return { hello, name };
   }
@@ -300,7 +300,7 @@ export class TcpTransport implements Transport {
     const existing = this.#outbound.get(node)?.control.peerHello;
     if (existing == null || existing.boot === boot || existing.peer === peer) return null;
     // An incompatible node, such as one from another cluster, gets the more specific rejection instead.
-    if (checkPeerCompatibility(this.#hello(), hello, null) !== null) return null;
+    if (checkPeerCompatibility(this.#getHello(), hello, null) !== null) return null;
     const message =
       `${node} is still connected from ${existing.peer}, and the process at ${peer} has the same id. ` +
       'Give each node its own id. If the node moved, wait until its old connection ends';
@@ -308,7 +308,7 @@ export class TcpTransport implements Transport {
   }
 
   #onUnlistedClosed(node: NodeId, name: string): void {
-    if (this.#unlisted.delete(name) && !this.#peers.has(node)) this.#running?.handlers.onDown(node);
+    if (this.#unlisted.delete(name) && !this.#peers.has(node)) this.#runningState?.handlers.onDown(node);
   }
 
   /**
@@ -325,15 +325,15 @@ export class TcpTransport implements Transport {
   #onRejectedBy(node: NodeId, connection: Connection, { code, sentence: message }: PeerRejection): void {
     this.#log(`from ${node}`, `${node} refused this node: ${message}`);
     connection.close(message);
-    this.#running?.handlers.onRejected(node, { code, sentence: message });
+    this.#runningState?.handlers.onRejected(node, { code, sentence: message });
   }
 
   /** Suppresses repeated messages about a subject, because a rejected peer retries every two seconds. */
   #log(subject: string, line: string): void {
-    if (this.#running === null || this.#lastLogged.get(subject) === line) return;
-    this.#lastLogged.set(subject, line);
+    if (this.#runningState === null || this.#lastLoggedBySubject.get(subject) === line) return;
+    this.#lastLoggedBySubject.set(subject, line);
     const { log, logUnknownPeer = log } = this.#options;
-    (subject === unknownPeers ? logUnknownPeer : log)?.(line);
+    (subject === unknownPeersSubject ? logUnknownPeer : log)?.(line);
   }
 }
 

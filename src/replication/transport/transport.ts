@@ -41,7 +41,7 @@ export const protocolVersion = 1;
 
 export const longString = boundedString(1024);
 
-/** How a node identifies itself when a connection opens (rule B3). */
+/** How a node identifies itself when a connection opens (rule B3 in docs/protocol.md). */
 export type Hello = Read<typeof hello>;
 export const hello = shape({
   /** The sender's `protocolVersion`. A peer with a different version is rejected. */
@@ -151,15 +151,15 @@ const archiveChangeResult = variants('outcome', {
 });
 
 /**
- * `busy` means that the leader cannot append this part now, or that another part came first. Check the log for the
- * outcome.
+ * The result of proposing one `erase` entry of a deletion. `busy` means that the leader cannot append the entry now, or
+ * that another one was appended first. Check the log for the outcome.
  */
 export type TombstoneResult = Read<typeof tombstoneResult>;
 const tombstoneResult = variants('outcome', { begun: {}, busy: {}, refused: rejectionFields });
 
 /**
  * The leader's decision on whether a node may stop. `term` is the granting leader's term, or null if the node must
- * wait. `reason` is a clause to display after a colon.
+ * wait. `reason` is a lowercase clause to append to a message.
  */
 export type StopResponse = Read<typeof stopResponse>;
 const stopResponse = shape({ term: nullable(term), reason: longString });
@@ -186,9 +186,9 @@ type PurgeStatus = Read<typeof purgeStatus>;
 const purgeStatus = shape({ cleanTo: logIndex, sinceMs: nullable(wholeNumber) });
 export const unknownPurgeStatus: PurgeStatus = { cleanTo: emptyLog.index, sinceMs: null };
 
-/** A node's health indicators, used only for status pages. */
-export type Vitals = Read<typeof vitals>;
-const vitals = shape({
+/** A node's log, disk and latency statistics, used only for status pages. */
+export type NodeStats = Read<typeof nodeStats>;
+const nodeStats = shape({
   /** The range of entries on the node's disk. */
   first: logIndex,
   last: logIndex,
@@ -311,7 +311,7 @@ export const peerMessage = variants('kind', {
    */
   'archive-written': { first: logIndex, last: logIndex, payload },
   'archive-changed': { requestId: shortString, result: archiveChangeResult },
-  /** A follower forwards one part of a deletion to the leader. `payload` is the payload of an `erase` entry. */
+  /** A follower forwards one `erase` entry of a deletion to the leader. `payload` is the payload of that entry. */
   'erase-traces': { requestId: shortString, payload },
   'traces-erased': { requestId: shortString, result: tombstoneResult },
   /** The sender requests the leader's permission to stop. See src/replication/membership/stop-permits.ts. */
@@ -339,14 +339,17 @@ export const peerMessage = variants('kind', {
     handOver: nullable(shape({ term, to: nodeId, why: oneOf(transferReasons), agoMs: wholeNumber })),
     /** The node's wall clock (rule E3). */
     clockMs: wholeNumber,
-    /** The mode epoch in the node's hard state. `acksEarly` is whether it currently acknowledges locally (rule H6). */
+    /** The mode epoch in the node's hard state. */
     modeEpoch: withDefault(wholeNumber, 0),
+    /** Whether the node currently acknowledges exports from its local log (rule H6). */
     acksEarly: withDefault(boolean, false),
+    /** The spans that the node has acknowledged but not yet replicated. */
     uncopied: withDefault(unreplicatedSpans, noUnreplicatedSpans),
     /** Whether the node holds a stop permit, and may therefore stop at any moment. */
     mayStop: withDefault(boolean, false),
-    /** Null if the sender's release does not report vitals. */
-    vitals: withDefault(nullable(vitals), null),
+    /** The node's statistics, or null if the sender's release does not report them. */
+    vitals: withDefault(nullable(nodeStats), null),
+    /** How far the node has purged deleted traces from its files. */
     clean: withDefault(purgeStatus, unknownPurgeStatus),
     /** The commit index in the node's hard state, which survives a restart. */
     committed: withDefault(logIndex, emptyLog.index),
@@ -358,7 +361,12 @@ export type Channel = 'control' | 'bulk';
 
 /**
  * The reasons for rejecting a peer. An unknown code is read as `other`. Programs use the code, while the message is for
- * operators and may change.
+ * operators and may change. The less obvious codes:
+ *
+ * - `same-name`: both nodes have the same ID.
+ * - `misdirected`: the dialer expected another node at this address.
+ * - `stranger`: the peer is not listed in `--cluster`.
+ * - `disk-went-back`: the peer's data directory is an old copy.
  */
 export const rejectionCodes = [
   'protocol',
@@ -376,6 +384,7 @@ export const rejectionCodes = [
 
 export interface PeerRejection {
   readonly code: (typeof rejectionCodes)[number];
+  /** The error message for operators. */
   readonly sentence: string;
 }
 

@@ -218,11 +218,11 @@ export class Deletions {
    * changes to the holds.
    */
   #getHolds(group: LogGroup): readonly Hold[] | null {
-    const { journal, log } = this.#node.context;
+    const { archiveJournal, log } = this.#node.context;
     const archive = getArchiveState(group.metadata.current, log.clusterId);
     if (archive === null) return [];
-    if (journal.hasLoaded(archive)) return journal.holds;
-    void journal.loadUpTo(archive).catch(() => undefined);
+    if (archiveJournal.hasLoaded(archive)) return archiveJournal.holds;
+    void archiveJournal.loadUpTo(archive).catch(() => undefined);
     return null;
   }
 

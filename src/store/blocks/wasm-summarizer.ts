@@ -1,5 +1,5 @@
 /** The host side of wasm/summarise.ts, which documents the exported functions and globals. */
-import { summarizeWasm } from '../../common/program-files.ts';
+import { summarizeWasmUrl } from '../../common/program-files.ts';
 import { loadWebAssembly } from '../../platform/web-assembly.ts';
 import { toDataView } from '../record.ts';
 
@@ -32,7 +32,7 @@ type WasmExports = WasmFunctions & { readonly [name in WasmGlobal]: { value: num
   readonly [time in 'nearMin' | 'nearMax' | 'farMin' | 'farMax']: { readonly value: bigint };
 } & { readonly memory: { readonly buffer: ArrayBuffer } };
 
-const instantiate = loadWebAssembly(summarizeWasm);
+const instantiate = loadWebAssembly(summarizeWasmUrl);
 
 export class WasmSummarizer {
   readonly wasm = instantiate() as WasmExports;

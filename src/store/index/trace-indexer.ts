@@ -141,7 +141,7 @@ export class TraceIndexer {
     return this.#runGuarded(() => this.#index.compactDropped());
   }
 
-  get rebuilding(): boolean {
+  get isRebuilding(): boolean {
     return this.#rebuilding !== null;
   }
 

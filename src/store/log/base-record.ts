@@ -5,7 +5,7 @@
  * follower back through old configurations. The field `facts` holds the log metadata.
  */
 import type { LogBase } from '../../raft/types.ts';
-import { formatRange } from '../../raft/format-level.ts';
+import { supportedFormatLevels } from '../../raft/format-level.ts';
 import { UnsupportedFormatError } from '../storage-errors.ts';
 import { decodeJsonRecord, encodeJsonRecord, readFields } from '../record.ts';
 import {
@@ -46,7 +46,7 @@ export function encodeBaseRecord(base: BaseRecord): Uint8Array {
 }
 
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if the cluster's format level exceeds `maxFormatLevel`. */
-export function decodeBaseRecord(record: Uint8Array, maxFormatLevel = formatRange.newest): BaseRecord {
+export function decodeBaseRecord(record: Uint8Array, maxFormatLevel = supportedFormatLevels.newest): BaseRecord {
   const fields = decodeJsonRecord(record, location);
   const { format } = fields;
   if (typeof format === 'number' && format > earlyBuildFormat)

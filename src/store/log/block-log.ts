@@ -16,7 +16,7 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import { formatRange } from '../../raft/format-level.ts';
+import { supportedFormatLevels } from '../../raft/format-level.ts';
 import {
   type AppendWrite,
   asIndex,
@@ -128,7 +128,7 @@ export class BlockLog {
     this.#options = {
       durableTail: null,
       verifyBytes: limits.logVerifyBytes,
-      newestFormat: formatRange.newest,
+      newestFormat: supportedFormatLevels.newest,
       maxCacheBytes: limits.entryCacheBytesMax,
       maxBatchBytes: limits.logBatchBytesMax,
       ...options,

@@ -7,7 +7,7 @@
  * later.
  */
 import type { SlotFile } from '../../platform/slot-file.ts';
-import { formatRange, formatReleases } from '../../raft/format-level.ts';
+import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../raft/format-level.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { decodeJsonRecord, encodeJsonRecord, readFields, toDataView } from '../record.ts';
@@ -119,7 +119,7 @@ export class HardStateFile {
    * write also repairs a corrupt copy. `slots` must have the layout `hardStateSlots`. Rejects with
    * `UnsupportedFormatError`, before writing anything, if the directory may contain data above `maxFormatLevel`.
    */
-  static async open(slots: SlotFile, maxFormatLevel = formatRange.newest): Promise<HardStateFile> {
+  static async open(slots: SlotFile, maxFormatLevel = supportedFormatLevels.newest): Promise<HardStateFile> {
     const { slotBytes, slotCount } = hardStateSlots;
     invariant(
       slots.slotBytes === slotBytes && slots.slotCount === slotCount,
@@ -215,7 +215,7 @@ export class HardStateFile {
  */
 export function readHardState(
   slots: readonly Uint8Array[],
-  maxFormatLevel = formatRange.newest,
+  maxFormatLevel = supportedFormatLevels.newest,
 ): { newest: Generation | null; problem: HardStateProblem } {
   return assessSlots(slots.map((slot, position) => readSlot(slot, position, maxFormatLevel)));
 }
@@ -245,7 +245,7 @@ function assertNoRegression(previous: HardState | null, next: HardState): void {
 function encodeSlot({ counter, state, format }: Generation, slot: Uint8Array): void {
   invariant(state.formatLevel <= state.formatLevelWritten, 'what is in force was written');
   // An older binary that cannot read this state uses the field to report which release is required.
-  const release = formatReleases[state.formatLevelWritten];
+  const release = firstReleaseByFormatLevel[state.formatLevelWritten];
   // Quorate 0.2 reads level 1 and requires the field `sealed`, which has no meaning.
   const legacyFields = state.formatLevelWritten < 2 ? { sealed: false } : {};
   const record = encodeJsonRecord({ format, counter, release, ...state, ...legacyFields });

@@ -72,9 +72,9 @@ beforeAll(async () => {
   ];
   const trips = [...Array.from({ length: 8 }, () => trip(60)), ...Array.from({ length: 10 }, () => trip(2))];
   for (const [index, call] of [...orders, ...payments, ...trips].entries())
-    shop.encode(call, Date.now() - index * 100, spansByService);
+    shop.encodeTrace(call, Date.now() - index * 100, spansByService);
   for (const [index, call] of offers.entries())
-    shop.encode(call, Date.now() - 3 * hourMs - index * 100, spansByService);
+    shop.encodeTrace(call, Date.now() - 3 * hourMs - index * 100, spansByService);
   const headers = { 'content-type': 'application/x-protobuf' };
   const response = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',

@@ -2,7 +2,7 @@
  * A simulated cluster that runs `verify --data` on a node after every write to its disk. `kill -9` keeps exactly the
  * writes that have completed, so this checks every state that a kill could leave, without killing the node.
  */
-import { bug } from '../../../src/common/errors.ts';
+import { createBugError } from '../../../src/common/errors.ts';
 import { verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
 import type { KeyValueStore, KeyValueRange } from '../../../src/platform/key-value.ts';
 import type { Disk } from '../../../src/platform/platform.ts';
@@ -145,7 +145,7 @@ export async function verifyDisk(state: SimDiskState): Promise<string[]> {
   return findings;
 }
 
-const rejectWrite = (): Promise<never> => Promise.reject(bug('verify must not write'));
+const rejectWrite = (): Promise<never> => Promise.reject(createBugError('verify must not write'));
 const close = (): Promise<void> => Promise.resolve();
 
 function openReadOnly(state: SimDiskState): Disk {

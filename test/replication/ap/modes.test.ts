@@ -1,6 +1,6 @@
 /** AP mode and live mode switches, tested with real stores on a simulated cluster (rules H1 to H13). */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { localStores } from '../../../src/replication/ap/local-log.ts';
+import { localStoreNames } from '../../../src/replication/ap/local-log.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { asIndex, asNodeId, type LogIndex, type Mode } from '../../../src/raft/types.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
@@ -125,7 +125,7 @@ describe('in AP mode', () => {
     await cluster.runFor(1_000);
     await write(cluster, n3, [1, 2, 3]);
     n3.crash();
-    n3.disk.flipBit(localStores.log, { gte: entryKey(2), lt: entryKey(3) });
+    n3.disk.flipBit(localStoreNames.log, { gte: entryKey(2), lt: entryKey(3) });
     await cluster.start(n1, n2, n3);
     await cluster.runUntil(() => n3.runningStore.ready && n3.runningStore.cluster.unreplicated.blocks === 0);
     await cluster.waitUntilCaughtUp();
@@ -143,8 +143,8 @@ describe('in AP mode', () => {
     await write(cluster, n3, [3]);
     await cluster.runFor(1_000);
     n3.crash();
-    n3.disk.forget(localStores.log, { gte: entryKey(0), lt: entriesEnd });
-    n3.disk.loseStore(localStores.log);
+    n3.disk.forget(localStoreNames.log, { gte: entryKey(0), lt: entriesEnd });
+    n3.disk.loseStore(localStoreNames.log);
     await cluster.start(n3);
     expect(n3.logLines.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);
     await write(cluster, n3, [4, 5]);

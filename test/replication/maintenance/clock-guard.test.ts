@@ -78,7 +78,7 @@ class Fixture {
         warn: () => undefined,
         error: (_, line) => this.log.push(line),
       },
-      configuration: () => this.configuration,
+      getConfiguration: () => this.configuration,
       getClockReading: (replica) => this.readings.get(replica) ?? null,
     });
   }
@@ -126,7 +126,7 @@ describe('entry time', () => {
     fixture.receiveReading(n3, 2 * second);
     const getEntrySkewMs = (skewMs: number): number => {
       fixture.skewMs = skewMs;
-      return fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs;
+      return fixture.guard.computeEntryTimeMs(fixture.now, 0) - fixture.trueMs;
     };
     expect([
       getEntrySkewMs(0),
@@ -143,12 +143,12 @@ describe('entry time', () => {
     const fixture = new Fixture([n1, n2, n3, n4, n5]);
     fixture.skewMs = 8 * day;
     fixture.receiveReading(n2);
-    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
     fixture.receiveReading(n3);
     fixture.receiveReading(n4);
-    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + toleranceMs);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + toleranceMs);
     fixture.configuration = null;
-    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
   });
 
   test('extrapolates readings from the last minute, and ignores older ones', () => {
@@ -157,9 +157,9 @@ describe('entry time', () => {
     fixture.receiveReading(n3);
     fixture.skewMs = 8 * day;
     fixture.monotonicMs += limits.clockReportMs;
-    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + toleranceMs);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + toleranceMs);
     fixture.monotonicMs += 1;
-    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
   });
 
   test("falls back to another voter's clock if the local clock is behind the log", () => {
@@ -168,21 +168,21 @@ describe('entry time', () => {
     fixture.receiveReading(n2);
     const { trueMs } = fixture;
     // One of the three voters is down, so only the log can break the tie.
-    expect(fixture.guard.entryTimeMs(fixture.now, trueMs - 10 * second)).toBe(trueMs);
-    expect(fixture.guard.entryTimeMs(fixture.now, trueMs - 9 * day)).toBe(trueMs - 8 * day);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, trueMs - 10 * second)).toBe(trueMs);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, trueMs - 9 * day)).toBe(trueMs - 8 * day);
     // No clock is ahead of the log. The Raft core keeps entry times from decreasing.
-    expect(fixture.guard.entryTimeMs(fixture.now, trueMs + second)).toBe(trueMs - 8 * day);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, trueMs + second)).toBe(trueMs - 8 * day);
     // A clock beyond the upper bound of the median is not used.
     fixture.receiveReading(n2, 0);
     fixture.receiveReading(n3, 8 * day);
-    expect(fixture.guard.entryTimeMs(fixture.now, trueMs + second)).toBe(trueMs - toleranceMs);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, trueMs + second)).toBe(trueMs - toleranceMs);
   });
 
   test('does not advance while no peer confirms the local clock, except for the very first entry', () => {
     const fixture = new Fixture();
     fixture.skewMs = 8 * day;
-    expect(fixture.guard.entryTimeMs(fixture.now, fixture.trueMs - second)).toBe(fixture.trueMs - second);
-    expect(fixture.guard.entryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, fixture.trueMs - second)).toBe(fixture.trueMs - second);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
   });
 
   test('has a quorum only while readings from a majority are fresh', () => {
@@ -199,11 +199,11 @@ describe('entry time', () => {
     fixture.configuration = { ...createVoterConfiguration([n1, n4, n5]), outgoing: [n1, n2, n3] };
     fixture.skewMs = 8 * day;
     for (const replica of [n4, n5]) fixture.receiveReading(replica, 3 * day);
-    expect(fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(8 * day);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(8 * day);
     for (const replica of [n2, n3]) fixture.receiveReading(replica);
-    expect(fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(3 * day + toleranceMs);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(3 * day + toleranceMs);
     fixture.skewMs = -8 * day;
-    expect(fixture.guard.entryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(-toleranceMs);
+    expect(fixture.guard.computeEntryTimeMs(fixture.now, 0) - fixture.trueMs).toBe(-toleranceMs);
   });
 });
 
@@ -294,7 +294,7 @@ describe('a clock jumps while the last report of a stopped voter is still wrong'
 
   test('both are behind: entries use the time of the correct clock', () => {
     const { guard, now, trueMs } = jumpAfterStaleReport(-day, -6 * day);
-    expect(guard.entryTimeMs(now, trueMs - 3_600 * second)).toBe(trueMs);
+    expect(guard.computeEntryTimeMs(now, trueMs - 3_600 * second)).toBe(trueMs);
   });
 
   test.each([
@@ -303,7 +303,7 @@ describe('a clock jumps while the last report of a stopped voter is still wrong'
   ])('both are %s: nothing expires, and an alarm is raised until a majority agrees', (_, staleSkewMs, localSkewMs) => {
     const fixture = jumpAfterStaleReport(staleSkewMs, localSkewMs);
     expect(fixture.runFor(second, [n3])).toBeNull();
-    expect(fixture.guard.safeTimeMs(fixture.now)).toBeNull();
+    expect(fixture.guard.computeSafeTimeMs(fixture.now)).toBeNull();
     expect(fixture.guard.alarm).toMatch(/no majority/);
     fixture.skewMs = 0;
     expect(fixture.runFor(second, [n3])).toBe(fixture.trueMs);

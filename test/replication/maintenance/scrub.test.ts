@@ -124,7 +124,7 @@ test('skips entries that are trimmed during a pass, without reporting corruption
     },
     index: { verifyBlock: async () => true },
     logger: silentLogger,
-    applied: () => asIndex(12),
+    getAppliedIndex: () => asIndex(12),
     isBusy: () => false,
     bytesPerSecond: 1_000_000,
     passDelayMs: 1_000_000,

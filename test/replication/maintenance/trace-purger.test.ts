@@ -129,7 +129,7 @@ test.each([
     localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => true },
     unpurged: {
       isEmpty: true,
-      find: async () => (await node.index.lookup(fingerprint)).filter((block) => !purged.has(block)),
+      listBlocks: async () => (await node.index.lookup(fingerprint)).filter((block) => !purged.has(block)),
       markPurged: (block) => purged.add(block),
     },
   });
@@ -204,7 +204,7 @@ function createPurger(
     index,
     unpurged: {
       isEmpty: true,
-      find: async () => [...unpurgedBlocks],
+      listBlocks: async () => [...unpurgedBlocks],
       markPurged: (block) => unpurgedBlocks.delete(block),
     },
   });

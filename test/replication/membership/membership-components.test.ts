@@ -29,10 +29,10 @@ test('an empty or joining node learns member addresses from existing members', (
   const addresses = createAddresses(['n1', 'n4']);
   addresses.recordHello(makeHello('n1', { members: { n1: 'elsewhere:1', n5: 'n5:1' } as Record<NodeId, string> }));
   addresses.recordHello(makeHello('n9', { clusterId: null, members: { n9: 'n9:1' } as Record<NodeId, string> }));
-  expect(Object.fromEntries(addresses.best)).toEqual({ n1: 'n1:4319', n4: 'n4:1', n5: 'n5:1' });
+  expect(Object.fromEntries(addresses.preferredByNode)).toEqual({ n1: 'n1:4319', n4: 'n4:1', n5: 'n5:1' });
   // The address that n1 advertises comes first, then the configured one. Nodes outside the cluster cannot vouch for
   // others.
-  expect(addresses.routes.get(asNodeId('n1'))).toEqual(['n1:4319', 'n1:1', 'elsewhere:1']);
+  expect(addresses.candidatesByNode.get(asNodeId('n1'))).toEqual(['n1:4319', 'n1:1', 'elsewhere:1']);
 });
 
 test('keeps the address of a cluster node that connects, even if the local log does not list it yet', () => {
@@ -43,10 +43,10 @@ test('keeps the address of a cluster node that connects, even if the local log d
   addresses.start(replica);
   addresses.recordHello(makeHello('n5', { peer: 'n5:1', members: { n6: 'n6:1' } as Record<NodeId, string> }));
   addresses.recordHello(makeHello('n7', { peer: 'n7:1', founded: false }));
-  expect([...addresses.best.keys()].toSorted()).toEqual(['n1', 'n4', 'n5']);
+  expect([...addresses.preferredByNode.keys()].toSorted()).toEqual(['n1', 'n4', 'n5']);
   // n5 has disconnected, and no configuration lists it.
   addresses.pruneAbsent([]);
-  expect([...addresses.best.keys()].toSorted()).toEqual(['n1', 'n4']);
+  expect([...addresses.preferredByNode.keys()].toSorted()).toEqual(['n1', 'n4']);
 });
 
 test('fails a change whose entry was superseded by another configuration', async () => {
@@ -70,7 +70,12 @@ test('fails a change whose entry was superseded by another configuration', async
     replica,
     peers: new Peers({ node: asNodeId('n4'), clock, logger: silentLogger, addresses }),
     addresses,
-    localWrites: { modeEpoch: 0, unreplicated: noUnreplicatedSpans, canAckLocally: false, pause: () => undefined },
+    localWrites: {
+      modeEpoch: 0,
+      unreplicated: noUnreplicatedSpans,
+      canAckLocally: false,
+      pauseLocalAcks: () => undefined,
+    },
     link,
     requests: new LeaderRequests({ self, clock, random, replica, link }),
   });
@@ -87,7 +92,7 @@ test('an empty node admits an unknown cluster member, but not an unknown empty n
     node: asNodeId('n4'),
     clock,
     logger: silentLogger,
-    addresses: { best: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },
+    addresses: { preferredByNode: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },
   });
   expect(peers.admit(makeHello('n5'), null)).toBeNull();
   expect(peers.admit(makeHello('n5', { clusterId: null, founded: false }), null)).toEqual({
@@ -101,7 +106,7 @@ test('a member admits at most eight nodes that are waiting to be added', () => {
     node: asNodeId('n4'),
     clock,
     logger: silentLogger,
-    addresses: { best: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },
+    addresses: { preferredByNode: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },
   });
   const waiting = Array.from({ length: 9 }, (_, i) => makeHello(`new${i}`, { clusterId: null, founded: false }));
   const rejections = waiting.map((hello) => {

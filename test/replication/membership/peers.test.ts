@@ -8,7 +8,7 @@ import { makeHello, n1, makeReport } from '../transport/samples.ts';
 test("keeps a peer's clock reading and its arrival time across reconnects, but not across incarnations", () => {
   let monotonicMs = 100;
   const clock = { nowMs: () => 0, monotonicMs: () => monotonicMs, after: () => () => undefined };
-  const peers = new Peers({ node: n1, clock, logger: silentLogger, addresses: { best: new Map() } });
+  const peers = new Peers({ node: n1, clock, logger: silentLogger, addresses: { preferredByNode: new Map() } });
   const hello = makeHello('n2');
   peers.onConnect(hello);
   expect(peers.getClockReading(hello.replica)).toBeNull();

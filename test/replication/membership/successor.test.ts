@@ -1,10 +1,10 @@
 /** Choosing the next leader when a transfer names no target. */
 import { expect, test } from 'vitest';
 import { asIndex, asReplicaId } from '../../../src/raft/types.ts';
-import { chooseSuccessor, type Candidate } from '../../../src/replication/membership/successor.ts';
+import { chooseSuccessor, type SuccessorCandidate } from '../../../src/replication/membership/successor.ts';
 
 const healthy = { recovering: false, ready: true };
-const candidate = (name: string, overrides: Partial<Candidate> = {}): Candidate => ({
+const candidate = (name: string, overrides: Partial<SuccessorCandidate> = {}): SuccessorCandidate => ({
   voter: asReplicaId(name),
   connected: true,
   report: healthy,
@@ -12,7 +12,7 @@ const candidate = (name: string, overrides: Partial<Candidate> = {}): Candidate 
   ...overrides,
 });
 
-test.each<[string, readonly Candidate[], string | null]>([
+test.each<[string, readonly SuccessorCandidate[], string | null]>([
   ['returns null without candidates', [], null],
   ['picks the first of equal candidates', [candidate('a'), candidate('b')], 'a'],
   ['picks the most up-to-date candidate', [candidate('a'), candidate('b', { match: asIndex(12) })], 'b'],

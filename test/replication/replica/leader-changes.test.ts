@@ -24,8 +24,8 @@ beforeEach(() => {
 });
 
 function wait(): (error: QuorateError) => void {
-  const { next, fail } = changes.waitForChange({ leader: replica1, term: asTerm(3) });
-  next.then(
+  const { nextLeader, fail } = changes.waitForChange({ leader: replica1, term: asTerm(3) });
+  nextLeader.then(
     ({ leader, term }) => outcomes.push(`${leader} leads ${term}`),
     (error: unknown) =>
       outcomes.push(error instanceof QuorateError ? `${error.code}: ${error.message}` : 'unexpected error'),

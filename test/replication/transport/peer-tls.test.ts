@@ -50,7 +50,7 @@ async function createNetwork(
   certificate: KeyPair | null,
   settings: TlsSettings = {},
 ): Promise<RealPipeNetwork> {
-  const { trusted = authority.certificate, mode = 'require', san = null, trusts = 'peers' } = settings;
+  const { trusted = authority.certificate, mode = 'require', san = null, trusts: trustMode = 'peers' } = settings;
   if (certificate === null) return new RealPipeNetwork();
   const path = join(directory, id);
   writeCertificates(path, certificate, trusted);
@@ -59,7 +59,7 @@ async function createNetwork(
     ...common,
     flag: '--peer-tls',
     directory: path,
-    trusts,
+    trustMode,
     node: null,
   });
   return new RealPipeNetwork({ tls: new PeerTls({ certificates, mode, san }) });

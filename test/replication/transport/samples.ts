@@ -1,5 +1,5 @@
 /** Sample hellos and reports, and fast-check generators for peer messages. */
-import { formatRange } from '../../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { version } from '../../../src/common/version.ts';
 import fc from 'fast-check';
 import {
@@ -45,8 +45,8 @@ export function makeHello(node: string, overrides: Partial<Hello> = {}): Hello {
     peer: `${node}:4319`,
     members: {},
     version,
-    formats: formatRange,
-    formatLevel: formatRange.newest,
+    formats: supportedFormatLevels,
+    formatLevel: supportedFormatLevels.newest,
     mode: null,
     ...overrides,
   };

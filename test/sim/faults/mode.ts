@@ -1,6 +1,6 @@
 /** Faults for clusters that use AP mode: mode switches, a node that starts alone, and damaged local logs. */
 import { toError, QuorateError } from '../../../src/common/errors.ts';
-import { localStores } from '../../../src/replication/ap/local-log.ts';
+import { localStoreNames } from '../../../src/replication/ap/local-log.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { modes } from '../../../src/raft/types.ts';
 import { pickNode, type Fault, type FaultContext } from './context.ts';
@@ -61,7 +61,7 @@ function restartOneAlone(ctx: FaultContext): void {
 
 function damageLocalLog(ctx: FaultContext): void {
   const node = pickNode(ctx);
-  const { log } = localStores;
+  const { log } = localStoreNames;
   if (!node.disk.keyValues.has(log) || ctx.isSuppressed()) return;
   const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['own log cut', () => node.disk.cutLog(log)],
@@ -80,7 +80,7 @@ function damageLocalLog(ctx: FaultContext): void {
 /** The index can be rebuilt, so no span may be lost. */
 function damageLocalIndex(ctx: FaultContext): void {
   const node = pickNode(ctx);
-  const { index } = localStores;
+  const { index } = localStoreNames;
   if (!node.disk.keyValues.has(index)) return;
   const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['own index cut', () => node.disk.cutLog(index)],

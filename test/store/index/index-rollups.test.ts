@@ -62,7 +62,7 @@ async function deleteOldestRollups(node: IndexedNode): Promise<void> {
 }
 
 const waitForRebuild = (node: IndexedNode): Promise<unknown> =>
-  node.machine.scheduler.run({ afterEvent: () => !node.indexer.rebuilding });
+  node.machine.scheduler.run({ afterEvent: () => !node.indexer.isRebuilding });
 
 describe('cases that catch planted bugs', () => {
   test('open-window-forgotten: counts spans before their window is flushed', async () => {

@@ -42,7 +42,7 @@ test('counts resent spans correctly across merges, flushes, crashes and trims', 
     // A rebuild must produce the same counts, because they depend only on the log.
     const { indexedResentSpans } = node;
     expect(await node.machine.wait(node.indexer.verifyBlock(node.log.last.index, [0 as Fingerprint]))).toBe(false);
-    await node.machine.scheduler.run({ afterEvent: () => !node.indexer.rebuilding });
+    await node.machine.scheduler.run({ afterEvent: () => !node.indexer.isRebuilding });
     expect(node.indexedResentSpans, `seed ${seed}, rebuilt`).toEqual(indexedResentSpans);
   }
   expect(maxEntriesWithResends).toBeGreaterThan(3);

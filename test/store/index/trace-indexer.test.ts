@@ -78,7 +78,7 @@ describe('corrupt index', () => {
     corruptIndex(machine);
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     indexer.apply(next);
-    await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
+    await machine.scheduler.run({ afterEvent: () => !indexer.isRebuilding });
     expect(await machine.wait(indexer.lookup(fingerprintTrace(1)))).toEqual([3, 6, 9, 12, 15, 18, 21, 24, 27, 30]);
     expect(await machine.wait(indexer.lookup(fingerprintTrace(2)))).toContain(next.index);
   });
@@ -88,7 +88,7 @@ describe('corrupt index', () => {
     const [window] = indexer.searchableAbove(emptyLog.index);
     corruptIndex(machine);
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
-    await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
+    await machine.scheduler.run({ afterEvent: () => !indexer.isRebuilding });
     await expect(machine.wait(window?.summary(unlimited) ?? Promise.resolve(null))).rejects.toMatchObject({
       code: 'not-ready',
     });
@@ -109,7 +109,7 @@ describe('corrupt index', () => {
     await machine.runEvents(50);
     corruptIndex(machine);
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
-    await machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
+    await machine.scheduler.run({ afterEvent: () => !indexer.isRebuilding });
     rebuilt.resolve();
     await expect(machine.wait(pendingSummary ?? Promise.resolve(null))).rejects.toMatchObject({ code: 'not-ready' });
     const [window] = indexer.searchableAbove(emptyLog.index);
@@ -126,7 +126,7 @@ describe('corrupt index', () => {
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000 });
     indexer.apply(next);
-    expect(indexer.rebuilding).toBe(true);
+    expect(indexer.isRebuilding).toBe(true);
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.wait(indexer.close());
   });
@@ -227,8 +227,8 @@ describe('log base (invariant X11)', () => {
     }
 
     async waitForRebuild(indexer: TraceIndexer): Promise<void> {
-      await this.machine.scheduler.run({ afterEvent: () => !indexer.rebuilding });
-      expect(indexer.rebuilding).toBe(false);
+      await this.machine.scheduler.run({ afterEvent: () => !indexer.isRebuilding });
+      expect(indexer.isRebuilding).toBe(false);
     }
   }
 
@@ -240,7 +240,7 @@ describe('log base (invariant X11)', () => {
     log.base = log.positionAt(20);
     log.machine.crash('power');
     const reopened = await log.open();
-    expect([reopened.applied, reopened.rebuilding, log.messages]).toEqual([20, false, []]);
+    expect([reopened.applied, reopened.isRebuilding, log.messages]).toEqual([20, false, []]);
     log.apply(reopened, 30);
     expect(await log.lookUpAll(reopened)).toEqual(log.listEntriesUpTo(30));
   });
@@ -297,7 +297,7 @@ describe('log base (invariant X11)', () => {
     log.base = log.positionAt(20);
     indexer.trimTo(log.base.index);
     await log.machine.wait(indexer.maybeFlush());
-    expect(indexer.rebuilding).toBe(false);
+    expect(indexer.isRebuilding).toBe(false);
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
     await log.machine.wait(indexer.maybeFlush());
     expect(indexer.windows[0]?.first).toBe(19);
@@ -329,7 +329,7 @@ describe('log base (invariant X11)', () => {
         await log.machine.runEvents(events);
         log.base = log.positionAt(25);
         indexer.installBase(log.base);
-        expect([indexer.rebuilding, indexer.applied, indexer.windows]).toEqual([true, 25, []]);
+        expect([indexer.isRebuilding, indexer.applied, indexer.windows]).toEqual([true, 25, []]);
         await expect(indexer.lookup(fingerprintTrace(2))).rejects.toMatchObject({ code: 'not-ready' });
         await expect(indexer.digest(asIndex(25), asIndex(25))).rejects.toMatchObject({ code: 'not-ready' });
         log.apply(indexer, 33);
@@ -368,7 +368,7 @@ describe('log base (invariant X11)', () => {
     log.apply(indexer, 30);
     log.base = log.positionAt(20);
     indexer.installBase(log.base);
-    expect([indexer.rebuilding, indexer.applied]).toEqual([false, 30]);
+    expect([indexer.isRebuilding, indexer.applied]).toEqual([false, 30]);
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
   });
 

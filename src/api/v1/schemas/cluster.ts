@@ -191,7 +191,7 @@ export const clusterHistory = schemaFor<NonNullable<Cluster['history']>>()(
   }),
 );
 
-export const digest = schemaFor<Awaited<ReturnType<Cluster['digest']>>>()(
+export const digest = schemaFor<Awaited<ReturnType<Cluster['computeDigest']>>>()(
   object({
     index: [integer, 'The last entry that the checksums cover.'],
     begins: [integer, 'The retained log starts after this entry.'],

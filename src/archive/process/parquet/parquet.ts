@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { ReadableStream } from 'node:stream/web';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { toError } from '../../../common/errors.ts';
-import { parquetWasm } from '../../../common/program-files.ts';
+import { parquetWasmUrl } from '../../../common/program-files.ts';
 
 type Library = typeof ParquetWasm;
 
@@ -13,7 +13,7 @@ export const getParquetLibrary = (): Promise<Library> => (libraryPromise ??= loa
 
 async function loadLibrary(): Promise<Library> {
   const library = await import('parquet-wasm/esm');
-  library.initSync({ module: await readFile(parquetWasm) });
+  library.initSync({ module: await readFile(parquetWasmUrl) });
   return library;
 }
 

@@ -4,7 +4,7 @@ import type { OwnershipStatus } from '../../../archive/archive.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
 import { takeOverSettings } from '../../../config/command-flags.ts';
-import { manualPage } from '../../../common/program-files.ts';
+import { getManualPagePath } from '../../../common/program-files.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
@@ -21,7 +21,7 @@ export const archiveTakeOver = defineCommand({
   command: 'take-over',
   describe: 'After a restore or a recovery, fence off the previous cluster and adopt its archive',
   settings: takeOverSettings,
-  epilogue: `${manualPage('recover')} explains the take-over.`,
+  epilogue: `${getManualPagePath('recover')} explains the take-over.`,
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${path}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {

@@ -3,7 +3,7 @@
  * archived.
  */
 import { archiveChangeSettings, archiveWriteSettings, connectionSettings } from '../../../config/command-flags.ts';
-import { manualPage } from '../../../common/program-files.ts';
+import { getManualPagePath } from '../../../common/program-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
 import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
@@ -48,7 +48,7 @@ export const archive = defineCommand({
   command: 'archive',
   describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
   settings: connectionSettings,
-  epilogue: `${manualPage('archive')} explains the archive.`,
+  epilogue: `${getManualPagePath('archive')} explains the archive.`,
   subcommands: [archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await fetchArchiveStatus(url);

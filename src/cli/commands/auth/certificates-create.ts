@@ -13,7 +13,7 @@ import { toDiskError } from '../../../platform/real/system-error.ts';
 import type { KeyPair } from './certificate-authority.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
-import { manualPage } from '../../../common/program-files.ts';
+import { getManualPagePath } from '../../../common/program-files.ts';
 
 const authorityValidityDays = 3_650;
 const certificateValidityDays = 365;
@@ -28,7 +28,7 @@ export const certificatesCreate = defineCommand({
     '$0 certificates create --ca certificates --node n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3': '',
     '$0 start --id n1 --tls certificates/n1 --peer-tls certificates/n1 ...': '',
   },
-  epilogue: `${manualPage('security')} explains how to use, renew and replace certificates.`,
+  epilogue: `${getManualPagePath('security')} explains how to use, renew and replace certificates.`,
   run: async ({ ca, node, client }) => {
     const [nodes, clients] = [node ?? new Map<string, string[]>(), client ?? []];
     if (nodes.size + clients.length === 0)

@@ -5,7 +5,7 @@ import { requestCluster, type ClusterStatus } from '../../client/cluster-api.ts'
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
-import { manualPage } from '../../../common/program-files.ts';
+import { getManualPagePath } from '../../../common/program-files.ts';
 
 const modeDescriptions: Readonly<Record<Mode, string>> = {
   cp: 'an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it',
@@ -20,7 +20,7 @@ export const clusterMode = defineCommand({
   describe: 'Switch what an acknowledged export means: cp (a majority has it) or ap (one node has it)',
   args: { mode: modes.join(' or ') },
   settings: connectionSettings,
-  epilogue: `${manualPage('modes')} says what each mode promises, and when to choose it.`,
+  epilogue: `${getManualPagePath('modes')} says what each mode promises, and when to choose it.`,
   run: async ({ url }, argv) => {
     const mode = modes.find((candidate) => candidate === argv['mode']);
     if (mode === undefined)

@@ -10,7 +10,7 @@ import { ApiRequestError } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatUnreplicated } from './unreplicated.ts';
-import { manualPage } from '../../../common/program-files.ts';
+import { getManualPagePath } from '../../../common/program-files.ts';
 
 const columnLegend = `What the columns say of a node:
   APPLIED   the last log entry that can be looked up there
@@ -20,7 +20,7 @@ const columnLegend = `What the columns say of a node:
   FREE      space on its disk; "low": it refuses exports, "full": it stores nothing
   LOOP      delay of its event loop
   EXPORTS   exports that wait to be stored; BLOCKS: blocks that wait for a majority
-${manualPage('health')} tells more.`;
+${getManualPagePath('health')} tells more.`;
 
 export const clusterStatus = defineCommand({
   command: 'status',

@@ -17,7 +17,7 @@ import { readRecoverySource, type RecoverySource } from '../../offline/recovery-
 import { defineCommand, CommandError } from '../../command.ts';
 import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
 import { formatTable } from '../../output/table.ts';
-import { manualPage } from '../../../common/program-files.ts';
+import { getManualPagePath } from '../../../common/program-files.ts';
 
 /**
  * A voter that accepts no connection within this time counts as stopped. docs/recover.md requires the operator to
@@ -32,7 +32,7 @@ export const recover = defineCommand({
   command: 'recover',
   describe: 'Last resort when a majority of the nodes is lost for good: go on with the data of one node',
   settings: recoverSettings,
-  epilogue: `This command can lose acknowledged spans. Read ${manualPage('recover')} first: it says when to use it, step by step.`,
+  epilogue: `This command can lose acknowledged spans. Read ${getManualPagePath('recover')} first: it says when to use it, step by step.`,
   run: async (settings) => {
     // yargs would use only the last `--data`, and silently ignore the others.
     if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)

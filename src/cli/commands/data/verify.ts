@@ -5,11 +5,11 @@
 import { fork } from 'node:child_process';
 import { verifySettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import { verifyWorker } from '../../../common/program-files.ts';
+import { verifyWorkerUrl } from '../../../common/program-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level-files.ts';
-import { localStores } from '../../../replication/ap/local-log.ts';
+import { localStoreNames } from '../../../replication/ap/local-log.ts';
 import type { Finding } from '../../../store/finding.ts';
 import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
 import { defineCommand, CommandError } from '../../command.ts';
@@ -84,7 +84,7 @@ async function verifyData(dataDir: string, json: boolean): Promise<void> {
 /** Verifies all checksums in the LevelDB files before LevelDB opens them. */
 async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for (const store of ['log', 'index', localStores.log]) {
+  for (const store of ['log', 'index', localStoreNames.log]) {
     const totalBytes = await measureLevelStore(`${path}/${store}`);
     let checkedBytes = 0;
     const onRead = (bytes: number): void => bar.show(`files of the ${store}`, (checkedBytes += bytes), totalBytes);
@@ -102,7 +102,7 @@ async function checkContents(
   const findings: Finding[] = [];
   let summary: VerifiedDirectory | null = null;
   let failure: string | null = null;
-  const child = fork(verifyWorker, [path], {
+  const child = fork(verifyWorkerUrl, [path], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   });
   let stderr = '';

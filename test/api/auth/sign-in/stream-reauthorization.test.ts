@@ -31,7 +31,7 @@ const shop = createSampleShop(new SeededRandom(3));
 /** Stores a trace and returns its ID. */
 async function storeTrace(): Promise<string> {
   const spansByService: SampleSpans = new Map();
-  const id = shop.encode(shop.checkout(), Date.now(), spansByService);
+  const id = shop.encodeTrace(shop.createCheckoutTrace(), Date.now(), spansByService);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${deriveTestToken('shop')}` };
   const response = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { initSync, Table, writeParquet, WriterPropertiesBuilder } from 'parquet-wasm/esm';
 import { expect, test } from 'vitest';
 import { RowGroupJoiner } from '../../../../src/archive/process/parquet/row-group-joiner.ts';
-import { parquetWasm } from '../../../../src/common/program-files.ts';
+import { parquetWasmUrl } from '../../../../src/common/program-files.ts';
 
 const groupRows = 1_000;
 
@@ -17,7 +17,7 @@ function writeRows(from: number, to: number): Buffer {
 }
 
 test('the joined file is identical to one that the library writes with all row groups', () => {
-  initSync({ module: readFileSync(parquetWasm) });
+  initSync({ module: readFileSync(parquetWasmUrl) });
   // Thrift encodes the length of a list differently above 14 elements.
   const rows = 16.5 * groupRows;
   const joiner = new RowGroupJoiner();

@@ -27,7 +27,7 @@ test('creates node and client certificates, and renews them with the same CA', a
   expect(await create('--ca', directory, '--node', 'n1=10.0.0.9')).toMatchObject({ code: 0 });
   expect(readCertificate('ca.crt').fingerprint256).toBe(authority.fingerprint256);
   expect(readCertificate('n1', 'tls.crt').fingerprint256).not.toBe(first.fingerprint256);
-  const common = { clock: realClock, logger: silentLogger, flag: '--peer-tls', trusts: 'peers' } as const;
+  const common = { clock: realClock, logger: silentLogger, flag: '--peer-tls', trustMode: 'peers' } as const;
   for (const node of ['n1', 'n2']) await CertificateFiles.open({ ...common, node, directory: join(directory, node) });
 });
 

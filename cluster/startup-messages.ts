@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { formatTable } from '../src/cli/output/table.ts';
-import { manualPage, programName } from '../src/common/program-files.ts';
+import { getManualPagePath, programName } from '../src/common/program-files.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import type { LocalMembers } from './local-members.ts';
 import type { LocalNode } from './local-node.ts';
@@ -66,7 +66,7 @@ export async function formatQuickStart(cluster: LocalCluster, accessFlags = ''):
 }
 
 /** Explains how to make clients trust the nodes' CA. */
-export function formatTrustAdvice(certificates: string | null, { nodes }: LocalCluster): string {
+export function formatTrustInstructions(certificates: string | null, { nodes }: LocalCluster): string {
   if (certificates === null) return '';
   const ca = join(certificates, 'ca.crt');
   return `
@@ -77,16 +77,19 @@ Clients must trust ${ca}, for example:
 }
 
 /**
- * The advice for when a majority of the data directories is missing. The remaining data can be read, but only the
+ * Explains what to do when a majority of the data directories is missing. The remaining data can be read, but only the
  * operator can decide to recover from it.
  */
-export function formatLostQuorumAdvice({ withData, withoutData }: LocalMembers, cluster: LocalCluster): string {
-  const nodes = withData.map((id) => cluster.node(id));
+export function formatLostQuorumInstructions(
+  { idsWithData, idsWithoutData }: LocalMembers,
+  cluster: LocalCluster,
+): string {
+  const nodes = idsWithData.map((id) => cluster.node(id));
   const addresses = cluster.nodes.map(({ id, peer }) => `${id}=${peer}`).join(',');
-  return `The cluster cannot take spans: the data of ${withoutData.join(' and ')} is missing, and ${withData.join(' and ')} alone cannot decide.
+  return `The cluster cannot take spans: the data of ${idsWithoutData.join(' and ')} is missing, and ${idsWithData.join(' and ')} alone cannot decide.
 
 - If the missing directories can be found, press Ctrl-C, put them back, and run this command again.
-- If they are lost for good, press Ctrl-C, and go on with the data that is left (${manualPage('recover')}):
+- If they are lost for good, press Ctrl-C, and go on with the data that is left (${getManualPagePath('recover')}):
   ${programName} recover --data ${nodes.map(({ data }) => data).join(',')} --cluster ${addresses}
 - Until then, traces can be read:
   ${programName} trace get TRACE_ID --consistency stale --url ${nodes[0]?.http}`;
