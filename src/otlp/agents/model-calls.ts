@@ -42,7 +42,7 @@ interface Subtree<Span> {
   directTokens: BilledTokens;
   lastDirectCall: MutableCall<Span> | null;
   /** One call of the subtree. Null if it has none. */
-  example: MutableCall<Span> | null;
+  sampleCall: MutableCall<Span> | null;
   hasSeveralModels: boolean;
 }
 
@@ -80,14 +80,14 @@ function accountForSpan<Span extends ReportingSpan>(
   const { kind, provider, serviceTier, responseId } = metadata;
   const isModel = kind === 'model';
   const innerCall = isModel ? subtree.lastDirectCall : null;
-  const reportedTokens = subtree.example !== null && hasRunningTotal(metadata) ? noTokens : metadata.tokens;
+  const reportedTokens = subtree.sampleCall !== null && hasRunningTotal(metadata) ? noTokens : metadata.tokens;
   let tokens = subtractTokens(reportedTokens, isModel ? subtree.directTokens : subtree.tokens);
   const newCalls: MutableCall<Span>[] = [];
   if (innerCall !== null) mergeCalls(innerCall, { ...metadata, tokens, spans: [span] });
   else {
     tokens = clampCachedTokens(tokens);
-    const isLeaf = isModel || subtree.example === null;
-    const model = metadata.model ?? (subtree.hasSeveralModels ? null : (subtree.example?.model ?? null));
+    const isLeaf = isModel || subtree.sampleCall === null;
+    const model = metadata.model ?? (subtree.hasSeveralModels ? null : (subtree.sampleCall?.model ?? null));
     const isTotal = kind === 'agent' || (!isModel && metadata.model === null);
     const call: MutableCall<Span> = {
       model,
@@ -106,7 +106,7 @@ function accountForSpan<Span extends ReportingSpan>(
     tokens,
     directTokens: tokens,
     lastDirectCall: call,
-    example: call,
+    sampleCall: call,
     hasSeveralModels: false,
   });
   if (kind === 'agent' || kind === 'tool') [subtree.directTokens, subtree.lastDirectCall] = [noTokens, null];
@@ -172,7 +172,7 @@ const createSubtree = <Span>(): Subtree<Span> => ({
   tokens: noTokens,
   directTokens: noTokens,
   lastDirectCall: null,
-  example: null,
+  sampleCall: null,
   hasSeveralModels: false,
 });
 
@@ -181,9 +181,9 @@ function mergeSubtrees<Span>(tree: Subtree<Span>, other: Subtree<Span>): Subtree
   tree.tokens = addTokens(tree.tokens, other.tokens);
   tree.directTokens = addTokens(tree.directTokens, other.directTokens);
   tree.lastDirectCall ??= other.lastDirectCall;
-  tree.example ??= other.example;
+  tree.sampleCall ??= other.sampleCall;
   tree.hasSeveralModels ||=
-    other.hasSeveralModels || (other.example !== null && other.example.model !== tree.example?.model);
+    other.hasSeveralModels || (other.sampleCall !== null && other.sampleCall.model !== tree.sampleCall?.model);
   return tree;
 }
 

@@ -130,7 +130,7 @@ export function decodeExports(list: Uint8Array): ListedExport[] {
     const [high, low] = [view.getUint32(i * listedExportBytes), view.getUint32(i * listedExportBytes + 4)];
     return {
       fingerprint: (high * fingerprintLowRange + Math.floor(low / spansAndFlagsRange)) as Fingerprint,
-      spans: low & maxSpansPerItem,
+      spanCount: low & maxSpansPerItem,
       isContinuation: (low & continuationBit) !== 0,
       isSecondTry: (low & secondTryBit) !== 0,
     };
