@@ -11,18 +11,18 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { computeExpiryMs } from './live-files.ts';
 
 export class ArchiveExpiryClock {
-  #lastReading: { readonly advance: number; readonly atMs: number } | null = null;
+  #lastReading: { readonly timeMs: number; readonly atMs: number } | null = null;
 
   /**
    * Advances the clock and returns its time, or null while nothing may expire. Call this frequently: if one call
    * advances less than the rate limit allows, the difference does not carry over. `safeTimeMs` comes from `ClockGuard`.
    */
   advance(nowMs: number, safeTimeMs: number | null, listFiles: () => readonly ArchivedFile[]): number | null {
-    const lastReading = this.#lastReading ?? { advance: getInitialTimeMs(listFiles()), atMs: nowMs };
-    if (lastReading.advance === Infinity) return null;
-    const maxTimeMs = lastReading.advance + (nowMs - lastReading.atMs) * limits.expiryPaceMax;
+    const lastReading = this.#lastReading ?? { timeMs: getInitialTimeMs(listFiles()), atMs: nowMs };
+    if (lastReading.timeMs === Infinity) return null;
+    const maxTimeMs = lastReading.timeMs + (nowMs - lastReading.atMs) * limits.expiryPaceMax;
     const timeMs = safeTimeMs === null ? null : Math.min(safeTimeMs, maxTimeMs);
-    this.#lastReading = { advance: Math.max(lastReading.advance, timeMs ?? 0), atMs: nowMs };
+    this.#lastReading = { timeMs: Math.max(lastReading.timeMs, timeMs ?? 0), atMs: nowMs };
     return timeMs;
   }
 }

@@ -85,8 +85,8 @@ export class FilterBuilder {
     prefix.writeUInt32BE(headerJson.length, checksumBytes);
     writeChecksum(prefix);
     const parts = Array.from({ length: filterShards }, (_, part) => {
-      const shards = this.#groups.map(({ header: { shardBytes: lengthBytes }, shards: groupShards }) =>
-        groupShards.subarray(part * lengthBytes, (part + 1) * lengthBytes),
+      const shards = this.#groups.map(({ header: { shardBytes: shardBytesInGroup }, shards: groupShards }) =>
+        groupShards.subarray(part * shardBytesInGroup, (part + 1) * shardBytesInGroup),
       );
       const bytes = Buffer.concat([new Uint8Array(checksumBytes), ...shards]);
       writeChecksum(bytes);
@@ -134,9 +134,9 @@ export class FilterReader {
 
   /** Returns the byte range of the part that covers this attribute hash. */
   getPartRange(hash: number): { readonly start: number; readonly end: number } {
-    const lengthBytes = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
-    const start = this.prefixBytes + getFilterShard(hash) * lengthBytes;
-    return { start, end: start + lengthBytes };
+    const partBytes = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
+    const start = this.prefixBytes + getFilterShard(hash) * partBytes;
+    return { start, end: start + partBytes };
   }
 
   /** Returns the row groups that may contain an attribute with this hash. Throws `CorruptionError`. */

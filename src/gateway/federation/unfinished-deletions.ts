@@ -1,6 +1,6 @@
 /**
- * Finds deletions that some cells have recorded and others have not. The cells keep the IDs of deleted traces forever, so a stateless gateway
- * can complete a deletion even when the spans that matched its condition are gone.
+ * Finds deletions that some cells have recorded and others have not. The cells keep the IDs of deleted traces forever,
+ * so a stateless gateway can complete a deletion even when the spans that matched its condition are gone.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { TombstoneTable } from '../../store/tombstone-set.ts';

@@ -108,8 +108,8 @@ class TableBuilder {
   readonly #reader = new SpanReader(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
-  constructor(leaves: LeafBuilder | null) {
-    this.leafBuilder = leaves;
+  constructor(leafBuilder: LeafBuilder | null) {
+    this.leafBuilder = leafBuilder;
   }
 
   *buildTables(group: RowGroup): Generator<Uint8Array, void, undefined> {
