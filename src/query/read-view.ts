@@ -132,7 +132,7 @@ export interface PinnedLog {
   readonly read: (index: LogIndex) => Promise<Entry | null>;
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
   /** Lists the blocks that still hold deleted traces on disk. */
-  readonly unpurged?: () => Promise<readonly LogIndex[]>;
+  readonly listUnpurgedBlocks?: () => Promise<readonly LogIndex[]>;
 }
 
 export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'executor' | 'deadlineMs' | 'remote'> {
@@ -223,13 +223,13 @@ class PruningWindow implements ScanWindow {
   }
 
   async hasDeletedSpans(): Promise<boolean> {
-    return includesAny(this.#window, (await this.#pinnedLog.unpurged?.()) ?? []);
+    return includesAny(this.#window, (await this.#pinnedLog.listUnpurgedBlocks?.()) ?? []);
   }
 }
 
 async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
   const { clock, deadlineMs, limiter = unlimited, rebuiltWindows = new RebuiltWindowCache(options) } = options;
-  const unpurgedBlocks = (await log.unpurged?.()) ?? [];
+  const unpurgedBlocks = (await log.listUnpurgedBlocks?.()) ?? [];
   // After the deadline the client has already received an error, so further reads would only waste work.
   const readBeforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {
     if (clock.monotonicMs() < deadlineMs) return read();

@@ -66,10 +66,10 @@ export interface StoreDigest {
 
 export class ClusterAdmin {
   readonly #node: RaftNode;
-  readonly #exports: { readonly waiting: number };
+  readonly #exports: { readonly queueLength: number };
   #isComputingDigest = false;
 
-  constructor(node: RaftNode, exports: { readonly waiting: number }) {
+  constructor(node: RaftNode, exports: { readonly queueLength: number }) {
     this.#node = node;
     this.#exports = exports;
   }
@@ -97,7 +97,7 @@ export class ClusterAdmin {
       logWrites: group?.replica.writeTimes.recent ?? null,
       logWriteCount: group?.replica.writeTimes.count ?? 0,
       queues: {
-        exports: this.#exports.waiting,
+        exports: this.#exports.queueLength,
         blocks: group?.replica.proposals.size ?? 0,
         logBytes: context.log.stagedBytes,
       },

@@ -28,7 +28,7 @@ export class LogGroupStarter {
   readonly #context: NodeContext;
   readonly #options: LogGroupStarterOptions;
   readonly #broadcastReport: () => void;
-  #exports: LogGroupOptions['exports'] = { isBehind: false };
+  #exports: LogGroupOptions['exports'] = { isOverloaded: false };
   #group: LogGroup | null = null;
   #bootstrapper: Bootstrapper | null = null;
   /** A running or finished bootstrap or repair. */

@@ -86,7 +86,7 @@ export interface LogGroupOptions {
   /** Log consumers in addition to the built-in ones. */
   readonly consumers: readonly LogConsumer[];
   /** The scrub pauses while exports are backlogged. */
-  readonly exports: { readonly isBehind: boolean };
+  readonly exports: { readonly isOverloaded: boolean };
   /** Sends a report to all peers immediately. */
   readonly broadcastReport: () => void;
 }
@@ -169,7 +169,7 @@ export class LogGroup {
       ...context,
       index,
       getAppliedIndex: () => replica.status.applied,
-      isBusy: () => exports.isBehind || log.stagedBytes > limits.scrubYieldBytes,
+      isBusy: () => exports.isOverloaded || log.stagedBytes > limits.scrubYieldBytes,
       bytesPerSecond: limits.scrubBytesPerSecond,
       passDelayMs: limits.scrubRestMs,
     });

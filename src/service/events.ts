@@ -193,7 +193,7 @@ export class Events {
 
   /**
    * Returns the predecessors of this cluster from a restore or `quorate recover`: the epoch of each, mapped to the last
-   * index that both logs share. A predecessor is omitted once that index has expired. Rejects like `read`.
+   * index that both logs share. A predecessor is omitted once that index has expired. See `read` for the errors.
    */
   async listAncestors(): Promise<ReadonlyMap<string, LogIndex>> {
     const { filteredLog, platform } = this.#node.context;
@@ -208,7 +208,7 @@ export class Events {
     return lastSharedIndexes;
   }
 
-  /** Binary search for the index just before the first entry at or after `timeMs`. Rejects like `read`. */
+  /** Binary search for the index just before the first entry at or after `timeMs`. See `read` for the errors. */
   async findIndexBefore(timeMs: number): Promise<LogIndex> {
     const { filteredLog, platform } = this.#node.context;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;

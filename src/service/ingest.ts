@@ -30,7 +30,7 @@ export interface IngestOptions {
   readonly bootId: string;
   readonly propose: (blockId: string, payload: Uint8Array) => Promise<ProposalOutcome>;
   /** The cluster's current format level (rule B4). Blocks must use a format that all members can read. */
-  readonly formatLevel: () => number;
+  readonly getFormatLevel: () => number;
   /** Determines the outcome of an export whose blocks are only in the local log. See `LocalWrites.confirm`. */
   readonly confirmLocalAck: () => ProposalOutcome | Promise<ProposalOutcome>;
   readonly limits: SpanLimits & Pick<Limits, 'blockRawBytesTarget'>;
@@ -172,13 +172,13 @@ export class Ingest {
    * True if the queueing delay is so long that a new export would miss its deadline. The node then sheds new exports
    * before reading them, so that those it accepts meet their deadline under any load.
    */
-  get isBehind(): boolean {
+  get isOverloaded(): boolean {
     const oldest = this.#queue[0];
     return oldest !== undefined && this.#options.clock.monotonicMs() - oldest.enqueuedAtMs > limits.queueWaitMsMax;
   }
 
   /** The number of exports that have not been completely added to blocks. */
-  get waiting(): number {
+  get queueLength(): number {
     return this.#queue.length;
   }
 
@@ -297,11 +297,11 @@ export class Ingest {
 
   /** Compressing a large block takes many milliseconds, so it is done incrementally (rule F4). */
   async #propose(builder: BlockBuilder): Promise<ProposalOutcome> {
-    const { executor, propose, clock, formatLevel } = this.#options;
+    const { executor, propose, clock, getFormatLevel } = this.#options;
     this.#blockCounter += 1;
     const counter = this.#blockCounter;
     const timeMs = Math.round(clock.nowMs());
-    const format = getSummaryFormat(formatLevel());
+    const format = getSummaryFormat(getFormatLevel());
     const { id, payload } =
       builder.rawBytes <= maxSyncSealBytes
         ? builder.seal(counter, timeMs, format)

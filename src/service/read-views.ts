@@ -90,7 +90,7 @@ export class ReadViews {
     this.visibility = visibility;
   }
 
-  /** Runs `read` on a view with the requested consistency. Rejects like `readWithConsistency` and `open`. */
+  /** Runs `read` on a view with the requested consistency. See `readWithConsistency` and `open` for the errors. */
   withView<Result extends object>(
     consistency: Consistency | null,
     request: ViewRequest,
@@ -208,7 +208,7 @@ function pinRaftLog(
       }
     },
     lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
-    unpurged: async () => unpurged?.raft ?? group.unpurged.listBlocksForReads(),
+    listUnpurgedBlocks: async () => unpurged?.raft ?? group.unpurged.listBlocksForReads(),
   };
 }
 
@@ -242,7 +242,7 @@ function pinLocalLog(
         return entry && filteredLog.filter(entry);
       },
       lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
-      unpurged: async () => unpurged?.local ?? group.unpurgedLocal.listBlocksForReads(),
+      listUnpurgedBlocks: async () => unpurged?.local ?? group.unpurgedLocal.listBlocksForReads(),
     },
   ];
 }

@@ -117,7 +117,7 @@ export class Searches {
   }
 
   /**
-   * Returns one complete page. Rejects with `bad-request` if `after` does not belong to the query, and like
+   * Returns one complete page. Rejects with `bad-request` if `after` does not belong to the query, or with an error of
    * `readWithConsistency`.
    */
   page(
@@ -138,7 +138,7 @@ export class Searches {
 
   /**
    * Like `page`, but streams the traces. Resolves once the first trace is found or the page turns out to be empty, and
-   * until then rejects like `page`. A later failure is thrown by the generator.
+   * until then rejects with the same errors as `page`. A later failure is thrown by the generator.
    */
   stream(
     request: SearchPageRequest,

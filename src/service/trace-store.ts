@@ -119,7 +119,7 @@ export class TraceStore {
         if (group === null) return Promise.resolve('unknown');
         return group.localWrites.canAckLocally ? group.localWrites.write(payload) : group.replica.propose(id, payload);
       },
-      formatLevel: () => node.group?.replica.status.formatLevel ?? supportedFormatLevels.oldest,
+      getFormatLevel: () => node.group?.replica.status.formatLevel ?? supportedFormatLevels.oldest,
       confirmLocalAck: () => node.group?.localWrites.confirmAck() ?? 'unknown',
       createUnavailableError: () => this.unconfirmedWriteError,
       onAcknowledged: node.ackTimes.add,
@@ -177,7 +177,7 @@ export class TraceStore {
     if (context.diskMonitor.noSpaceError !== null) return context.diskMonitor.noSpaceError;
     if (group === null) return null;
     if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
-    if (!this.#ingest.isBehind) return null;
+    if (!this.#ingest.isOverloaded) return null;
     if (!this.ready) return group.replica.createUnavailableError();
     return new QuorateError('overloaded', 'too many exports wait on this node: send this one again later', {
       limit: 'queueWaitMsMax',

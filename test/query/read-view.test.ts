@@ -33,7 +33,7 @@ test('counts each span once while a window of an hour with hourly rollups awaits
       lastIndex: indexer.applied,
       read: (index) => log.read(index),
       lookup: async () => [],
-      unpurged: async () => unpurged,
+      listUnpurgedBlocks: async () => unpurged,
     };
     const view = createReadView({
       ...machine.platform,

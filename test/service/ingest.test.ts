@@ -41,7 +41,7 @@ function setUp() {
       payloads.push(payload);
       return new Promise((resolve) => proposals.push(resolve));
     },
-    formatLevel: () => cluster.formatLevel,
+    getFormatLevel: () => cluster.formatLevel,
     confirmLocalAck: () => 'alone',
     createUnavailableError: () => new QuorateError('unavailable', 'no majority'),
     onAcknowledged: () => undefined,
@@ -59,14 +59,14 @@ test('reports being behind while the oldest export has waited too long for a blo
   const { clock, ingest, proposals } = setUp();
   const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () => ingest.write(largeExport));
   await runEventLoop();
-  expect(ingest.isBehind).toBe(false);
+  expect(ingest.isOverloaded).toBe(false);
   clock.advance(limits.queueWaitMsMax + 1);
-  expect(ingest.isBehind).toBe(true);
+  expect(ingest.isOverloaded).toBe(true);
   for (let committed = 0; committed < writes.length; committed += 1) {
     proposals[committed]?.('committed');
     await runEventLoop();
   }
-  expect(ingest.isBehind).toBe(false);
+  expect(ingest.isOverloaded).toBe(false);
   expect((await Promise.all(writes)).map(({ accepted }) => accepted)).toEqual(writes.map(() => 1));
 });
 
@@ -78,7 +78,7 @@ test('removes a write from the queue if it is not in a block by its deadline', a
   await runEventLoop();
   clock.advance(limits.writeDeadlineMs);
   for (const outcome of await Promise.all(writes)) expect(outcome).toMatchObject({ code: 'unavailable' });
-  expect(ingest.isBehind).toBe(false);
+  expect(ingest.isOverloaded).toBe(false);
 });
 
 test.each([

@@ -42,7 +42,7 @@ export interface Aggregator<Result> {
    * Implemented by an aggregator that selects spans by their labels alone. Such an aggregator receives all rollups, and
    * the request's condition only narrows scans. Returns whether spans with these labels count.
    */
-  selects?(labels: RollupLabels | null): boolean;
+  matchesLabels?(labels: RollupLabels | null): boolean;
   /** Returns a job that runs before the rows of each batch are added. `row.series` indexes the labels of that batch. */
   beginRollups?(rollups: Rollups, isCounted: (minute: number) => boolean): Iterable<void>;
   /** Returns false if the rollups cannot produce the result. */
@@ -111,7 +111,7 @@ export async function addRollups(
   { condition, time, steps }: AggregateRequest,
   aggregator: Aggregator<unknown>,
 ): Promise<readonly RollupWindow[] | null> {
-  const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
+  const pruner = aggregator.matchesLabels === undefined ? compilePruner(condition) : null;
   const coverage = new MinuteCoverage(time);
   const windowsAtEdges = new Set<RollupWindow>();
   const sourcesWithUnlabeled = new Set<object>();
@@ -179,7 +179,7 @@ function countResentInRollups(
   { condition, time }: AggregateRequest,
   aggregator: Aggregator<unknown>,
 ): Promise<number> {
-  const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
+  const pruner = aggregator.matchesLabels === undefined ? compilePruner(condition) : null;
   const coverage = new MinuteCoverage(time);
   const countMatches = function* (rollups: Rollups): Generator<void, number, void> {
     const filter = pruner && new RollupFilter(pruner, rollups);
@@ -188,7 +188,7 @@ function countResentInRollups(
       if (!coverage.isWhole(row.minute) && !coverage.isEdge(row.minute)) continue;
       const labels = rollups.labels[row.series] ?? null;
       if (filter !== null) spanCount += sumCounts(filter.match(row)?.row.counts ?? []);
-      else if (view.visibility.allowsLabels(labels) && aggregator.selects?.(labels) === true)
+      else if (view.visibility.allowsLabels(labels) && aggregator.matchesLabels?.(labels) === true)
         spanCount += sumCounts(row.counts);
       yield;
     }

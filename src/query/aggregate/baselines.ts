@@ -108,7 +108,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
     return sumCounts(this.#allDurations.counts);
   }
 
-  selects(labels: RollupLabels | null): boolean {
+  matchesLabels(labels: RollupLabels | null): boolean {
     return (
       labels === null || this.#pruner.evaluate(labels.isOverflow ? { ...labels, isTruncated: true } : labels) !== false
     );
@@ -142,7 +142,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
 
   /** Returns undefined if spans with these labels do not count, and null if their operation cannot be listed. */
   #getAccumulator(labels: RollupLabels | null): BaselineAccumulator | null | undefined {
-    if (!this.selects(labels)) return undefined;
+    if (!this.matchesLabels(labels)) return undefined;
     if (labels === null || labels.isOverflow || labels.isTruncated) return null;
     const { service, operation: name, to } = labels;
     const kind = spanKinds[labels.kind] ?? 'unknown';

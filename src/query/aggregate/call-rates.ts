@@ -187,7 +187,7 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
     if (grouping.service !== null && !isLongService(grouping.service)) this.addUnlabeled = () => undefined;
   }
 
-  selects(labels: RollupLabels | null): boolean {
+  matchesLabels(labels: RollupLabels | null): boolean {
     return labels !== null && !this.#hasUnknownName(labels) && this.#grouping.getSeries(labels)?.isCall === true;
   }
 

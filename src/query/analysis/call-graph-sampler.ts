@@ -133,7 +133,7 @@ class CallGraphSample implements BlockVisitor {
   }
 
   finishRun(): void {
-    this.#builder.join();
+    this.#builder.joinWithParents();
   }
 }
 

@@ -116,7 +116,7 @@ export class CallGraphBuilder {
       fields.read(bytes, start, end);
       this.#addSpan({ bytes, fields, scope }, Buffer.from(readServiceName(scope.resourceBytes)).toString(), true);
     }
-    this.join();
+    this.joinWithParents();
   }
 
   /** If `isCounted` is false, the span serves only as a possible parent. */
@@ -159,7 +159,7 @@ export class CallGraphBuilder {
   }
 
   /** Joins the spans added since the previous call with their parents. */
-  join(): void {
+  joinWithParents(): void {
     for (const child of this.#children) {
       if (
         this.#keysWithAddress.has(child.parentKey) ||

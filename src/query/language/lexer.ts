@@ -27,7 +27,9 @@ export function tokenizeQuery(source: QuerySource): Token[] {
     if (kind === ')' || kind === '}') {
       const opener = openBrackets.pop();
       if (opener === undefined)
-        throw new ParseError(punctuation, `\`${kind}\` closes nothing: leave it out.`, [source.without(punctuation)]);
+        throw new ParseError(punctuation, `\`${kind}\` closes nothing: leave it out.`, [
+          source.removeRange(punctuation),
+        ]);
       const closer = closingBrackets[opener.kind];
       if (kind !== closer)
         throw new ParseError(punctuation, `Write \`${closer}\` before \`${kind}\`.`, [
@@ -41,7 +43,7 @@ export function tokenizeQuery(source: QuerySource): Token[] {
       throw new ParseError(
         punctuation,
         'Braces cannot stand inside braces. Close the first ones before, or use parentheses.',
-        [tokens.at(-2)?.kind === '{' ? source.without(punctuation) : source.replaceRange({ start: end, end }, '}')],
+        [tokens.at(-2)?.kind === '{' ? source.removeRange(punctuation) : source.replaceRange({ start: end, end }, '}')],
       );
     }
     openBrackets.push({ ...punctuation, kind });

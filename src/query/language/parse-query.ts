@@ -116,7 +116,7 @@ class QueryParser {
   parse(): Query {
     const [lastToken, duplicateToken] = this.#extractTopLevel('last');
     if (duplicateToken !== undefined)
-      throw new ParseError(duplicateToken, 'Write `last:` only once.', [this.#source.without(duplicateToken)]);
+      throw new ParseError(duplicateToken, 'Write `last:` only once.', [this.#source.removeRange(duplicateToken)]);
     const { patternBytes } = this.#source;
     const ast = { traces: this.#parseTraces(), lastMs: lastToken?.ms ?? null };
     return patternBytes === Infinity ? ast : { ...ast, patternBytes };
@@ -191,11 +191,11 @@ class QueryParser {
       case '-':
         if (this.#isAt('-'))
           throw new ParseError(token, 'Two minuses cancel each other: leave both out.', [
-            this.#source.without({ start: token.start, end: this.#consume().end }),
+            this.#source.removeRange({ start: token.start, end: this.#consume().end }),
           ]);
         if (this.#isAt('traces')) throw this.#createNegatedTraceError(token);
         if (this.#isAt('or', ')', '}', 'end'))
-          throw new ParseError(token, 'A condition is missing after the minus.', [this.#source.without(token)]);
+          throw new ParseError(token, 'A condition is missing after the minus.', [this.#source.removeRange(token)]);
         return { kind: 'not', of: this.#parseSpanOperand() };
       default:
         throw token.kind === 'last' ? this.#createNestedLastError(token) : this.#createMixedLevelsError(token);
@@ -232,10 +232,10 @@ class QueryParser {
     const previous = this.#tokens[this.#position - 2];
     if (previous?.kind === '(' && token.kind === ')')
       throw new ParseError({ start: previous.start, end: token.end }, 'These parentheses are empty: leave them out.', [
-        this.#source.without({ start: previous.start, end: token.end }),
+        this.#source.removeRange({ start: previous.start, end: token.end }),
       ]);
     const orToken = token.kind === 'or' || previous === undefined ? token : previous;
-    throw new ParseError(orToken, 'A condition is missing beside `or`.', [this.#source.without(orToken)]);
+    throw new ParseError(orToken, 'A condition is missing beside `or`.', [this.#source.removeRange(orToken)]);
   }
 
   #createNegatedTraceError(minus: SourceRange): ParseError {
@@ -250,7 +250,7 @@ class QueryParser {
     return new ParseError(
       lastToken,
       `\`last:\` is for the whole query. Write ${quoteForMessage(text)} outside all brackets.`,
-      [`${this.#source.without(lastToken)} ${text}`],
+      [`${this.#source.removeRange(lastToken)} ${text}`],
     );
   }
 

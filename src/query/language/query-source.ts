@@ -236,7 +236,7 @@ export class QuerySource {
   }
 
   /** Returns the query without the range and the whitespace that follows it. */
-  without({ start, end }: SourceRange): string {
+  removeRange({ start, end }: SourceRange): string {
     return this.replaceRange({ start, end: this.match(/\s*/y, end).end }, '');
   }
 }

@@ -409,7 +409,7 @@ export class TermParser {
           value,
           `${quoteForMessage(value.text)} ${unit === '' ? 'has no unit' : `has an unknown unit, ${quoteForMessage(unit)}`}. The units are ns, us, ms, s, m, h, d and w.`,
           [
-            ...(unit === '' ? [this.#source.without({ start: value.end, end: value.end })] : []),
+            ...(unit === '' ? [this.#source.removeRange({ start: value.end, end: value.end })] : []),
             this.#source.replaceRange(value, value.text.replace(part, `${number}${unit === '' ? defaultUnit : word}`)),
           ],
         );

@@ -77,7 +77,7 @@ export function visitTraceSpans(
 function* visitSlices(
   slices: Iterable<SliceRange>,
   visibility: Visibility,
-  visit: (spanNumber: StoredSpan) => void,
+  visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
   const fields = new SpanFields();
   const { isRestricted } = visibility;

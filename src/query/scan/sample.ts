@@ -162,7 +162,7 @@ export function planSample(blocks: readonly CandidateBlock[], spanCount: number)
   return bounds.map((_, round) => {
     const selected = (byRound.get(round) ?? []).filter(({ frameMask }) => frameMask !== 0);
     sampledFrames += countFrames(selected);
-    return { blocks: selected, share: totalFrames === 0 ? 1 : sampledFrames / totalFrames };
+    return { blocks: selected, sampledFraction: totalFrames === 0 ? 1 : sampledFrames / totalFrames };
   });
 }
 

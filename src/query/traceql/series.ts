@@ -182,9 +182,9 @@ export class MetricSeries {
 
   /** Omits the steps that start before `fromNs`, because their counts are incomplete. */
   result(fromNs: bigint | null): Series[] {
-    const { kind, by, seriesFilters } = this.#metric;
+    const { kind, by: groupLabels, seriesFilters } = this.#metric;
     // Report zeros rather than no series if nothing matched.
-    if (this.#series.size === 0 && by.length === 0 && (kind === 'rate' || kind === 'count_over_time'))
+    if (this.#series.size === 0 && groupLabels.length === 0 && (kind === 'rate' || kind === 'count_over_time'))
       this.#series.set('', { labels: [], steps: [] });
     let series = [...this.#series.values()].flatMap((accumulator) => this.#finalize(accumulator));
     if (fromNs !== null)

@@ -32,7 +32,7 @@ export class ChangePublisher {
 
   /**
    * Publishes the new changes if this node is the leader, and yields each event exactly once, as soon as it is
-   * committed. Rejects with `unavailable` if the leader has no quorum, and like `LogReader.readRange`.
+   * committed. Rejects with `unavailable` if the leader has no quorum, or with an error of `LogReader.readRange`.
    */
   async *publish(detectedChanges: readonly DetectedChange[]): AsyncGenerator<BlockEvent, void, void> {
     const { replica } = this.#node.requireGroup();

@@ -112,8 +112,8 @@ export class ChangeService {
   }
 
   /**
-   * Returns the changes published in the last three hours, or null while the watcher is catching up. Rejects like
-   * `LogReader.readRange`.
+   * Returns the changes published in the last three hours, or null while the watcher is catching up. Rejects with
+   * the same errors as `LogReader.readRange`.
    */
   async listPublished(): Promise<readonly DetectedChange[] | null> {
     const { state, isUpToDate } = this.#watcher;

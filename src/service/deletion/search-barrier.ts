@@ -20,7 +20,7 @@ export interface SearchBarrier {
 
 const pollIntervalMs = 20;
 
-/** In mode cp, rejects like a linearizable read. */
+/** In mode cp, rejects with the same errors as a linearizable read. */
 export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier> {
   const group = node.requireGroup();
   const { clock } = node.context.platform;

@@ -36,7 +36,7 @@ export interface SkippedData {
 /** After each page, the search releases its permit so that other searches can run. */
 const tracesPerPage = 2_000;
 
-/** `signal` aborts the search. Rejects like `Searches.page`. */
+/** `signal` aborts the search. Rejects with the same errors as `Searches.page`. */
 export async function* findTracesToDelete(
   searches: Pick<Searches, 'page' | 'estimateArchiveSearch'>,
   { query, time }: DeletionCriteria,

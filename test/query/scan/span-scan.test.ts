@@ -58,7 +58,13 @@ test("does not reveal the start times of other services' spans to a restricted c
   await node.start();
   await node.append([createExport(1, nowMs - 90_500)]);
   const windows = node.indexer.searchableAbove(node.base);
-  const log = { name: '', above: node.base, upTo: node.log.last.index, windows, lookup: () => Promise.resolve([]) };
+  const log = {
+    name: '',
+    afterIndex: node.base,
+    lastIndex: node.log.last.index,
+    windows,
+    lookup: () => Promise.resolve([]),
+  };
   const logs = [{ ...log, read: (index: Parameters<typeof node.log.read>[0]) => node.log.read(index) }];
   const request = { condition: { kind: 'root' }, time: { fromNs: 0n, toNs: msToNs(nowMs) } } as const;
   // The deadline expires before any block is read.
