@@ -76,7 +76,7 @@ class SiblingGrouper {
     for (const call of iterateChildren(this.#trace, span))
       if (visible === null || visible[call] === 1) calls.push(call);
     if (!isGrouped || calls.length < minGroupSize)
-      return calls.map((call) => ({ from: members.push(call) - 1, size: 1 }));
+      return calls.map((call) => ({ firstMember: members.push(call) - 1, size: 1 }));
     for (const call of calls) {
       const operationId = operation[call] as number;
       countByOperation[operationId] = (countByOperation[operationId] as number) + 1;
@@ -135,7 +135,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
     if (spanGaps === undefined) return calls;
     const getStartNs = ({ firstMember: memberIndex, gap }: RowEntry): number =>
       gap?.fromNs ?? (trace.startNs[members[memberIndex] as number] as number);
-    return [...calls, ...spanGaps.map((gap) => ({ from: 0, size: 0, gap }))].sort(
+    return [...calls, ...spanGaps.map((gap) => ({ firstMember: 0, size: 0, gap }))].sort(
       (a, b) => getStartNs(a) - getStartNs(b),
     );
   };
@@ -156,7 +156,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
       isOpen.push(isGroupOpen);
       if (isGroupOpen)
         push(
-          Array.from({ length: entry.size }, (_, index) => ({ from: entry.firstMember + index, size: 1 })),
+          Array.from({ length: entry.size }, (_, index) => ({ firstMember: entry.firstMember + index, size: 1 })),
           next.depth + 1,
           row,
         );

@@ -28,7 +28,7 @@ export function TraceView({ path }: ViewProps) {
   const [state, reader] = useMemo(() => {
     const apiPath = buildRequestPath(`/api/v1/traces/${encodeURIComponent(id)}`);
     const traceReader = new TraceReader(apiPath, {
-      onTrace: (loaded) => traceState.open(loaded),
+      onTrace: (loaded) => traceState.setTrace(loaded),
       onError: (error) => (traceState.error.value = error),
     });
     const traceState = new TraceState(id, traceReader);

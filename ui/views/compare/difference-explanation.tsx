@@ -35,7 +35,7 @@ export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps)
   const [outlier, other] = isOutlierA ? [a, b] : [b, a];
   const key = ids.join(' ');
   const { value: reasonSet } = useRequest(`reasons ${key}`, (signal) =>
-    fetchReasons(outlier, other, { isFailure: isFailureComparison, signal }),
+    fetchReasons(outlier, other, { isFailureComparison, signal }),
   );
   const { value: attributeDiffs } = useRequest(`attributes ${key}`, async () => {
     const [detailsA, detailsB] = await Promise.all(
@@ -69,7 +69,7 @@ interface ReasonSet {
 async function fetchReasons(
   outlier: TraceHandle,
   other: TraceHandle,
-  { isFailure: isFailureComparison, signal }: { readonly isFailure: boolean; readonly signal: AbortSignal },
+  { isFailureComparison, signal }: { readonly isFailureComparison: boolean; readonly signal: AbortSignal },
 ): Promise<ReasonSet | null> {
   const { trace, path } = outlier.loaded;
   if (isRootMissing(trace)) return null;

@@ -64,8 +64,8 @@ export function buildOperationRows(
   const getSection = ({ kind = '' }: SeriesSummary) => sections.find(({ includesKind }) => includesKind(kind));
   return sections.flatMap((section) =>
     matchingSummaries
-      .filter((rate) => getSection(rate) === section)
-      .map((rate, index) => ({ rate, heading: index === 0 ? section.heading : null })),
+      .filter((summary) => getSection(summary) === section)
+      .map((summary, index) => ({ summary, heading: index === 0 ? section.heading : null })),
   );
 }
 

@@ -58,7 +58,7 @@ export function findLargestSlowdown(rates: readonly SeriesSummary[]): Slowdown |
       const isReliable = sampleSize * (1 - quantile) >= minTailCalls;
       return beforeNs === null || recentNs === null || !isReliable || recentNs < minSlowdownFactor * beforeNs
         ? []
-        : [{ name, quantile, beforeNs, recentNs, steps }];
+        : [{ name, quantile, beforeNs, recentNs, recentStepCount: steps }];
     });
   });
   return slowdowns.toSorted((a, b) => b.recentNs / b.beforeNs - a.recentNs / a.beforeNs)[0] ?? null;

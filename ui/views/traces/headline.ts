@@ -42,7 +42,7 @@ function countListedTraces(
   const inRange = traces.filter(({ rankNs }) => BigInt(rankNs) >= fromNs);
   return {
     count: inRange.length,
-    failedCount: inRange.filter(({ errors: errorClause }) => errorClause > 0).length,
+    failedCount: inRange.filter(({ errors }) => errors > 0).length,
     isComplete:
       end !== null &&
       !isCappedList(order, traces) &&

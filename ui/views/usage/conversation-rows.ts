@@ -46,11 +46,11 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
       return {
         key,
         startNs,
-        turns: hasTotals && totals.read + totals.written > tokens ? null : conversationTurns.length,
+        turnCount: hasTotals && totals.read + totals.written > tokens ? null : conversationTurns.length,
         href: conversation === null ? `/ui/trace/${traceId}?view=conversation` : buildConversationLink(conversation),
         agent: conversationTurns.find(({ agent }) => agent !== null)?.agent ?? null,
         firstMessage: conversationTurns.findLast(({ first }) => first !== null)?.first ?? null,
-        failed: conversationTurns.find(({ failed }) => failed !== null)?.failed ?? null,
+        failure: conversationTurns.find(({ failed }) => failed !== null)?.failed ?? null,
         tokens: hasTotals ? totals.read + totals.written : tokens,
         cost: hasTotals ? totals.cost : costs.length === 0 ? null : costs.reduce((sum, cost) => sum + cost, 0),
         isCostPartial: hasTotals
