@@ -54,7 +54,7 @@ function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledge
   const writable = ['a', 'b', 'c'].map((name) => ({
     name,
     weight: 1,
-    acceptsSpans: name !== down,
+    canAcceptSpans: name !== down,
     mayHaveServiceRetention: true,
     request: () => expect.unreachable(),
   }));
