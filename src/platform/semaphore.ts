@@ -46,7 +46,7 @@ export class Semaphore {
    * rejected without being started, so that live work does not queue behind abandoned work after a stall. Unlike
    * `acquire`, it sets no timer, which makes it cheap enough for individual disk reads.
    */
-  limiter(deadlineMs = Infinity): Limiter {
+  createLimiter(deadlineMs = Infinity): Limiter {
     return async (task) => {
       if (this.#availablePermits > 0) this.#availablePermits -= 1;
       else await new Promise<void>((resolve) => this.#waiters.add(resolve));

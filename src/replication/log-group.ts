@@ -227,14 +227,14 @@ export class LogGroup {
     const unpurged = new UnpurgedBlocks({
       ...sharedDeps,
       readPurgedIndex: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
-      indexedFrom: () => index.first,
+      getFirstIndexed: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,
     });
     const unpurgedLocal = new UnpurgedBlocks({
       ...sharedDeps,
       readPurgedIndex: async () => emptyLog.index,
-      indexedFrom: () => asIndex(1 + (localWrites.readSource?.replicatedTo ?? 0)),
+      getFirstIndexed: () => asIndex(1 + (localWrites.readSource?.replicatedTo ?? 0)),
       lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
     });
     const consumers: readonly LogConsumer[] = [

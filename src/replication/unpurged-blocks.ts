@@ -20,7 +20,7 @@ export interface UnpurgedBlocksOptions {
   /** Returns the last deletion that this node had purged before it started. */
   readonly readPurgedIndex: () => Promise<LogIndex>;
   /** Returns the first entry that the index covers. */
-  readonly indexedFrom: () => LogIndex;
+  readonly getFirstIndexed: () => LogIndex;
   /** Returns the blocks that may contain a trace. */
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
   /** Allows a full index scan for large deletions. If absent, each trace is looked up individually. */
@@ -74,7 +74,7 @@ export class UnpurgedBlocks implements LogConsumer {
   }
 
   get #sortedBlocks(): readonly LogIndex[] {
-    const first = this.#options.indexedFrom();
+    const first = this.#options.getFirstIndexed();
     for (const block of this.#blocks) if (block < first) this.#blocks.delete(block);
     return [...this.#blocks].toSorted((a, b) => a - b);
   }

@@ -109,7 +109,7 @@ export class EventReader {
     const { tombstoneIndex } = this.#filteredLog;
     const { unfilteredEvents, traceCounts } = this.#getCaches();
     const isRecent = this.#log.getCached(firstIndex, lastIndex) !== null;
-    const entries = await (isRecent ? read() : this.#diskReads.limiter(deadlineMs)(read));
+    const entries = await (isRecent ? read() : this.#diskReads.createLimiter(deadlineMs)(read));
     const runner = isRecent ? executor : this.#throttle;
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries

@@ -126,7 +126,7 @@ export class ReadViews {
             context.deadlineMs,
           ),
         );
-      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).limiter(context.deadlineMs);
+      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).createLimiter(context.deadlineMs);
       // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale window appear to be
       // purged.
       const unpurged = isAggregation ? await listUnpurged(context.group) : null;
@@ -238,7 +238,7 @@ function pinLocalLog(
       lastIndex: localLog.end.index,
       // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.
       read: async (index) => {
-        const entry = await limiter(() => localLog.read(index));
+        const entry = await limiter(() => localLog.tryRead(index));
         return entry && filteredLog.filter(entry);
       },
       lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),

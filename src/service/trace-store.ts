@@ -260,7 +260,7 @@ export class TraceStore {
       if (upTo !== null && upTo > group.index.applied) throw createNodeBehindError();
       const traceLog = filteredLog.getTraceReader(traceId);
       if (traceLog === null) return deletedTracePage;
-      const limiter = this.#resources.lookupReads.limiter(deadlineMs);
+      const limiter = this.#resources.lookupReads.createLimiter(deadlineMs);
       return lookUpTrace(
         { traceId, after: isArchiveCursor(after) ? null : after, visibility, upTo, deadlineMs },
         {

@@ -35,7 +35,7 @@ test('a waiter is rejected at its deadline, and the permit goes to the next one'
 });
 
 test('a limiter holds the permit until its task settles, even by failing', async () => {
-  const limit = createSemaphore(1).semaphore.limiter();
+  const limit = createSemaphore(1).semaphore.createLimiter();
   const first = Promise.withResolvers<never>();
   const second = vi.fn<() => Promise<string>>().mockResolvedValue('done');
   const results = Promise.allSettled([limit(() => first.promise), limit(second)]);
@@ -49,7 +49,10 @@ test('a limiter skips a task whose deadline expired in the queue', async () => {
   const { clock, semaphore } = createSemaphore(1);
   const release = await semaphore.acquire(Infinity);
   const task = vi.fn<() => Promise<string>>().mockResolvedValue('done');
-  const results = Promise.allSettled([semaphore.limiter(clock.monotonicMs() + 100)(task), semaphore.limiter()(task)]);
+  const results = Promise.allSettled([
+    semaphore.createLimiter(clock.monotonicMs() + 100)(task),
+    semaphore.createLimiter()(task),
+  ]);
   clock.advance(100);
   release();
   expect(await results).toMatchObject([{ reason: timeout }, { value: 'done' }]);

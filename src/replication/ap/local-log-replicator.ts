@@ -202,7 +202,7 @@ export class LocalLogReplicator {
     const { localLog, replica, logger } = this.#options;
     while (!this.#stopped && this.#nextIndex <= localLog.end.index && this.#inFlightBytes < maxInFlightBytes) {
       const blockIndex = this.#nextIndex;
-      const entry = await localLog.read(blockIndex);
+      const entry = await localLog.tryRead(blockIndex);
       // `resend` may have rewound the position during the read.
       if (this.#nextIndex !== blockIndex) continue;
       const id = entry === null ? null : readLocalBlockId(entry.payload);
@@ -242,7 +242,7 @@ export class LocalLogReplicator {
     while (this.#countedTo < this.#endAtStartup && !this.#stopped) {
       const blockIndex = asIndex(Math.max(this.#countedTo, this.#replicatedTo) + 1);
       if (blockIndex > this.#endAtStartup) break;
-      const entry = await localLog.read(blockIndex).catch(() => null);
+      const entry = await localLog.tryRead(blockIndex).catch(() => null);
       if (blockIndex > this.#replicatedTo && entry !== null) {
         this.#adjustBacklog(getBlockTotals(entry), 1);
         this.#oldestUnreplicatedMs = Math.min(this.#oldestUnreplicatedMs ?? Infinity, entry.timeMs);

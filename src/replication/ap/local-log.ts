@@ -204,7 +204,7 @@ export class LocalLog {
   }
 
   /** Returns null if the entry is corrupt, and therefore lost. */
-  async read(blockIndex: LogIndex): Promise<Entry | null> {
+  async tryRead(blockIndex: LogIndex): Promise<Entry | null> {
     try {
       return await this.#log.read(blockIndex);
     } catch (error) {

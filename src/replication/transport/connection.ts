@@ -12,9 +12,9 @@ import { FrameError } from './frame-header.ts';
 
 export interface ConnectionEvents {
   /** Handles a handshake signal. May throw a `FrameError`, which closes the connection. */
-  signal(signal: Signal): void;
+  onSignal(signal: Signal): void;
   /** Handles a frame that holds a peer message. May throw a `FrameError`, which closes the connection. */
-  message(frame: Frame): void;
+  onMessage(frame: Frame): void;
   /** @param isProtocolError whether this node closed the connection because of invalid input from the peer */
   onClosed(reason: string, isProtocolError: boolean): void;
 }
@@ -100,9 +100,9 @@ export class Connection {
     const signal = decodeSignal(frame);
     if (signal === null) {
       if (!this.#isAdmitted) throw new FrameError('a message before it said who it is');
-      this.#events.message(frame);
+      this.#events.onMessage(frame);
     } else if (signal.signal === 'ping') this.send(pongFrame);
-    else if (signal.signal !== 'pong') this.#events.signal(signal);
+    else if (signal.signal !== 'pong') this.#events.onSignal(signal);
   }
 
   #scheduleIdleCheck(idleTimeoutMs: number, shouldSendPings: boolean): void {

@@ -153,8 +153,8 @@ export class OutboundConnection {
   #open(pipe: Pipe): void {
     const { peer, channel, clock, getHello } = this.#options;
     const connection = new Connection(pipe, clock, {
-      signal: (signal) => this.#onSignal(connection, signal),
-      message: () => {
+      onSignal: (signal) => this.#onSignal(connection, signal),
+      onMessage: () => {
         throw new FrameError('a message on a connection that only carries answers');
       },
       onClosed: (reason) => this.#onClosed(reason),

@@ -215,7 +215,7 @@ export class TcpTransport implements Transport {
     if (this.#unidentified.size >= limits.strangersMax) oldest?.close('too many others connect');
     let peer: { readonly hello: Hello; readonly name: string } | null = null;
     const connection = new Connection(pipe, this.#options.clock, {
-      signal: (signal) => {
+      onSignal: (signal) => {
         if (peer === null && signal.signal === 'refuse' && pipe.identity?.kind === 'certificate') {
           this.#log(
             unknownPeersSubject,
@@ -226,7 +226,7 @@ export class TcpTransport implements Transport {
         else if (signal.signal === 'refuse') this.#onRejectedBy(peer.hello.node, connection, signal);
         else throw new FrameError(`a ${signal.signal} out of place`);
       },
-      message: (frame) => {
+      onMessage: (frame) => {
         if (peer === null) throw new FrameError('a message before its hello');
         const message = decodeMessage(frame);
         if (message.kind === 'raft' && message.message.from !== peer.hello.replica) {

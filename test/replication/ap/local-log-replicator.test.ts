@@ -9,10 +9,10 @@ import { Machine } from '../../store/machine.ts';
 
 test('reports a corrupt block to its waiter as lost, never as replicated', async () => {
   const machine = new Machine(1);
-  const localLog: Pick<LocalLog, 'base' | 'end' | 'read'> = {
+  const localLog: Pick<LocalLog, 'base' | 'end' | 'tryRead'> = {
     base: emptyLog.index,
     end: { ...emptyLog, index: asIndex(1) },
-    read: async () => null,
+    tryRead: async () => null,
   };
   const replicator = new LocalLogReplicator({
     ...machine.platform,

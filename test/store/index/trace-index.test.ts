@@ -165,7 +165,7 @@ describe('trace index', () => {
     applyBlocks(index, sampleBlocks, 20);
     await machine.wait(index.flush());
     index.apply(asIndex(21), makeHash(21), { fingerprints: [fingerprintTrace(99)], summary: null }, makeStats(21));
-    const reads = new DiskReadSemaphore(machine.platform.clock, 1).limiter(Infinity);
+    const reads = new DiskReadSemaphore(machine.platform.clock, 1).createLimiter(Infinity);
     let release = (): void => undefined;
     void reads(() => new Promise<void>((resolve) => (release = resolve)));
     let result: number[] | null = null;

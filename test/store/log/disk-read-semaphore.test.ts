@@ -15,7 +15,7 @@ class Fixture {
   }
 
   startRead(name: string, failure?: Error): Promise<string> {
-    return this.semaphore.limiter(deadlineMs)(async () => {
+    return this.semaphore.createLimiter(deadlineMs)(async () => {
       this.started.push(name);
       await new Promise<void>((resolve) => this.#resolvers.set(name, resolve));
       if (failure !== undefined) throw failure;

@@ -154,7 +154,7 @@ describe('fetching a corrupt entry', () => {
   test('a read that waits for a repair releases its disk read permit', async () => {
     const fixture = await openFixture();
     fixture.corrupt(5);
-    const reads = new DiskReadSemaphore(fixture.machine.platform.clock, 1).limiter(Infinity);
+    const reads = new DiskReadSemaphore(fixture.machine.platform.clock, 1).createLimiter(Infinity);
     const [corruptRead, intactRead] = [fixture.read(5, Infinity, reads), fixture.read(7, Infinity, reads)];
     await fixture.runFor(settleMs);
     expect([corruptRead.outcome, intactRead.outcome]).toMatchObject([null, { hash: fixture.entry(7).hash }]);

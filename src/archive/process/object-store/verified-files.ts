@@ -71,7 +71,7 @@ export class VerifiedFiles {
   readonly store: ObjectStore;
   readonly #options: VerifiedFilesOptions;
   readonly #digests: BlockDigests;
-  readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadConcurrency }).limiter();
+  readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadConcurrency }).createLimiter();
   /** Downloads in progress, by key. Concurrent reads share one download. */
   readonly #pendingVerifications = new Map<string, Promise<Buffer>>();
   readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly expiresAtMs: number }>();
