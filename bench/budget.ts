@@ -24,7 +24,7 @@ export interface BudgetRow {
   readonly target: string;
   readonly ours?: RoundStats;
   readonly theirs?: RoundStats;
-  /** Ratio of Quorate to etcd, computed per round. */
+  /** Ratio of Quorate (`ours`) to etcd (`theirs`), computed per round. */
   readonly ratio?: RoundStats;
   /** Whether the median meets the target. Absent if there is no target or no measurement. */
   readonly meetsTarget?: boolean;

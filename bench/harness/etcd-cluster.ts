@@ -70,7 +70,7 @@ export class EtcdCluster implements SystemUnderTest {
     mkdirSync(directory, { recursive: true });
     const members = ports.map(({ grpc, peer }, n) => {
       const id = `e${n + 1}`;
-      return { id, client: `127.0.0.1:${grpc}`, peer: `127.0.0.1:${peer}`, data: join(directory, id) };
+      return { id, clientAddress: `127.0.0.1:${grpc}`, peer: `127.0.0.1:${peer}`, dataDir: join(directory, id) };
     });
     const cluster = new EtcdCluster(directory, members);
     try {

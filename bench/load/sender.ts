@@ -60,7 +60,7 @@ export class QuorateSender implements Sender {
     this.#workload = workload;
     if (credentials !== null) setDefaultCACertificates([credentials.caCertificate]);
     this.#authorization = credentials === null ? {} : { authorization: `Bearer ${credentials.token}` };
-    this.#clients = nodes.map(({ http: client }) => new HttpClient(client));
+    this.#clients = nodes.map(({ http }) => new HttpClient(http));
     this.#grpcClients = nodes.map(({ grpc }) => Array.from({ length: grpcClientsPerNode }, () => new GrpcClient(grpc)));
   }
 

@@ -43,7 +43,7 @@ function createCases(orderedNodeIndexes: readonly number[]): MatrixCase[] {
       name: `lookups ${name}`,
       spec: { ...continuousLookupLoad, nodeIndexes },
     })),
-    ...[1, 10, 100, 8_192].map((batchSize) => ({ name: formatBatchSize(batchSize), batch: batchSize, spec: peakLoad })),
+    ...[1, 10, 100, 8_192].map((batchSize) => ({ name: formatBatchSize(batchSize), batchSize, spec: peakLoad })),
     { name: `${manyConnections} connections, ${formatBatchSize(1)}`, batchSize: 1, spec: closedLoop(manyConnections) },
   ];
 }
