@@ -76,13 +76,13 @@ async function resolveCallees(
 ): Promise<{ readonly resolved: readonly ResolvedDependency[]; readonly isTruncated: boolean }> {
   const entries = dependencies.map((dependency) => {
     const spans = buildDependencyCondition(dependency);
-    const hourlySteps = listActiveRanges(dependency, steps);
+    const activeHours = listActiveRanges(dependency, steps);
     const dependencyKey = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
     return {
       dependency,
       name: dependencyKey,
-      calls: { spans, hours: hourlySteps },
-      callees: calleeResolver.getCached(dependencyKey, hourlySteps, visibility),
+      calls: { spans, hours: activeHours },
+      callees: calleeResolver.getCached(dependencyKey, activeHours, visibility),
     };
   });
   const getResolved = (): ResolvedDependency[] =>

@@ -277,8 +277,8 @@ export class DifferenceAnalyzer {
     const operation = key.slice(2);
     const calls = this.#callCounts.get(operation) ?? { inside: [], outside: [] };
     const [inside, outside] = [median(calls.inside), median(calls.outside)];
-    const { service, to: rangeEnd, name } = parseOperation(Buffer.from(operation, 'latin1'));
-    const called = { service, operation: name, ...(rangeEnd === '' ? {} : { to: rangeEnd }) };
+    const { service, to: address, name } = parseOperation(Buffer.from(operation, 'latin1'));
+    const called = { service, operation: name, ...(address === '' ? {} : { to: address }) };
     return inside > outside ? { ...called, inside, outside } : null;
   }
 }
@@ -361,14 +361,14 @@ function toCondition(featureKey: string): SpanCondition | null {
       : { kind: 'and', of: [...operation.of, { kind: 'duration', compare: '>', ns }] };
   }
   if (featureKey.startsWith(operationTag)) {
-    const { service, to: rangeEnd, name } = parseOperation(bytes);
-    if (!isValidUtf8(service, rangeEnd, name)) return null;
+    const { service, to: address, name } = parseOperation(bytes);
+    if (!isValidUtf8(service, address, name)) return null;
     return {
       kind: 'and',
       of: [
         { kind: 'service', test: { kind: 'equals', text: service } },
         { kind: 'operation', test: { kind: 'equals', text: name } },
-        ...(rangeEnd === '' ? [] : [{ kind: 'to', test: { kind: 'equals', text: rangeEnd } } as const]),
+        ...(address === '' ? [] : [{ kind: 'to', test: { kind: 'equals', text: address } } as const]),
       ],
     };
   }
