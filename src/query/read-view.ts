@@ -279,8 +279,8 @@ interface RebuiltWindow {
 const maxCachedWindows = 64;
 
 /**
- * Rebuilds the summary and rollups of windows that still include deleted traces. Blocks are read without those traces, so
- * the result is what the index will hold after the purge. The owner must discard the instance after each deletion.
+ * Rebuilds the summary and rollups of windows that still include deleted traces. Blocks are read without those traces,
+ * so the result is what the index will hold after the purge. The owner must discard the instance after each deletion.
  */
 export class RebuiltWindowCache {
   readonly #platform: ScanPlatform;

@@ -102,8 +102,8 @@ export async function aggregate<Result extends object>(
 const rowsPerYield = 128;
 
 /**
- * The first stage of `aggregate`. Resolves with the windows that have no rollups yet, or with null if the rollups cannot
- * produce the result. The aggregator is then unusable.
+ * The first stage of `aggregate`. Resolves with the windows that have no rollups yet, or with null if the rollups
+ * cannot produce the result. The aggregator is then unusable.
  */
 export async function addRollups(
   view: ReadView,

@@ -35,7 +35,7 @@ export const buildAgentCondition = (keyword: AgentKeyword, test: KeywordTest): S
   of: [...genAiKeys[keyword].map((key) => matchAttribute(key, test)), ...kindSpecificConditions[keyword](test)],
 });
 
-/** Matches calls of a model, a tool or an agent. It has false positives, so callers must confirm with `readCallMetadata`. */
+/** Matches calls of a model, a tool or an agent. Has false positives, so confirm with `readCallMetadata`. */
 export const buildCallCondition = (kind: 'model' | 'tool' | 'agent'): SpanCondition => ({
   kind: 'or',
   of: [

@@ -50,8 +50,9 @@ const alternativesPattern = /^(?:[^\\+*?()[\]{}^$]|\\[!-/:-@[-^`{-~])*$/;
 const nativeSpeedup = 16;
 
 /**
- * Compiles a list of names, such as the `^(cart|pay)$` of a Grafana variable, or returns null for any other pattern. Without
- * repetition there is no backtracking, so the built-in engine is safe, and the list can be as long as the query.
+ * Compiles a list of names, such as the `^(cart|pay)$` of a Grafana variable, or returns null for any other pattern.
+ * Without repetition there is no backtracking, so the built-in engine is safe, and the list can be as long as the
+ * query.
  */
 function compileList(pattern: string): Pattern | null {
   if (!pattern.includes('|')) return null;

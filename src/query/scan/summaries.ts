@@ -12,8 +12,8 @@ export async function readLabels({ visibility }: ReadView, window: ViewWindow): 
 }
 
 /**
- * Returns a function that reads the attribute names of a window. A summary does not record which service has an attribute,
- * so this returns null for a restricted view, whose names must come from a sample of its spans.
+ * Returns a function that reads the attribute names of a window. A summary does not record which service has an
+ * attribute, so this returns null for a restricted view, whose names must come from a sample of its spans.
  */
 export function createAttributeNameReader({
   visibility,
