@@ -138,13 +138,13 @@ export class RaftNode {
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
     const { platform, logger, signal, freeSpaceMin, formats = supportedFormatLevels, tuning } = options;
     const { disk, clock } = platform;
-    const space = await DiskSpaceMonitor.start({ diskSpace: disk.space, clock, logger, freeSpaceMin, signal });
+    const diskMonitor = await DiskSpaceMonitor.start({ diskSpace: disk.space, clock, logger, freeSpaceMin, signal });
     try {
       const { logVerifyBytes } = { ...limits, ...tuning };
       const directory = await openDataDirectory({ ...options, logVerifyBytes, newestFormat: formats.newest });
-      return new RaftNode(options, space, directory);
+      return new RaftNode(options, diskMonitor, directory);
     } catch (error) {
-      space.stop();
+      diskMonitor.stop();
       throw error;
     }
   }

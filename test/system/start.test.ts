@@ -129,7 +129,7 @@ describe('LocalNode', () => {
     expect(await running.stop()).toBe('exit code 0');
   });
 
-  it('calls onDeath for a crash, but not for a requested kill', async () => {
+  it('calls onUnexpectedExit for a crash, but not for a requested kill', async () => {
     const deaths: string[] = [];
     const running = await prepare('fail-later');
     const other = new LocalNode({

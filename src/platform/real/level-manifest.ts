@@ -1,6 +1,7 @@
 /**
- * Finds the tables that a LevelDB store uses, by replaying the version edits in its MANIFEST. A table that is not listed
- * is the unfinished or obsolete output of a compaction: LevelDB never reads it, and deletes it when it opens the store.
+ * Finds the tables that a LevelDB store uses, by replaying the version edits in its MANIFEST. A table that is not
+ * listed is the unfinished or obsolete output of a compaction: LevelDB never reads it, and deletes it when it opens the
+ * store.
  *
  * Formats: https://github.com/google/leveldb/blob/1.20/doc/log_format.md and db/version_edit.cc.
  */
@@ -54,7 +55,9 @@ function splitRecords(log: Buffer): Buffer[] | null {
   return records;
 }
 
-/** Returns false if the edit is malformed. Deletions precede additions, so a table that changes its level stays live. */
+/**
+ * Returns false if the edit is malformed. Deletions precede additions, so a table that changes its level stays live.
+ */
 function applyEdit(edit: Buffer, liveTables: Set<number>): boolean {
   let offset = 0;
   const readVarint = (): number => {

@@ -1,6 +1,7 @@
 /**
- * `fetch` for services outside the cluster, such as identity providers, webhooks and buckets. It honors HTTP_PROXY, HTTPS_PROXY
- * and NO_PROXY. It never sets the global dispatcher, so traffic between nodes, gateways and cells is not proxied.
+ * `fetch` for services outside the cluster, such as identity providers, webhooks and buckets. It honors HTTP_PROXY,
+ * HTTPS_PROXY and NO_PROXY. It never sets the global dispatcher, so traffic between nodes, gateways and cells is not
+ * proxied.
  */
 import type { Dispatcher } from 'undici';
 

@@ -148,8 +148,8 @@ export class LocalLog {
   }
 
   /**
-   * Compacts the trimmed entries and their index windows, which a crash may have left deleted but still on disk. Resolves with
-   * false while some windows are still being deleted.
+   * Compacts the trimmed entries and their index windows, which a crash may have left deleted but still on disk.
+   * Resolves with false while some windows are still being deleted.
    */
   async compactTrimmed(): Promise<boolean> {
     if (this.base > emptyLog.index) await this.#log.compactor.compactRange(emptyLog.index, this.base);

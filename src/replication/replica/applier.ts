@@ -1,6 +1,6 @@
 /**
- * Applies committed entries to the log's consumers, in order and in the background. Entries that expired before this replica received them
- * are skipped by installing the base.
+ * Applies committed entries to the log's consumers, in order and in the background. Entries that expired before this
+ * replica received them are skipped by installing the base.
  *
  *   applied <= commit
  */
