@@ -78,7 +78,7 @@ export class EtcdCluster implements SystemUnderTest {
       await cluster.#waitForLeader();
       cluster.#generator = new LoadGenerator();
       const { leader } = await cluster.getLeader();
-      const target = { kind: 'etcd', leader: members.find(({ id }) => id === leader)?.client ?? '' } as const;
+      const target = { kind: 'etcd', leader: members.find(({ id }) => id === leader)?.clientAddress ?? '' } as const;
       await cluster.#generator.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
       return cluster;
     } catch (error) {
