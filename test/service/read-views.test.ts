@@ -48,7 +48,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
             pin: () => local.node.log.pin(),
             searchableAbove: (above: LogIndex) => local.node.indexer.searchableAbove(above),
             end: local.node.log.last,
-            read: (index: LogIndex) => local.node.log.read(index),
+            tryRead: (index: LogIndex) => local.node.log.read(index),
             exports: local.node.indexer.exports,
             lookup: () => Promise.resolve([]),
           },
