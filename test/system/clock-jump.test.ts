@@ -16,8 +16,8 @@ import { FakeClocks } from './fake-clocks.ts';
 
 const withoutClockGuard = {
   file: 'src/replication/maintenance/clock-guard.ts',
-  find: 'const judgedMs = isSure ? Math.min(now.wallMs, bounds.lower) : null;',
-  replace: 'const judgedMs = now.wallMs;',
+  find: 'const trustedMs = isTrusted ? Math.min(now.wallMs, bounds.lower) : null;',
+  replace: 'const trustedMs = now.wallMs;',
 };
 
 async function start(options: TestClusterOptions): Promise<{ cluster: TestCluster; clocks: FakeClocks }> {

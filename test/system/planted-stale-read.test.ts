@@ -11,7 +11,7 @@ test('ordinary traffic detects nodes that serve reads without consulting the lea
   const cluster = await startTestCluster({
     plant: {
       file: 'src/replication/replica/read-index-queue.ts',
-      find: 'this.#joining.add(reader);',
+      find: 'this.#queued.add(reader);',
       replace: 'reader.cancelDeadline(); resolve(this.#applied); return;',
     },
   });

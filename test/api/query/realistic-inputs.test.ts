@@ -29,15 +29,13 @@ beforeAll(async () => {
   for (let start = 0; start < services.length; start += 400)
     await sendSpans(
       url,
-      services
-        .slice(start, start + 400)
-        .map((service) => ({
-          trace: service,
-          id: 'job',
-          service,
-          values: { tenant: service },
-          ...createTimes(nowMs - 1_000),
-        })),
+      services.slice(start, start + 400).map((service) => ({
+        trace: service,
+        id: 'job',
+        service,
+        values: { tenant: service },
+        ...createTimes(nowMs - 1_000),
+      })),
     );
 });
 afterAll(() => cells.stop());
