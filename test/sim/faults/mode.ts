@@ -47,6 +47,7 @@ function switchMode(ctx: FaultContext): void {
 
 /** All nodes lose power. One restarts before the others, and must return the spans that it acknowledged (rule H5). */
 function restartOneAlone(ctx: FaultContext): void {
+  if (ctx.isSuppressed()) return;
   const node = pickNode(ctx);
   ctx.record('all lose power, and one starts alone', node);
   for (const other of ctx.nodes) {
@@ -81,7 +82,7 @@ function damageLocalLog(ctx: FaultContext): void {
 function damageLocalIndex(ctx: FaultContext): void {
   const node = pickNode(ctx);
   const { index } = localStoreNames;
-  if (!node.disk.keyValues.has(index)) return;
+  if (!node.disk.keyValues.has(index) || ctx.isSuppressed()) return;
   const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['own index cut', () => node.disk.cutLog(index)],
     ['bit of the own index flipped', () => node.disk.flipBit(index)],
