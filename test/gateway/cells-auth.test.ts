@@ -4,6 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import type { Route } from '../../src/api/v1/route.ts';
+import { routes } from '../../src/api/v1/routes.ts';
 import { OneNode } from '../api/one-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { OneGateway } from './one-gateway.ts';
@@ -96,5 +98,19 @@ test('holds, proofs and deletions across cells need an admin of all services, ev
       statuses.push(response.status);
     }
     expect(statuses, `${method} ${path}`).toEqual([401, 403, 403, adminStatus]);
+  }
+
+  const unscopedRoutes = Object.values<Route>(routes).filter((route) => route.requiresAllServices !== undefined);
+  expect(unscopedRoutes.length).toBeGreaterThan(10);
+  for (const { method, path } of unscopedRoutes) {
+    const response = await fetch(`${gateway.url}${path.replace(':traceId', traceId).replace(/:\w+/, '1')}?cell=a`, {
+      method,
+      headers: { authorization: 'Bearer limited', ...(method === 'POST' && { 'content-type': 'application/json' }) },
+      body: method === 'POST' ? '{}' : null,
+    });
+    expect([response.status, await response.text()], `${method} ${path}`).toEqual([
+      403,
+      expect.stringContaining('only some services'),
+    ]);
   }
 });

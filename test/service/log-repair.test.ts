@@ -174,7 +174,7 @@ describe('several corrupt entries', () => {
     expect(await cluster.readSpanNames(leader, 13)).toEqual(['span of 13']);
     expect(cluster.nodes.map(({ failure }) => failure)).toEqual([null, null, null]);
     await cluster.scheduler.complete(victim.runningStore.close());
-    expect(victim.logLines).not.toContain(expect.stringContaining('could not be rebuilt'));
+    expect(victim.logLines).not.toContainEqual(expect.stringContaining('could not be rebuilt'));
   });
 
   test('repairs entries although messages are lost, duplicated and delayed', async () => {

@@ -1,0 +1,43 @@
+import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { summaryKey, windowKey } from '../../../src/store/index/index-records.ts';
+import { IndexedNode } from './indexed-node.ts';
+
+/** Returns a node with one window per entry, whose first two windows have expired but are not dropped yet. */
+async function startWithExpiredWindows(): Promise<IndexedNode> {
+  const node = new IndexedNode(1, { flushEntries: 1, expiredWindows: 0 });
+  await node.start();
+  for (let count = 0; count < 4; count += 1) {
+    await node.append();
+    await node.machine.wait(node.indexer.maybeFlush());
+  }
+  await node.trimTo(2);
+  return node;
+}
+
+/** Polls the index as an idle node does. */
+async function poll({ machine, indexer }: IndexedNode, durationMs: number): Promise<void> {
+  for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 1_000) {
+    await machine.wait(indexer.maybeFlush());
+    await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000 });
+  }
+}
+
+test('rebuilds the index if an expired window is unreadable, so that a deletion can complete', async () => {
+  const node = await startWithExpiredWindows();
+  expect(node.machine.disk.failReads('index', { gte: summaryKey(0), lt: windowKey(1) })).not.toBeNull();
+  await poll(node, 3_000);
+  expect(await node.machine.wait(node.indexer.compactDropped())).toBe(true);
+  expect(await node.readCounts()).toEqual(node.expectedCounts);
+});
+
+test('resumes deleting expired windows after a failed write, although nothing new is indexed', async () => {
+  const node = await startWithExpiredWindows();
+  await node.machine.wait(node.indexer.maybeFlush());
+  node.machine.disk.fail('index', 'io');
+  await poll(node, 1_000);
+  expect(await node.machine.wait(node.indexer.compactDropped())).toBe(false);
+  node.machine.disk.heal();
+  await poll(node, 2 * limits.indexFlushMs);
+  expect(await node.machine.wait(node.indexer.compactDropped())).toBe(true);
+});
