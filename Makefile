@@ -25,7 +25,7 @@ $(wasm): node_modules/.package-lock.json $(wildcard src/store/blocks/wasm/*.ts) 
 	@touch $@
 
 # The web UI is built again when one of its files has changed.
-ui/dist/index.html: node_modules/.package-lock.json $(shell find ui -path ui/dist -prune -o -type f -print) $(wildcard src/otlp/*.ts)
+ui/dist/index.html: node_modules/.package-lock.json $(shell find ui -path ui/dist -prune -o -type f -print) $(wildcard src/common/*.ts src/otlp/*.ts src/otlp/agents/*.ts)
 	@echo 'building the web UI'
 	@npm run --silent build:ui
 	@touch $@

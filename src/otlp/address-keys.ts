@@ -2,8 +2,8 @@
  * Selects the attribute that names the peer of a span: the target of a call, or the source of a message. Rollups apply
  * the same rule (store/blocks/wasm/string-labels.ts). The web UI imports this file, so it must not use Node.js modules.
  */
+import { spanKind } from './constants.ts';
 
-const spanKinds = { client: 3, producer: 4, consumer: 5 } as const;
 const destinationKey = 'messaging.destination.name';
 const serverAddressKey = 'server.address';
 
@@ -16,7 +16,7 @@ const rankByKey: ReadonlyMap<string, number> = new Map(addressKeys.map((key, ran
 const keyLengths: ReadonlySet<number> = new Set(addressKeys.map((key) => key.length));
 
 /** Whether spans of this kind can have a peer address. */
-export const hasAddress = (kind: number): boolean => kind >= spanKinds.client && kind <= spanKinds.consumer;
+export const hasAddress = (kind: number): boolean => kind >= spanKind.client && kind <= spanKind.consumer;
 
 /** A cheap prefilter: the key length rules out nearly all other attributes. */
 export const isAddressKeyLength = (length: number): boolean => keyLengths.has(length);
@@ -27,7 +27,7 @@ export const isAddressKeyLength = (length: number): boolean => keyLengths.has(le
  */
 export function rankAddress(kind: number, key: string, value: string): number | null {
   const rank = rankByKey.get(key) ?? null;
-  if (rank === null || value === '' || (kind === spanKinds.consumer && key !== destinationKey)) return null;
+  if (rank === null || value === '' || (kind === spanKind.consumer && key !== destinationKey)) return null;
   return key === serverAddressKey && isIpAddress(value) ? addressKeys.length : rank;
 }
 

@@ -181,7 +181,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     from: 'invariant Y3',
     file: 'src/replication/replica/control-proposer.ts',
     find: 'facts: toStoredMetadata(metadata.current) })',
-    replace: 'facts: toStoredMetadata({ ...facts.current, erased: undefined }) })',
+    replace: 'facts: toStoredMetadata({ ...metadata.current, erased: undefined }) })',
     caughtBy: ['Y3'],
   },
   {
@@ -516,8 +516,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: replica,
     find: 'for (const write of ready.writes) this.#options.log.stage(write);',
     replace:
-      "for (const write of ready.writes) {\n      this.#options.log.stage(write);\n      if ('entries' in write) for (const entry of write.entries)\n        if (entry.kind === 'block') this.proposals.applied(0 as Term, readAllBlockIds(entry.payload));\n    }",
-    imports: "import { blockIdsOf } from '../../store/blocks/join-blocks.ts';",
+      "for (const write of ready.writes) {\n      this.#options.log.stage(write);\n      if ('entries' in write) for (const entry of write.entries)\n        if (entry.kind === 'block') this.proposals.onApplied(0 as Term, readAllBlockIds(entry.payload));\n    }",
+    imports: "import { readAllBlockIds } from '../../store/blocks/block-merger.ts';",
     caughtBy: ['R12', 'R7'],
   },
   {
@@ -925,7 +925,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/query/read-view.ts',
     find: '.filter(({ times }) => getStartUpperBound(times, time) !== null)',
     replace:
-      '.filter(({ weight }, at, all) => weight.timeMs >= Number(time.fromNs / 1_000_000n) && (all[at - 1]?.stats.timeMs ?? 0) < Number(time.toNs / 1_000_000n))',
+      '.filter(({ stats }, at, all) => stats.timeMs >= Number(time.fromNs / 1_000_000n) && (all[at - 1]?.stats.timeMs ?? 0) < Number(time.toNs / 1_000_000n))',
     caughtBy: ['Q6'],
   },
   {
@@ -935,8 +935,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/store/index/trace-index.ts',
     find: '...inMemory.map((window) => toSearchableInMemory(window, guard))',
     replace:
-      '...inMemory.map((window) => ({ ...toSearchableInMemory(window, guard), rows: async () => new RollupAccumulator().note()() }))',
-    imports: "import { RowSums } from './row-sums.ts';",
+      '...inMemory.map((window) => ({ ...toSearchableInMemory(window, guard), rollups: async () => new RollupAccumulator().snapshot()() }))',
+    imports: "import { RollupAccumulator } from './rollup-accumulator.ts';",
     caughtBy: ['Q6'],
   },
   {
@@ -946,8 +946,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/store/index/trace-index.ts',
     find: '      await (await this.#store.keyValue).batch(operations, { sync: true });',
     replace:
-      '      const [store, { codec }] = [await this.#store.keyValue, this.#options];\n      const counted = storedWindows.flatMap(({ number, hasRollups }, i) => (hasRollups ? [{ number, window: windows[i] }] : []));\n      const empty = counted.map(({ number }) => createRollupsRecord(number, new RollupAccumulator().note()(), codec));\n      await store.batch([...operations, ...empty], { sync: true });\n      await store.batch(counted.map(({ number, window }) => createRollupsRecord(number, window.snapshotRollups()(), codec)), { sync: false });',
-    imports: "import { RowSums } from './row-sums.ts';",
+      '      const [store, { codec }] = [await this.#store.keyValue, this.#options];\n      const counted = storedWindows.flatMap(({ number, hasRollups }, i) => (hasRollups ? [{ number, window: windows[i] }] : []));\n      const empty = counted.map(({ number }) => createRollupsRecord(number, new RollupAccumulator().snapshot()(), codec));\n      await store.batch([...operations, ...empty], { sync: true });\n      await store.batch(counted.map(({ number, window }) => createRollupsRecord(number, window.snapshotRollups()(), codec)), { sync: false });',
+    imports: "import { RollupAccumulator } from './rollup-accumulator.ts';",
     caughtBy: ['Q6'],
   },
   {
@@ -976,7 +976,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/store/index/trace-index.ts',
     find: '    this.#windows.stored = [];\n    this.#firstWindow = 0;\n    this.#durableFirstWindow = 0;\n    this.#windows.full = [];\n    this.#windows.open = new IndexWindow(position.applied, position.hash);',
     replace:
-      '    const old = this.#windows.inMemory.map((window) => window.snapshotRollups()());\n    const summaries = this.#store.summaries;\n    for (const window of this.#windows.stored.filter(({ hasRollups }) => hasRollups))\n      await summaries.rows(window, unlimited).then((rows) => old.push(rows), () => undefined);\n    [this.#windows.stored, this.#windows.full, this.#firstWindow, this.#durableFirstWindow] = [[], [], 0, 0];\n    this.#windows.open = new IndexWindow(position.applied, position.hash);\n    for (const rows of old) {\n      this.#windows.open.blocksWithoutRollups.add(0);\n      this.#windows.open.addRollups(0, rows);\n    }',
+      '    const old = this.#windows.inMemory.map((window) => window.snapshotRollups()());\n    const summaries = this.#store.summaries;\n    for (const window of this.#windows.stored.filter(({ hasRollups }) => hasRollups))\n      await summaries.rollups(window, unlimited).then((rows) => old.push(rows), () => undefined);\n    [this.#windows.stored, this.#windows.full, this.#firstWindow, this.#durableFirstWindow] = [[], [], 0, 0];\n    this.#windows.open = new IndexWindow(position.applied, position.hash);\n    for (const rows of old) {\n      this.#windows.open.blocksWithoutRollups.add(0);\n      this.#windows.open.addRollups(0, rows);\n    }',
     caughtBy: ['Q6'],
     faultMs: 9_000,
   },

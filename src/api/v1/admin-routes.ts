@@ -27,7 +27,7 @@ const octetStream = 'application/octet-stream';
  * Why a client that may read only some services is rejected. Each value completes the error message of
  * `checkServiceScope`.
  */
-export const scopeReasons = {
+const scopeReasons = {
   wholeTraces: 'this request covers whole traces',
   // A digest covers the IDs of all traces, and the difference between two digests reveals those of one block.
   digest: 'a digest is of all',
