@@ -13,7 +13,7 @@ import { formatChange } from '../../src/common/format-change.ts';
 import type { DetectedChange, ChangesResponse } from '../../src/common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { roundMinutes } from '../../test/service/changes/bank-round.ts';
-import { type HiddenFault, startsNear, type ReportedChange } from '../../test/service/changes/hidden-faults.ts';
+import { type HiddenFault, isStartNear, type ReportedChange } from '../../test/service/changes/hidden-faults.ts';
 import { parsePositiveInteger, logProgress } from '../harness/command-line.ts';
 import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
 import { summarizeRounds } from '../harness/statistics.ts';
@@ -62,7 +62,7 @@ class BankMonitor {
       }
     for (const { change, line } of reports) {
       // A change that starts together with a fault is another symptom of that fault, not a false positive.
-      if (faults.some((fault) => startsNear(line, fault.minute))) continue;
+      if (faults.some((fault) => isStartNear(line, fault.minute))) continue;
       const key = [change.kind, change.service, change.operation, change.to, change.attribute?.value].join(' ');
       if (!this.falsePositives.has(key))
         logProgress(`bank ${name}, FALSE since minute ${line.startMinute}: ${formatChange(change)}`);

@@ -8,16 +8,16 @@ import { connect, type Socket } from 'node:net';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { encodeSpanAttribute, encodeSpansAsExport, nestedAnyValue } from '../otlp/bytes.ts';
+import { encodeSpanAttribute, encodeSpansAsExport, encodeNestedAnyValue } from '../otlp/bytes.ts';
 import { decodeReference } from '../otlp/reference.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { OneNode } from './one-node.ts';
+import { TestNode } from './test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 let count = 0;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 afterEach(async () => {
@@ -125,8 +125,16 @@ describe('an invalid span among valid ones', () => {
       'span id must be 8 bytes, not 9',
     ],
     ['a span id of zeros', () => encodeIds(Buffer.alloc(16, 1), Buffer.alloc(8)), 'span id must not be all zero'],
-    ['a list nested 10,000 deep', () => span(encodeSpanAttribute(nestedAnyValue(10_000, 'list'))), 'deeper than 32'],
-    ['a map nested 10,000 deep', () => span(encodeSpanAttribute(nestedAnyValue(10_000, 'map'))), 'deeper than 32'],
+    [
+      'a list nested 10,000 deep',
+      () => span(encodeSpanAttribute(encodeNestedAnyValue(10_000, 'list'))),
+      'deeper than 32',
+    ],
+    [
+      'a map nested 10,000 deep',
+      () => span(encodeSpanAttribute(encodeNestedAnyValue(10_000, 'map'))),
+      'deeper than 32',
+    ],
     ['33 nested groups', () => span(repeat(33, hex('a301')), repeat(33, hex('a401'))), 'deeper than 32'],
     ['100,000 attributes', () => span(repeat(100_000, attribute)), 'at most 10000 attributes'],
     ['100,000 events', () => span(repeat(100_000, bytesField(11, ''))), 'at most 1280 events'],
@@ -150,9 +158,9 @@ describe('an invalid span among valid ones', () => {
   });
 
   test('counts rejected spans by reason', async () => {
-    expect(await node.metric('quorate_otlp_spans_rejected_total{reason="trace-id"}')).toBe(3);
-    expect(await node.metric('quorate_otlp_spans_rejected_total{reason="attributes"}')).toBe(1);
-    expect(await node.metric('quorate_otlp_spans_rejected_total{reason="depth"}')).toBe(3);
+    expect(await node.readMetric('quorate_otlp_spans_rejected_total{reason="trace-id"}')).toBe(3);
+    expect(await node.readMetric('quorate_otlp_spans_rejected_total{reason="attributes"}')).toBe(1);
+    expect(await node.readMetric('quorate_otlp_spans_rejected_total{reason="depth"}')).toBe(3);
   });
 });
 
@@ -442,7 +450,7 @@ describe('connections', () => {
     const head = `POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/x-protobuf\r\ncontent-length: ${body.length}\r\n\r\n`;
     const response = await rawRequest(head, Buffer.from(body.subarray(0, -1)));
     expect(response).not.toContain('200 OK');
-    await eventually('the memory to be released', async () => (await node.metric('quorate_admitted_bytes')) === 0);
+    await eventually('the memory to be released', async () => (await node.readMetric('quorate_admitted_bytes')) === 0);
     expect(await isStored(good)).toBe(false);
   });
 
@@ -455,7 +463,7 @@ describe('connections', () => {
   });
 
   test('rejects a chunked body once it exceeds the limit, and serves the next request on the connection', async () => {
-    const limitedNode = await OneNode.start({ requestBytesMax: 100_000 });
+    const limitedNode = await TestNode.start({ requestBytesMax: 100_000 });
     const chunk = `${(30_000).toString(16)}\r\n${' '.repeat(30_000)}\r\n`;
     const head = 'POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/json\r\n';
     const socket = connect(limitedNode.node.http.port, '127.0.0.1');
@@ -485,7 +493,7 @@ describe('connections', () => {
     const [response] = (await once(socket, 'data')) as [Buffer];
     expect(response.toString()).toContain('HTTP/1.1 413 ');
     socket.destroy();
-    await eventually('the memory to be released', async () => (await node.metric('quorate_admitted_bytes')) === 0);
+    await eventually('the memory to be released', async () => (await node.readMetric('quorate_admitted_bytes')) === 0);
   });
 
   test('returns 400 for data that is not HTTP, and 431 for oversized headers', async () => {
@@ -505,13 +513,13 @@ describe('connections', () => {
   test('limits the number of pipelined requests that it processes', async () => {
     const response = await rawRequest('GET /metrics HTTP/1.1\r\nhost: n1\r\n\r\n'.repeat(1_000));
     expect(response.split('HTTP/1.1 200 OK').length).toBeLessThan(limits.pipelinedRequestsMax + 2);
-    expect(await node.metric('quorate_limits_met_total{limit="pipelinedRequestsMax"}')).toBe(1);
+    expect(await node.readMetric('quorate_limits_met_total{limit="pipelinedRequestsMax"}')).toBe(1);
   });
 });
 
 describe('timeouts and resource limits', () => {
   test('returns 408 for stalled headers and 503 for a stalled body, and releases the reserved memory', async () => {
-    const limitedNode = await OneNode.start({ headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
+    const limitedNode = await TestNode.start({ headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
     const { port } = limitedNode.node.http;
     const missingHeaders = connect(port, '127.0.0.1');
     const missingBody = connect(port, '127.0.0.1');
@@ -525,15 +533,15 @@ describe('timeouts and resource limits', () => {
     // Exporters drop their spans after a 408.
     expect(missingBodyResponse).toContain(' 503 ');
     expect(
-      await limitedNode.metric('quorate_otlp_requests_total{protocol="http",encoding="json",code="unavailable"}'),
+      await limitedNode.readMetric('quorate_otlp_requests_total{protocol="http",encoding="json",code="unavailable"}'),
     ).toBe(1);
-    expect(await limitedNode.metric('quorate_limits_met_total{limit="requestTimeoutMs"}')).toBe(2);
-    expect(await limitedNode.metric('quorate_admitted_bytes')).toBe(0);
+    expect(await limitedNode.readMetric('quorate_limits_met_total{limit="requestTimeoutMs"}')).toBe(2);
+    expect(await limitedNode.readMetric('quorate_admitted_bytes')).toBe(0);
     await limitedNode.stop();
   });
 
   test('limits the connections per source address, and accepts new ones after some close', async () => {
-    const limitedNode = await OneNode.start({ connectionsPerSourceMax: 8 });
+    const limitedNode = await TestNode.start({ connectionsPerSourceMax: 8 });
     const sockets = Array.from({ length: 12 }, () => connect(limitedNode.node.http.port, '127.0.0.1'));
     let closed = 0;
     for (const socket of sockets) {
@@ -545,21 +553,21 @@ describe('timeouts and resource limits', () => {
     for (const socket of sockets) socket.destroy();
     expect(
       await eventually('a new connection to be accepted', async () =>
-        limitedNode.metric('quorate_limits_met_total{limit="connectionsPerSourceMax"}').catch(() => false),
+        limitedNode.readMetric('quorate_limits_met_total{limit="connectionsPerSourceMax"}').catch(() => false),
       ),
     ).toBeGreaterThanOrEqual(4);
     await limitedNode.stop();
   });
 
   test('when the admission budget is exhausted, returns 503 before reading the body, marked as busy and without a retry delay', async () => {
-    const limitedNode = await OneNode.start({ requestBytesMax: 1 << 20, admissionBytesMax: 1.5 * (1 << 20) });
+    const limitedNode = await TestNode.start({ requestBytesMax: 1 << 20, admissionBytesMax: 1.5 * (1 << 20) });
     const head = `POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/json\r\ncontent-length: ${1 << 20}\r\n\r\n`;
     const first = connect(limitedNode.node.http.port, '127.0.0.1');
     first.on('error', () => undefined);
     first.write(head);
     await eventually(
       'the first request to be admitted',
-      async () => (await limitedNode.metric('quorate_admitted_bytes')) === 1 << 20,
+      async () => (await limitedNode.readMetric('quorate_admitted_bytes')) === 1 << 20,
     );
     const second = connect(limitedNode.node.http.port, '127.0.0.1');
     second.write(head);
@@ -575,7 +583,7 @@ describe('timeouts and resource limits', () => {
     first.destroy();
     await eventually(
       'the memory to be released',
-      async () => (await limitedNode.metric('quorate_admitted_bytes')) === 0,
+      async () => (await limitedNode.readMetric('quorate_admitted_bytes')) === 0,
     );
     await limitedNode.stop();
   });

@@ -3,10 +3,10 @@ import { walkExportSync } from '../../src/otlp/walk.ts';
 import { listExports } from '../../src/store/blocks/export-list.ts';
 
 /**
- * Returns the fingerprint by which a node recognizes a resent export. Exports from different clients can have the same
- * IDs.
+ * Returns the fingerprint by which a node recognizes a resent export. IDs alone are not enough, because exports from
+ * different clients can have the same IDs.
  */
 export function computeExportFingerprint(body: Uint8Array): number {
-  const walked = walkExportSync(body, limits);
-  return listExports(body, walked, { from: 0, to: walked.spanCount }).next().value?.fingerprint ?? 0;
+  const walkedExport = walkExportSync(body, limits);
+  return listExports(body, walkedExport, { from: 0, to: walkedExport.spanCount }).next().value?.fingerprint ?? 0;
 }

@@ -5,14 +5,14 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QuorateClient, eventually } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
-import { OneNode } from './one-node.ts';
+import { TestNode } from './test-node.ts';
 
 const MiB = 1 << 20;
 const admissionLimitSeries = 'quorate_limits_met_total{limit="admissionBytesMax"}';
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start({ requestBytesMax: MiB, admissionBytesMax: 1.5 * MiB });
+  node = await TestNode.start({ requestBytesMax: MiB, admissionBytesMax: 1.5 * MiB });
 });
 afterAll(async () => node.stop());
 
@@ -45,7 +45,7 @@ test.each(['http/json', 'http/protobuf'] as const)(
   '%s: the exporter retries after a busy node rejects it',
   async (kind) => {
     const sender = createSender(kind);
-    const before = await node.metric(admissionLimitSeries);
+    const before = await node.readMetric(admissionLimitSeries);
     // Two requests whose bodies never arrive reserve the entire admission budget.
     const stalledSockets = [MiB, MiB / 2].map((length) => {
       const socket = connect(node.node.http.port, '127.0.0.1');
@@ -57,10 +57,10 @@ test.each(['http/json', 'http/protobuf'] as const)(
     });
     await eventually(
       'the budget to be exhausted',
-      async () => (await node.metric('quorate_admitted_bytes')) === 1.5 * MiB,
+      async () => (await node.readMetric('quorate_admitted_bytes')) === 1.5 * MiB,
     );
     const exported = sender.exportBatch();
-    await eventually('a rejection', async () => (await node.metric(admissionLimitSeries)) > before);
+    await eventually('a rejection', async () => (await node.readMetric(admissionLimitSeries)) > before);
     for (const socket of stalledSockets) socket.destroy();
     expect(await exported).toBe('success');
     await expectStored(sender);

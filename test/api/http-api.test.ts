@@ -8,19 +8,19 @@ import { type BufferedResponse, HttpClient, type HttpRequest } from '../support/
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
-import { OneNode, shopOrigin } from './one-node.ts';
+import { TestNode, shopOrigin } from './test-node.ts';
 
 const random = new SeededRandom(11);
 const protobuf = { 'content-type': 'application/x-protobuf' };
 const json = { 'content-type': 'application/json' };
 
-let node: OneNode;
+let node: TestNode;
 let url: string;
 const warnings: string[] = [];
 
 beforeAll(async () => {
   const logger = { ...silentLogger, warn: (_fields: object, message: string) => warnings.push(message) };
-  node = await OneNode.start({}, undefined, logger);
+  node = await TestNode.start({}, undefined, logger);
   ({ url } = node);
 });
 afterAll(async () => node.stop());

@@ -9,7 +9,7 @@ import { GrpcClient } from '../support/grpc-client.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { testHashKey } from '../support/secrets.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
-import { OneNode } from './one-node.ts';
+import { TestNode } from './test-node.ts';
 
 const secrets = ['ada@lovelace.example', 'hunter2', 'acme-tenant', '4111111111111111', '5500 0000 0000 0004'];
 const redaction: RedactionRules = {
@@ -72,7 +72,7 @@ async function storeAndSearch(
   mode: Mode,
   rules: RedactionRules | null,
 ): Promise<{ storedSecrets: string[]; traceJson: string }> {
-  const node = await OneNode.start({ mode, redaction: rules });
+  const node = await TestNode.start({ mode, redaction: rules });
   const post = async (body: Buffer | string, headers: Record<string, string>): Promise<void> => {
     const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', body, headers });
     expect(response.status).toBe(200);
@@ -89,7 +89,7 @@ async function storeAndSearch(
     return body.split('"spanId":"0').length > 8 && body;
   });
   // Each export has 11 card numbers: 1 in the resource, 2 in the scope and 8 in the span.
-  expect(await node.metric('quorate_redactions_total{what="cards"}')).toBe(rules === null ? 0 : 4 * 11);
+  expect(await node.readMetric('quorate_redactions_total{what="cards"}')).toBe(rules === null ? 0 : 4 * 11);
   await node.stopAndKeepData();
   const storedSecrets = await findStoredKeywords(node.data, secrets);
   rmSync(node.data, { recursive: true });

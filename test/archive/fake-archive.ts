@@ -14,7 +14,7 @@ import { toSpansKey } from '../../src/archive/file-name.ts';
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
-import { naiveSpans, type NaiveSpan } from '../query/naive-search.ts';
+import { parseNaiveSpans, type NaiveSpan } from '../query/naive-search.ts';
 
 export interface FileRange {
   readonly first: number;
@@ -39,18 +39,18 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
   readonly #ranges: ReadonlyMap<string, FileRange & { readonly spans: readonly NaiveSpan[] }>;
 
   constructor(ranges: readonly FileRange[]) {
-    const decoded = ranges.map((range) => ({
+    const decodedRanges = ranges.map((range) => ({
       ...range,
-      spans: range.stored.flatMap((message) => naiveSpans(tracesToJson(message))),
+      spans: range.stored.flatMap((message) => parseNaiveSpans(tracesToJson(message))),
     }));
-    const nonEmpty = decoded.filter(({ spans }) => spans.length > 0);
-    this.#ranges = new Map(nonEmpty.map((range) => [String(range.first), range]));
-    this.all = nonEmpty.map(({ first, last, firstMs, lastMs, spans, stored }) => {
-      const starts = spans.map(getStartNs).toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0));
+    const nonEmptyRanges = decodedRanges.filter(({ spans }) => spans.length > 0);
+    this.#ranges = new Map(nonEmptyRanges.map((range) => [String(range.first), range]));
+    this.all = nonEmptyRanges.map(({ first, last, firstMs, lastMs, spans, stored }) => {
+      const startTimesNs = spans.map(getStartNs).toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0));
       return {
         ...{ name: String(first), first: asIndex(first), last: asIndex(last), firstMs, lastMs, spans: spans.length },
-        earliestNanos: String(starts[0]),
-        latestNanos: String(starts.at(-1)),
+        earliestNanos: String(startTimesNs[0]),
+        latestNanos: String(startTimesNs.at(-1)),
         bytes: stored.reduce((sum, { length }) => sum + length, 0),
         ...{ filterBytes: 0, sha256: '', filterSha256: '', cleanTo: asIndex(0) },
       };
@@ -87,17 +87,24 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
 
   async findCandidates({ files, where, limit }: CandidateQuery): Promise<CandidateResult> {
     this.#recordRequest(files);
-    const [from = 0n, to = 0n] = [...where.matchAll(/TIMESTAMPTZ '([^']+)'/g)].map(([, text = '']) =>
+    const [fromMicros = 0n, toMicros = 0n] = [...where.matchAll(/TIMESTAMPTZ '([^']+)'/g)].map(([, text = '']) =>
       parseMicros(text),
     );
-    const newest = new Map<string, bigint>();
+    const newestStartByTrace = new Map<string, bigint>();
     for (const { name } of files.filter((file) => !this.corrupt.has(file.name)))
       for (const span of this.#ranges.get(name)?.spans ?? []) {
         const startMicros = getStartNs(span) / 1_000n;
-        if (startMicros >= from && startMicros <= to && startMicros > (newest.get(span.traceId) ?? -1n))
-          newest.set(span.traceId, startMicros);
+        if (
+          startMicros >= fromMicros &&
+          startMicros <= toMicros &&
+          startMicros > (newestStartByTrace.get(span.traceId) ?? -1n)
+        )
+          newestStartByTrace.set(span.traceId, startMicros);
       }
-    const traces = [...newest].map(([traceId, startMicros]) => ({ traceId, newestNs: startMicros * 1_000n + 999n }));
+    const traces = [...newestStartByTrace].map(([traceId, startMicros]) => ({
+      traceId,
+      newestNs: startMicros * 1_000n + 999n,
+    }));
     return {
       traces: traces.toSorted((a, b) => (a.newestNs > b.newestNs ? -1 : 1)).slice(0, limit),
       skipped: files.flatMap((file) => this.#getFaults(file)),

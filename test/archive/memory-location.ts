@@ -1,12 +1,13 @@
 /**
- * An in-memory archive that can be taken over. The marker check itself is tested in process/location-control.test.ts.
+ * An in-memory archive that another cluster can take over. It does not check the ownership marker;
+ * process/location-control.test.ts tests that check.
  */
 import type { LocationControl, PublishedState } from '../../src/archive/location-control.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
 export class MemoryLocation extends MemoryWorker {
   owner: string | null = null;
-  /** Runs before a take-over reads a file that has no record. */
+  /** Runs before a take-over inspects a file that is missing from the published records. */
   beforeInspect = (_name: string): Promise<void> => Promise.resolve();
   readonly state = new Map<PublishedState['kind'], { readonly epoch: string; readonly state: PublishedState }>();
 

@@ -12,8 +12,8 @@ import { simCodec } from '../sim/platform/codec.ts';
 import { createMemoryStore } from './memory-store.ts';
 
 export function hasTrace(payload: Uint8Array, traceId: string): boolean {
-  const trace = computeFingerprint(Buffer.from(traceId, 'hex'));
-  return [...new BlockReader(payload, simCodec).slices()].some(({ fingerprint }) => fingerprint === trace);
+  const traceFingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
+  return [...new BlockReader(payload, simCodec).slices()].some(({ fingerprint }) => fingerprint === traceFingerprint);
 }
 
 export class MemoryWorker implements ArchiveWorker {
@@ -74,16 +74,16 @@ export class MemoryWorker implements ArchiveWorker {
   async purge({ file, traceIds, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
     if (this.fault !== null) throw new Error(this.fault);
     await this.delay();
-    const before = this.files.get(file.name) ?? [];
-    const entries = before.map((entry) => ({
+    const originalEntries = this.files.get(file.name) ?? [];
+    const entries = originalEntries.map((entry) => ({
       ...entry,
       payload: withoutTraces(entry.payload, toTraceSet(traceIds), simCodec),
     }));
-    if (entries.every(({ payload }, index) => payload === before[index]?.payload)) return [file];
-    const remaining = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);
-    if (remaining.length === 0) return [];
+    if (entries.every(({ payload }, index) => payload === originalEntries[index]?.payload)) return [file];
+    const remainingEntries = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);
+    if (remainingEntries.length === 0) return [];
     const name = toPurgedName(file.name, cleanTo);
-    this.files.set(name, remaining);
+    this.files.set(name, remainingEntries);
     return [{ ...file, name, cleanTo }];
   }
 
@@ -96,12 +96,12 @@ export class MemoryWorker implements ArchiveWorker {
     const entries = this.files.get(file.name) ?? [];
     return Promise.resolve(
       traceIds.flatMap((traceId) => {
-        const matching = entries.filter(({ payload }) => hasTrace(payload, traceId));
-        const last = matching.at(-1);
+        const matchingEntries = entries.filter(({ payload }) => hasTrace(payload, traceId));
+        const last = matchingEntries.at(-1);
         if (last === undefined) return [];
         const name = toHeldCopyName(file.name, traceId);
-        this.files.set(name, matching);
-        return [{ ...file, name, sha256: last.hash, spans: matching.length }];
+        this.files.set(name, matchingEntries);
+        return [{ ...file, name, sha256: last.hash, spans: matchingEntries.length }];
       }),
     );
   }

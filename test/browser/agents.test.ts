@@ -1,12 +1,12 @@
 /** End-to-end tests of the views for AI agent conversations, and of span links. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { tearDown } from './fixtures.ts';
 
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 const exportJson = async (body: unknown): Promise<void> => {
@@ -19,7 +19,7 @@ const exportJson = async (body: unknown): Promise<void> => {
 };
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
 afterAll(() => tearDown(browser, node));
 

@@ -1,14 +1,14 @@
 /** Tests the button that continues a search in the archive. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { OneNode } from '../api/one-node.ts';
+import type { TestNode } from '../api/test-node.ts';
 import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { tearDown } from './fixtures.ts';
 
 const directory = createTestDirectory('archive-button', afterAll);
-let node: OneNode;
+let node: TestNode;
 let traceIds: readonly string[];
 let browser: TestBrowser;
 

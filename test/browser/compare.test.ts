@@ -1,13 +1,13 @@
 /** End-to-end test of the trace comparison view. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(5));
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 const createOrder = (bankMs: number, queries: number): Call => ({
@@ -23,7 +23,7 @@ const createOrder = (bankMs: number, queries: number): Call => ({
 });
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const spans: SampleSpans = new Map();
   const orders = [createOrder(400, 20), createOrder(20, 1), createOrder(30, 1), createOrder(40, 1)];
   for (const [index, root] of orders.entries()) shop.encodeTrace(root, Date.now() - 1_000 * index, spans);

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createGap } from '../../src/api/deletion/gaps.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
@@ -10,7 +10,7 @@ import { tearDown } from './fixtures.ts';
 
 const directory = createTestDirectory('delete-button', afterAll);
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 const fetchAsAdmin = (path: string, body?: object): Promise<Response> =>
@@ -22,7 +22,7 @@ const fetchAsAdmin = (path: string, body?: object): Promise<Response> =>
 beforeAll(async () => {
   const tokens = [createTokenEntry('ada', ['admin', 'read', 'write']), createTokenEntry('bob', ['read'])];
   browser = await TestBrowser.start();
-  node = await OneNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
+  node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
   const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
   const spans = ['1', '2'].map((id) => ({ traceId, spanId: id.padStart(16, '0'), name: 'GET /cart', ...times }));
   expect((await fetchAsAdmin('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);

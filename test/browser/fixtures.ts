@@ -1,7 +1,7 @@
 /** Setup and teardown steps that the browser tests share. */
 import { expect } from 'vitest';
 import { encodeSampleExport, type SampleSpans } from '../../cluster/sample/sample-traces.ts';
-import type { OneNode } from '../api/one-node.ts';
+import type { TestNode } from '../api/test-node.ts';
 import type { TestBrowser } from '../support/browser.ts';
 
 /** Exports the spans over OTLP/HTTP, and asserts that the node acknowledged them. */
@@ -12,7 +12,7 @@ export async function exportSpans(url: string, spans: SampleSpans): Promise<void
 }
 
 /** Stops the browser and the node, and asserts that no page threw or logged an error. */
-export async function tearDown(browser: TestBrowser, node: OneNode): Promise<void> {
+export async function tearDown(browser: TestBrowser, node: TestNode): Promise<void> {
   await browser.close();
   await node.stop();
   expect(browser.pageErrors).toEqual([]);

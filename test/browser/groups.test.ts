@@ -1,6 +1,6 @@
 /** Tests the group-by table on data in which one tenant is slower than the others. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -8,7 +8,7 @@ import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(11));
 const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 const createOffersCall = (tenant: string): Call => ({
@@ -21,7 +21,7 @@ const createOffersCall = (tenant: string): Call => ({
 });
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const spans: SampleSpans = new Map();
   for (const [index, tenant] of tenants.entries())
     for (let remaining = 12 * (4 - index); remaining > 0; remaining -= 1)

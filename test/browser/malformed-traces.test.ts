@@ -1,13 +1,13 @@
 /** Malformed and extreme traces must open, and their rows must be navigable by keyboard. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
 
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
 afterAll(() => tearDown(browser, node));
 

@@ -2,14 +2,14 @@
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
 
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
 afterAll(() => tearDown(browser, node));
 

@@ -1,6 +1,6 @@
 /** No view may scroll horizontally on screens that are at least 360 px wide. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -8,12 +8,12 @@ import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(21));
 const longName = 'AbstractSingletonProxyFactoryBean.'.repeat(9);
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 let ids: readonly string[] = [];
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const spans: SampleSpans = new Map();
   const longNameCall = {
     service: longName,

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-saved-'));
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 const xssPayload = '</script><img src=x onerror="document.title=1"><script>document.title=1</script><!--';
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 /** Exports two spans that contain `text` in every string field. */
@@ -43,7 +43,7 @@ async function exportSpansWithText(text: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
 afterAll(async () => {
   await browser.close();

@@ -1,7 +1,7 @@
 /** End-to-end tests of the service list, the service page and the service map. */
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -12,10 +12,10 @@ const shop = createSampleShop(new SeededRandom(11));
 const xssPayload = '<img src=x onerror="document.title=1">';
 const arabic = 'خدمة الدفع';
 let browser: TestBrowser;
-const nodes: OneNode[] = [];
+const nodes: TestNode[] = [];
 
-async function startNodeWith(...roots: readonly Call[]): Promise<OneNode> {
-  const node = await OneNode.start();
+async function startNodeWith(...roots: readonly Call[]): Promise<TestNode> {
+  const node = await TestNode.start();
   nodes.push(node);
   const spans: SampleSpans = new Map();
   for (const root of roots) shop.encodeTrace(root, Date.now(), spans);
@@ -42,7 +42,7 @@ const press = async (page: Page, ...keys: readonly string[]): Promise<void> => {
   for (const key of keys) await page.keyboard.press(key);
 };
 
-let populatedNode: OneNode;
+let populatedNode: TestNode;
 beforeAll(async () => {
   browser = await TestBrowser.start();
   populatedNode = await startNodeWith(

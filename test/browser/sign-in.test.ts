@@ -3,7 +3,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { deriveTestToken } from '../support/secrets.ts';
@@ -16,7 +16,7 @@ test('signs in, searches, restores the view after the session expires, and signs
   const provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
   const files = writeOidcFiles(url, provider.url);
   const [node, browser] = await Promise.all([
-    OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } }),
+    TestNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } }),
     TestBrowser.start(),
   ]);
   onTestFinished(async () => {

@@ -1,13 +1,13 @@
 /** Tests how the UI identifies traces that are slow relative to their operation. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(12));
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 const createCall = (name: string, selfMs: number, card: string): Call => ({
@@ -16,7 +16,7 @@ const createCall = (name: string, selfMs: number, card: string): Call => ({
 });
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const spans: SampleSpans = new Map();
   const roots = [
     ...Array.from({ length: 40 }, () => createCall('Report', 2_000, 'visa')),

@@ -3,13 +3,13 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 
 const xssPayload = '<img src=x onerror="document.title=1">';
 const minuteMs = 60_000;
 const nowMs = Date.now();
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 let logServer: Server;
 /** Whether the mock log server sends CORS headers. */
@@ -59,7 +59,7 @@ beforeAll(async () => {
     response.writeHead(200, isCorsEnabled ? { 'access-control-allow-origin': '*' } : {});
     response.end(JSON.stringify({ data: { resultType: 'streams', result: [{ stream: {}, values }] } }));
   }).listen(0, '127.0.0.1');
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const exported = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },

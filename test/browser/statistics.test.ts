@@ -2,13 +2,13 @@
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { DetectedChange, ChangesResponse } from '../../src/common/api-types.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
 
 const minuteMs = 60_000;
 const orderCount = 40;
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 const toHexId = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
@@ -49,7 +49,7 @@ function createOrder(index: number, firstMs: number) {
 }
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const firstMs = Date.now() - 50 * minuteMs;
   const exported = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',

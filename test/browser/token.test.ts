@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
@@ -15,7 +15,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   const team = createTokenEntry('team', ['read'], { services: ['warehouse'] });
   const tokens = [createTokenEntry('old', ['read']), createTokenEntry('new', ['read', 'admin']), shopEntry, team];
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens });
-  const [node, browser] = await Promise.all([OneNode.start({ auth }), TestBrowser.start()]);
+  const [node, browser] = await Promise.all([TestNode.start({ auth }), TestBrowser.start()]);
   onTestFinished(async () => {
     await browser.close();
     await node.stop();

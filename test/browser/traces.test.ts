@@ -1,13 +1,13 @@
 /** End-to-end tests of the trace list and its chart. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(11));
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 /** Creates a call of this duration. Calls over one second fail, and all slow calls use a different card. */
@@ -21,7 +21,7 @@ const createCall = (selfMs: number): Call => ({
 });
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const spans: SampleSpans = new Map();
   const roots = [
     ...Array.from({ length: 80 }, () => createCall(20)),

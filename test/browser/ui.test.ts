@@ -1,13 +1,13 @@
 /** End-to-end tests of the web UI's main workflows, with a real node and a real browser. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(7));
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 /** Exports the traces, and returns their IDs. */
@@ -19,7 +19,7 @@ async function exportTraces(...roots: readonly Call[]): Promise<string[]> {
 }
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
 afterAll(() => tearDown(browser, node));
 

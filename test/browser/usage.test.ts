@@ -1,17 +1,17 @@
 /** End-to-end tests of the AI agents view: conversations, model and tool usage, and their traces. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { sdkFormatNames } from '../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { tearDown } from './fixtures.ts';
 
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
 afterAll(() => tearDown(browser, node));
 

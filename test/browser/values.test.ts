@@ -1,13 +1,13 @@
 /** Tests how the span details panel displays long prompts, JSON and stack traces. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
 
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 beforeAll(async () => {
-  [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
 afterAll(() => tearDown(browser, node));
 

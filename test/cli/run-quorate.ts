@@ -5,23 +5,23 @@ import { inject } from 'vitest';
 
 export const checkoutLauncher = join(import.meta.dirname, '../../bin/quorate');
 /** The bundle from test/support/bundle-cli.ts if the Vitest project builds one, or else the checkout's launcher. */
-export const quorate = inject('bundledCli') ?? checkoutLauncher;
+export const quorateExecutable = inject('bundledCli') ?? checkoutLauncher;
 
-export interface Outcome {
+export interface CliResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-export function run(args: readonly string[], environment: Record<string, string> = {}): Promise<Outcome> {
-  const env = { ...cleanEnvironment(), ...environment };
+export function run(args: readonly string[], environment: Record<string, string> = {}): Promise<CliResult> {
+  const env = { ...createCleanEnvironment(), ...environment };
   return new Promise((resolve) => {
-    execFile(quorate, args, { env }, (error, stdout, stderr) => {
+    execFile(quorateExecutable, args, { env }, (error, stdout, stderr) => {
       resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr });
     });
   });
 }
 
-export function cleanEnvironment(): Record<string, string | undefined> {
+export function createCleanEnvironment(): Record<string, string | undefined> {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
 }

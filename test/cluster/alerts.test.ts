@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { writeAuthFile } from '../support/secrets.ts';
@@ -32,7 +32,7 @@ test('a node exports every metric that the alerts and the dashboard use', async 
   const provider = await IdentityProvider.start();
   onTestFinished(() => provider.stop());
   const { oidc } = writeOidcFiles(provider.url, provider.url);
-  const node = await OneNode.start({ auth, oidc, audit: join(directory, 'audit.log') });
+  const node = await TestNode.start({ auth, oidc, audit: join(directory, 'audit.log') });
   onTestFinished(async () => node.stop());
   const page = await (await fetch(`${node.url}/metrics`)).text();
   const metrics = new Set(findMatches(page, /^# TYPE (\w+)/gm));

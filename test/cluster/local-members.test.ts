@@ -7,7 +7,7 @@ import { assignPorts } from '../../cluster/local-cluster.ts';
 import { type DataDirectoryInfo, deriveMembers, readDataDirectories } from '../../cluster/local-members.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Configuration, toNodeId } from '../../src/raft/types.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 
 const createConfiguration = (...replicas: string[]): Configuration =>
   createVoterConfiguration(replicas.map(asReplicaId));
@@ -86,7 +86,7 @@ describe('deriveMembers', () => {
 
 test('reads the members from a data directory, but not while its node is running', async () => {
   const parent = mkdtempSync(join(tmpdir(), 'quorate-members-'));
-  const node = await OneNode.start({}, join(parent, 'n1'));
+  const node = await TestNode.start({}, join(parent, 'n1'));
   await expect(readDataDirectories(parent)).rejects.toMatchObject({ code: 'locked' });
   await node.stopAndKeepData();
   expect(deriveMembers(await readDataDirectories(parent))).toEqual({

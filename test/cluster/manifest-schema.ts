@@ -27,35 +27,35 @@ export interface Manifest {
 
 /**
  * Returns the validation errors of `manifest`. The schemas allow unknown fields, which the API server then drops.
- * However, the validator reads every field that it defines, so a field that is never read is misspelled.
+ * However, the validator reads every field that the schema defines, so a field that it never reads must be misspelled.
  */
 export function validateManifest(manifest: Manifest): string[] {
   const { apiVersion, kind } = manifest;
   const model = (modelsByApiVersion[apiVersion] as Readonly<Record<string, Model>> | undefined)?.[kind];
   if (model === undefined) return [`there is no ${kind} in ${apiVersion}`];
-  const unread = new Set<string>();
+  const unreadPaths = new Set<string>();
   try {
-    model.prototype.validate.call(trackReads(manifest, '', unread));
+    model.prototype.validate.call(trackReads(manifest, '', unreadPaths));
   } catch (error) {
     return [String(error)];
   }
-  return [...unread].map((path) => `${path} is unknown`);
+  return [...unreadPaths].map((path) => `${path} is unknown`);
 }
 
-/** Wraps `value` in proxies that keep the path of each field in `unread` until the field is read. */
-function trackReads<Value>(value: Value, path: string, unread: Set<string>): Value {
+/** Wraps `value` in proxies that keep the path of each field in `unreadPaths` until the field is read. */
+function trackReads<Value>(value: Value, path: string, unreadPaths: Set<string>): Value {
   if (typeof value !== 'object' || value === null) return value;
   const isList = Array.isArray(value);
   const children = new Map(
     Object.entries(value).map(([name, child]) => {
-      if (!isList) unread.add(`${path}/${name}`);
-      return [name, trackReads(child as unknown, `${path}/${name}`, unread)];
+      if (!isList) unreadPaths.add(`${path}/${name}`);
+      return [name, trackReads(child as unknown, `${path}/${name}`, unreadPaths)];
     }),
   );
   return new Proxy(value, {
     get: (target, name, self) => {
       if (typeof name !== 'string' || !children.has(name)) return Reflect.get(target, name, self) as unknown;
-      unread.delete(`${path}/${name}`);
+      unreadPaths.delete(`${path}/${name}`);
       return children.get(name);
     },
   });

@@ -33,7 +33,7 @@ export class ContainerCluster {
   readonly #docker: ContainerRuntimeClient;
   readonly #network: StartedNetwork;
   readonly #ports: readonly number[];
-  readonly #running = new Map<string, StartedTestContainer>();
+  readonly #containers = new Map<string, StartedTestContainer>();
 
   private constructor(docker: ContainerRuntimeClient, network: StartedNetwork, ports: readonly number[]) {
     this.#docker = docker;
@@ -52,7 +52,7 @@ export class ContainerCluster {
       ports.map(({ http }) => http),
     );
     try {
-      await Promise.all(cluster.ids.map(async (id) => cluster.run(id, image)));
+      await Promise.all(cluster.ids.map(async (id) => cluster.startNode(id, image)));
       return cluster;
     } catch (error) {
       await cluster.remove();
@@ -71,13 +71,13 @@ export class ContainerCluster {
   }
 
   /** Starts a new container on the node's volume, and resolves when it is ready. */
-  async run(id: string, image: string): Promise<void> {
+  async startNode(id: string, image: string): Promise<void> {
     const container = await new NodeContainer(image)
       .withNetwork(this.#network)
       .withNetworkAliases(id)
       .withEnvironment({
         QUORATE_ID: id,
-        QUORATE_CLUSTER: this.ids.map((other) => `${other}=${other}:4319`).join(','),
+        QUORATE_CLUSTER: this.ids.map((peerId) => `${peerId}=${peerId}:4319`).join(','),
       })
       .withBindMounts([{ source: this.#getVolumeName(id), target: '/data' }])
       .withExposedPorts({ container: httpPort, host: this.#ports[this.ids.indexOf(id)] ?? 0 })
@@ -85,11 +85,11 @@ export class ContainerCluster {
       .withWaitStrategy(Wait.forHttp('/readyz', httpPort).forStatusCode(200))
       .withStartupTimeout(startTimeoutMs)
       .start();
-    this.#running.set(id, container);
+    this.#containers.set(id, container);
   }
 
   #getContainer(id: string): StartedTestContainer {
-    const container = this.#running.get(id);
+    const container = this.#containers.get(id);
     if (container === undefined) throw new Error(`${id} does not run`);
     return container;
   }
@@ -100,7 +100,7 @@ export class ContainerCluster {
     await container.stop({ t: 30 });
     const { ExitCode: exitCode, OOMKilled: oomKilled } = (await container.inspect()).State;
     await container.remove();
-    this.#running.delete(id);
+    this.#containers.delete(id);
     return { exitCode, oomKilled };
   }
 
@@ -110,9 +110,9 @@ export class ContainerCluster {
 
   /** Drops all packets between the node and its peers. Clients can still reach it. */
   isolate(id: string): void {
-    for (const other of this.ids.filter((peer) => peer !== id)) {
-      this.#runIptables(id, '--append', 'INPUT', '--source', this.getAddress(other), '--jump', 'DROP');
-      this.#runIptables(id, '--append', 'OUTPUT', '--destination', this.getAddress(other), '--jump', 'DROP');
+    for (const peerId of this.ids.filter((peer) => peer !== id)) {
+      this.#runIptables(id, '--append', 'INPUT', '--source', this.getAddress(peerId), '--jump', 'DROP');
+      this.#runIptables(id, '--append', 'OUTPUT', '--destination', this.getAddress(peerId), '--jump', 'DROP');
     }
   }
 
@@ -129,7 +129,7 @@ export class ContainerCluster {
   /** Removes the containers, volumes and network. */
   async remove(): Promise<void> {
     for (const client of this.clients) client.close();
-    await Promise.all([...this.#running.values()].map(async (container) => container.stop({ timeout: 0 })));
+    await Promise.all([...this.#containers.values()].map(async (container) => container.stop({ timeout: 0 })));
     for (const id of this.ids) execFileSync('docker', ['volume', 'rm', '--force', this.#getVolumeName(id)]);
     await this.#network.stop();
   }

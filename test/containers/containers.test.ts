@@ -143,7 +143,7 @@ describe.skipIf(!canRun)('containers', () => {
     const moved = ['n2', 'n3'].toSorted((a, b) => getAddress(b).localeCompare(getAddress(a)));
     const before = moved.map(getAddress);
     for (const id of moved) expect(await cluster.stop(id)).toEqual(cleanExit);
-    for (const id of moved) await cluster.run(id, image);
+    for (const id of moved) await cluster.startNode(id, image);
     expect(moved.map(getAddress)).toEqual(before.toReversed());
     await traffic.waitForAcks(50, ['n2']);
     await traffic.waitForAcks(50, ['n3']);
@@ -184,7 +184,7 @@ describe.skipIf(!canRun)('containers', () => {
     expect(acked.length).toBeGreaterThan(100);
 
     for (const id of cluster.ids) expect(await cluster.stop(id)).toEqual(cleanExit);
-    await Promise.all(cluster.ids.map(async (id) => cluster.run(id, image)));
+    await Promise.all(cluster.ids.map(async (id) => cluster.startNode(id, image)));
     for (const index of acked) {
       const { traceId, spanId } = workload.ids(index, 0);
       const id = cluster.ids[index % 3] ?? '';
@@ -199,7 +199,7 @@ describe.skipIf(!canRun)('containers', () => {
     for (const id of cluster.ids) {
       await traffic.waitForAcks(50);
       expect(await cluster.stop(id)).toEqual(cleanExit);
-      await cluster.run(id, image);
+      await cluster.startNode(id, image);
     }
     await traffic.waitForAcks(50);
     const { acked } = await traffic.finish();

@@ -42,7 +42,10 @@ export function buildImage(): string {
   return 'quorate';
 }
 
-/** Runs as the same user as the current image, which later takes over the volume. */
+/**
+ * The Dockerfile for a released version. It runs as the same user as the current image, because an upgrade reuses the
+ * volume.
+ */
 const releaseDockerfile = `FROM ${baseImage}
 COPY node package.json LICENSE /opt/quorate/
 COPY lib /opt/quorate/lib

@@ -1,6 +1,6 @@
 /** The two OTLP JSON decoders that must agree. */
 import { decodeJsonExport, JsonError } from '../../src/otlp/json/json-decode.ts';
-import { referenceFromJson } from '../otlp/json/json-reference.ts';
+import { decodeJsonWithReference } from '../otlp/json/json-reference.ts';
 
 /** Converts OTLP JSON to protobuf, or returns the error that rejects it. Any exception is a bug. */
 export type JsonDecoder = (text: Uint8Array) => Uint8Array | JsonError;
@@ -19,4 +19,4 @@ const catchJsonError =
 export const productDecoder = catchJsonError((text) => decodeJsonExport(text).request);
 
 /** Must reject the same inputs as `productDecoder`, and return the same bytes for all others. */
-export const referenceDecoder = catchJsonError(referenceFromJson);
+export const referenceDecoder = catchJsonError(decodeJsonWithReference);

@@ -3,19 +3,19 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-auth-and-tls-'));
 const authority = await TestAuthority.create();
 const random = new SeededRandom(3);
-let node: OneNode;
-let gateway: OneGateway;
+let node: TestNode;
+let gateway: TestGateway;
 
 beforeAll(async () => {
   writeCertificates(directory, await authority.issueNodeCertificate('n1'), authority.certificate);
@@ -29,9 +29,9 @@ beforeAll(async () => {
     certificates: [{ name: 'cart', san: 'cart', roles: ['write'] }],
   });
   const tls = { directory, mode: 'require', clientCertificates: 'optional' } as const;
-  node = await OneNode.start({ auth, tls });
+  node = await TestNode.start({ auth, tls });
   const access = { token: deriveTestToken('gateway'), ca: authority.certificate, certificate: null };
-  gateway = await OneGateway.start({ members: [node.url], auth, tls, access });
+  gateway = await TestGateway.start({ members: [node.url], auth, tls, access });
 });
 afterAll(async () => {
   await gateway.stop();

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Route } from '../../src/api/v1/route.ts';
 import { routes } from '../../src/api/v1/routes.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
 
@@ -21,11 +21,11 @@ test("a client restricted to one service finds that service's spans in all cells
     { name: 'cart-team', sha256: hashToken('few'), roles: ['read'], services: ['cart'] },
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
-  const nodes = await Promise.all([OneNode.start({ auth }), OneNode.start({ auth })]);
+  const nodes = await Promise.all([TestNode.start({ auth }), TestNode.start({ auth })]);
   const cells = join(directory, 'cells.json');
   const cellConfigs = nodes.map(({ url }, index) => ({ name: `c${index}`, state: 'write', urls: [url] }));
   writeFileSync(cells, JSON.stringify({ cells: cellConfigs }));
-  const gateway = await OneGateway.start({ cells, auth, access: { token: 'own', ca: null, certificate: null } });
+  const gateway = await TestGateway.start({ cells, auth, access: { token: 'own', ca: null, certificate: null } });
   onTestFinished(async () => {
     await gateway.stop();
     await Promise.all(nodes.map((node) => node.stop()));
@@ -69,9 +69,9 @@ test('holds, proofs and deletions across cells need an admin of all services, ev
     { name: 'admin', sha256: hashToken('admin'), roles: ['admin'] },
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
-  const node = await OneNode.start();
+  const node = await TestNode.start();
   writeFileSync(cells, JSON.stringify({ cells: [{ name: 'a', state: 'write', urls: [node.url] }] }));
-  const gateway = await OneGateway.start({ cells, auth });
+  const gateway = await TestGateway.start({ cells, auth });
   onTestFinished(async () => {
     await gateway.stop();
     await node.stop();

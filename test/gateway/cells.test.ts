@@ -4,15 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { CellState } from '../../src/config/cells-file.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-cells-'));
 const file = join(directory, 'cells.json');
-let nodes: readonly OneNode[];
-let gateway: OneGateway;
+let nodes: readonly TestNode[];
+let gateway: TestGateway;
 
 function writeCellsFile(...states: readonly CellState[]): void {
   const cells = states.map((state, index) => ({ name: `c${index + 1}`, state, urls: [nodes[index]?.url] }));
@@ -20,9 +20,9 @@ function writeCellsFile(...states: readonly CellState[]): void {
 }
 
 beforeAll(async () => {
-  nodes = await Promise.all([OneNode.start(), OneNode.start(), OneNode.start()]);
+  nodes = await Promise.all([TestNode.start(), TestNode.start(), TestNode.start()]);
   writeCellsFile('write', 'write', 'read');
-  gateway = await OneGateway.start({ cells: file });
+  gateway = await TestGateway.start({ cells: file });
   await eventually(
     'random routing',
     async () => (await fetchMetric(gateway.url, 'quorate_gateway_trace_routing')) === 0,

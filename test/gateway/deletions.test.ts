@@ -3,20 +3,20 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Deletion } from '../../src/common/api-types.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 const directory = createTestDirectory('federated-deletions', afterAll);
-let nodes: readonly OneNode[];
-let gateway: OneGateway;
+let nodes: readonly TestNode[];
+let gateway: TestGateway;
 
 beforeAll(async () => {
-  nodes = await Promise.all([OneNode.start(), OneNode.start()]);
+  nodes = await Promise.all([TestNode.start(), TestNode.start()]);
   const cells = nodes.map(({ url }, index) => ({ name: 'ab'.charAt(index), state: 'write', urls: [url] }));
   const file = join(directory, 'cells.json');
   writeFileSync(file, JSON.stringify({ cells }));
-  gateway = await OneGateway.start({ cells: file });
+  gateway = await TestGateway.start({ cells: file });
 });
 afterAll(async () => {
   await gateway.stop();

@@ -28,7 +28,7 @@ export class FakeMember {
     const { id, ready, role, members } = this;
     response.end(JSON.stringify({ id, mode: 'cp', ready, role, disk: null, members }));
   };
-  /** Excludes health probes. */
+  /** The number of requests received, excluding health probes. */
   requestCount = 0;
   probeCount = 0;
   readonly #server: Server;

@@ -5,24 +5,24 @@ import { type AddressInfo, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../src/common/logger.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 const random = new SeededRandom(24);
 const span = { traceId: '5b8efff798038103d269b633813fc60c', spanId: 'eee19b7ec3c1b174', name: 'a' };
 
-let node: OneNode;
-let gateway: OneGateway;
+let node: TestNode;
+let gateway: TestGateway;
 const errors: string[] = [];
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const logger = { ...silentLogger, error: (_fields: object, message: string) => void errors.push(message) };
-  gateway = await OneGateway.start({ members: [node.url] }, logger);
+  gateway = await TestGateway.start({ members: [node.url] }, logger);
 });
 afterAll(async () => {
   await gateway.stop();
@@ -162,12 +162,12 @@ describe('metrics and logs', () => {
       response.end('answer');
     });
   });
-  let signalGateway: OneGateway;
+  let signalGateway: TestGateway;
   beforeAll(async () => {
     backend.listen(0, '127.0.0.1');
     await once(backend, 'listening');
     const url = `http://127.0.0.1:${(backend.address() as AddressInfo).port}`;
-    signalGateway = await OneGateway.start({ members: [node.url], signals: { metrics: url, logs: `${url}/otlp` } });
+    signalGateway = await TestGateway.start({ members: [node.url], signals: { metrics: url, logs: `${url}/otlp` } });
   });
   afterAll(async () => {
     await signalGateway.stop();
@@ -215,14 +215,14 @@ describe('metrics and logs', () => {
         response.end(status === 204 ? undefined : 'a sentence');
       });
     });
-    let lokiGateway: OneGateway;
+    let lokiGateway: TestGateway;
     beforeAll(async () => {
       loki.listen(0, '127.0.0.1');
       await once(loki, 'listening');
       const url = `http://127.0.0.1:${(loki.address() as AddressInfo).port}`;
       const headers = { metrics: {}, logs: { 'x-scope-orgid': 'shop' } };
       const unreachableUrl = 'http://127.0.0.1:1';
-      lokiGateway = await OneGateway.start({
+      lokiGateway = await TestGateway.start({
         members: [node.url],
         signals: { metrics: unreachableUrl, logs: url, headers },
       });
@@ -286,8 +286,8 @@ describe('metrics and logs', () => {
 
 test('each client of a batch receives its own response, and every stored span is returned once', async () => {
   // The gateway is unaware of this limit, so it batches exports that the node partially rejects.
-  const strict = await OneNode.start({ attributesMax: 1 });
-  const strictGateway = await OneGateway.start({ members: [strict.url] });
+  const strict = await TestNode.start({ attributesMax: 1 });
+  const strictGateway = await TestGateway.start({ members: [strict.url] });
   const runClient = async (clientIndex: number): Promise<void> => {
     const client = new QuorateClient({ id: `client ${clientIndex}`, url: strictGateway.url });
     for (let sent = 0; sent < 6; sent += 1) {

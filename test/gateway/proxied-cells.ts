@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { ArchiveConfig } from '../../src/config/archive-flags.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 export interface JsonResponse {
   readonly status: number;
@@ -18,7 +18,9 @@ export interface JsonResponse {
 }
 
 /** Returns a response to send instead of the node's, `drop` to close the connection, or null to forward the request. */
-export type Fault = (request: IncomingMessage) => Promise<JsonResponse | 'drop' | null> | JsonResponse | 'drop' | null;
+export type FaultInjector = (
+  request: IncomingMessage,
+) => Promise<JsonResponse | 'drop' | null> | JsonResponse | 'drop' | null;
 
 export async function call(url: string, method: string, path: string, body?: object): Promise<JsonResponse> {
   const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
@@ -31,13 +33,13 @@ export const createTraceId = (): string => (lastId += 1).toString(16).padStart(3
 
 /** Creates an OTLP/JSON export with one span for each trace. */
 export function createExport(traceIds: readonly string[], attributes: Readonly<Record<string, string>> = {}): object {
-  const time = `${Date.now()}000000`;
+  const timeUnixNano = `${Date.now()}000000`;
   const spans = traceIds.map((traceId) => ({
     traceId,
     spanId: createTraceId().slice(16),
     name: 'GET /cart',
-    startTimeUnixNano: time,
-    endTimeUnixNano: time,
+    startTimeUnixNano: timeUnixNano,
+    endTimeUnixNano: timeUnixNano,
     attributes: Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } })),
   }));
   return { resourceSpans: [{ scopeSpans: [{ spans }] }] };
@@ -45,22 +47,22 @@ export function createExport(traceIds: readonly string[], attributes: Readonly<R
 
 export class ProxiedCell {
   readonly name: string;
-  readonly node: OneNode;
-  fault: Fault | null = null;
+  readonly node: TestNode;
+  fault: FaultInjector | null = null;
   readonly #proxy: Server;
 
-  private constructor(name: string, node: OneNode) {
+  private constructor(name: string, node: TestNode) {
     this.name = name;
     this.node = node;
     this.#proxy = createServer((request, response) => void this.#handle(request, response));
   }
 
   static async start(name: string, archive: ArchiveConfig | null): Promise<ProxiedCell> {
-    const cell = new ProxiedCell(name, await OneNode.start({ archive }));
+    const cell = new ProxiedCell(name, await TestNode.start({ archive }));
     await once(cell.#proxy.listen(0, '127.0.0.1'), 'listening');
     if (archive !== null)
       await eventually('the archive to begin', async () =>
-        JSON.stringify(await cell.call('GET', '/api/v1/cluster')).includes('"holdsBack":true'),
+        JSON.stringify(await cell.requestJson('GET', '/api/v1/cluster')).includes('"holdsBack":true'),
       );
     return cell;
   }
@@ -69,30 +71,32 @@ export class ProxiedCell {
     return `http://127.0.0.1:${(this.#proxy.address() as AddressInfo).port}`;
   }
 
-  /** Bypasses the gateway and the proxy, like the methods below. */
-  call(method: string, path: string, body?: object): Promise<JsonResponse> {
+  /**
+   * Sends a request directly to the node, bypassing the gateway and the proxy. `storeTrace` and `hasTrace` do the same.
+   */
+  requestJson(method: string, path: string, body?: object): Promise<JsonResponse> {
     return call(this.node.url, method, path, body);
   }
 
   async store(traceId: string, attributes: Readonly<Record<string, string>> = {}): Promise<void> {
-    expect((await this.call('POST', '/v1/traces', createExport([traceId], attributes))).status).toBe(200);
+    expect((await this.requestJson('POST', '/v1/traces', createExport([traceId], attributes))).status).toBe(200);
   }
 
-  async has(traceId: string): Promise<boolean> {
-    const { status } = await this.call('GET', `/api/v1/traces/${traceId}`);
+  async hasTrace(traceId: string): Promise<boolean> {
+    const { status } = await this.requestJson('GET', `/api/v1/traces/${traceId}`);
     expect([200, 404]).toContain(status);
     return status === 200;
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     // Health checks always pass, so that the gateway does not back off from a cell that the next test needs.
-    const injected = request.url === '/api/v1/cluster' ? null : ((await this.fault?.(request)) ?? null);
-    if (injected === 'drop') return void response.destroy();
-    if (injected !== null) {
+    const injectedResponse = request.url === '/api/v1/cluster' ? null : ((await this.fault?.(request)) ?? null);
+    if (injectedResponse === 'drop') return void response.destroy();
+    if (injectedResponse !== null) {
       request.resume();
       return void response
-        .writeHead(injected.status, { 'quorate-applied-index': 1 })
-        .end(`${JSON.stringify(injected.body)}\n`);
+        .writeHead(injectedResponse.status, { 'quorate-applied-index': 1 })
+        .end(`${JSON.stringify(injectedResponse.body)}\n`);
     }
     const { method, headers, url } = request;
     const upstream = forward(`${this.node.url}${url}`, { method, headers, agent: false }, (reply) => {
@@ -116,7 +120,7 @@ type ArchiveOverrides = Partial<Omit<ArchiveConfig, 'location'>> | null;
 export class ProxiedCells<Name extends string> {
   readonly directory: string;
   readonly cells: Readonly<Record<Name, ProxiedCell>>;
-  readonly #gateways: OneGateway[] = [];
+  readonly #gateways: TestGateway[] = [];
 
   private constructor(directory: string, cells: Readonly<Record<Name, ProxiedCell>>) {
     this.directory = directory;
@@ -136,7 +140,7 @@ export class ProxiedCells<Name extends string> {
   }
 
   /** Starts a gateway whose cells file lists the given cells. */
-  async startGateway(states: Partial<Record<Name, CellState>>): Promise<OneGateway> {
+  async startGateway(states: Partial<Record<Name, CellState>>): Promise<TestGateway> {
     const file = join(this.directory, `cells-${this.#gateways.length}.json`);
     const cells = Object.entries(states).map(([name, state]) => ({
       name,
@@ -144,7 +148,7 @@ export class ProxiedCells<Name extends string> {
       urls: [this.cells[name as Name].proxyUrl],
     }));
     writeFileSync(file, JSON.stringify({ cells }));
-    const gateway = await OneGateway.start({ cells: file });
+    const gateway = await TestGateway.start({ cells: file });
     this.#gateways.push(gateway);
     return gateway;
   }
@@ -161,10 +165,13 @@ export class ProxiedCells<Name extends string> {
 }
 
 /** The response of a release that lacks the route. */
-export const noSuchPath: JsonResponse = { status: 404, body: { error: { code: 'no-such-path', message: 'no route' } } };
+export const unknownRouteResponse: JsonResponse = {
+  status: 404,
+  body: { error: { code: 'no-such-path', message: 'no route' } },
+};
 
 /** Matches an error response that names exactly these cells. */
-export const failedIn = (status: number, cells: readonly string[], details: object = {}): object => ({
+export const matchCellFailure = (status: number, cells: readonly string[], details: object = {}): object => ({
   status,
   body: {
     error: {

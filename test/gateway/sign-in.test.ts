@@ -3,18 +3,18 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { importJWK, SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { type OidcFiles, findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 const key = generateSigningKey();
 let provider: IdentityProvider;
 let files: OidcFiles;
 let audit: string;
-let node: OneNode;
-let gateway: OneGateway;
+let node: TestNode;
+let gateway: TestGateway;
 
 beforeAll(async () => {
   const port = await findFreePort();
@@ -23,8 +23,8 @@ beforeAll(async () => {
   files = writeOidcFiles(url, provider.url);
   audit = join(files.directory, 'audit.log');
   const { auth, oidc } = files;
-  node = await OneNode.start({ auth, oidc, audit });
-  gateway = await OneGateway.start({ auth, oidc, members: [node.url], http: { host: '127.0.0.1', port } });
+  node = await TestNode.start({ auth, oidc, audit });
+  gateway = await TestGateway.start({ auth, oidc, members: [node.url], http: { host: '127.0.0.1', port } });
 });
 afterAll(async () => {
   await gateway.stop();

@@ -1,16 +1,16 @@
 /** A gateway with `--auth` in front of a node without it. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
-import { OneGateway } from './one-gateway.ts';
+import { TestGateway } from './test-gateway.ts';
 
 test("closes a stream when its client's token is revoked", async () => {
   const path = join(createTestDirectory('stream-authorization'), 'auth.json');
   const auth = writeAuthFile(path, { tokens: [createTokenEntry('ops', ['read'])] });
-  const node = await OneNode.start();
-  const gateway = await OneGateway.start({ auth, members: [node.url] });
+  const node = await TestNode.start();
+  const gateway = await TestGateway.start({ auth, members: [node.url] });
   onTestFinished(async () => {
     await gateway.stop();
     await node.stop();

@@ -10,7 +10,7 @@ import { fetchMetric } from '../support/metrics.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { createCell, FakeMember } from './fake-members.ts';
-import type { OneGateway } from './one-gateway.ts';
+import type { TestGateway } from './test-gateway.ts';
 import { call, createExport, createTraceId, ProxiedCells } from './proxied-cells.ts';
 
 const byService = [
@@ -19,7 +19,7 @@ const byService = [
 ];
 const uniform = [{ service: '*', days: 30 }];
 let setup: ProxiedCells<'a' | 'b' | 'c'>;
-let gateway: OneGateway;
+let gateway: TestGateway;
 
 beforeAll(async () => {
   setup = await ProxiedCells.start({ a: { keep: byService }, b: { keep: uniform }, c: null });
@@ -67,7 +67,7 @@ const locate = (traceIds: readonly string[]): Promise<string[]> =>
   Promise.all(
     traceIds.map(async (id) => {
       const names = await Promise.all(
-        Object.values(setup.cells).map(async (cell) => ((await cell.has(id)) ? cell.name : '')),
+        Object.values(setup.cells).map(async (cell) => ((await cell.hasTrace(id)) ? cell.name : '')),
       );
       return names.join('');
     }),

@@ -13,10 +13,10 @@ import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { usageKeys } from '../../src/query/analysis/agent-usage.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { createAppEnvironment } from './agents/agent-apps.ts';
-import { type ContentKind, markedApps, marker, markers } from './agents/marked-apps.ts';
+import { type ContentKind, markedApps, markerPrefix, markers } from './agents/marked-apps.ts';
 import { MarkedModel } from './agents/marked-model.ts';
 import { modelName } from './agents/mock-model.ts';
 
@@ -24,7 +24,7 @@ const run = promisify(execFile);
 const redaction = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, prompts: true };
 
 /** Starts an OTLP endpoint that forwards each export to all nodes, and returns its URL. */
-async function startTee(nodes: readonly OneNode[]): Promise<string> {
+async function startTee(nodes: readonly TestNode[]): Promise<string> {
   const forward = async (request: IncomingMessage): Promise<number> => {
     const init = { method: 'POST', headers: { 'content-type': 'application/x-protobuf' }, body: await buffer(request) };
     const responses = await Promise.all(nodes.map(async ({ url }) => fetch(`${url}/v1/traces`, init)));
@@ -39,7 +39,7 @@ async function startTee(nodes: readonly OneNode[]): Promise<string> {
 }
 
 /** Returns the rows of the usage report for every grouping. */
-async function readUsage({ url }: OneNode): Promise<Record<string, unknown>> {
+async function readUsage({ url }: TestNode): Promise<Record<string, unknown>> {
   const reports = usageKeys.map(async (by) => {
     const { usage } = (await (await fetch(`${url}/api/v1/usage?q=last:1h&by=${by}`)).json()) as { usage: unknown[] };
     return [by, usage] as const;
@@ -47,15 +47,15 @@ async function readUsage({ url }: OneNode): Promise<Record<string, unknown>> {
   return Object.fromEntries(await Promise.all(reports));
 }
 
-test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsent = [] }, { skip }) => {
+test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsentContent = [] }, { skip }) => {
   const { command, cwd } = await prepare(skip);
   const [program, ...args] = command;
   const home = mkdtempSync(join(tmpdir(), 'quorate-agents-'));
   onTestFinished(() => rmSync(home, { recursive: true, force: true }));
   const model = await MarkedModel.start();
   onTestFinished(() => model.stop());
-  const plain = await OneNode.start({}, join(home, 'plain'));
-  const redacting = await OneNode.start({ redaction }, join(home, 'redacting'));
+  const plain = await TestNode.start({}, join(home, 'plain'));
+  const redacting = await TestNode.start({ redaction }, join(home, 'redacting'));
   try {
     const otlpUrl = await startTee([plain, redacting]);
     const environment = { ...createAppEnvironment({ service: sdk, modelUrl: model.url, otlpUrl }), HOME: home, ...env };
@@ -70,7 +70,9 @@ test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsent = [] }, { skip }
   } finally {
     await Promise.all([plain.stopAndKeepData(), redacting.stopAndKeepData()]);
   }
-  const sent = Object.entries(markers).flatMap(([kind, word]) => (unsent.includes(kind as ContentKind) ? [] : [word]));
+  const sent = Object.entries(markers).flatMap(([kind, word]) =>
+    unsentContent.includes(kind as ContentKind) ? [] : [word],
+  );
   expect(await findStoredKeywords(plain.data, Object.values(markers))).toEqual(sent);
-  expect(await findStoredKeywords(redacting.data, [marker, ...Object.values(markers)])).toEqual([]);
+  expect(await findStoredKeywords(redacting.data, [markerPrefix, ...Object.values(markers)])).toEqual([]);
 });

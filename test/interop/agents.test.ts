@@ -8,16 +8,16 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { runSync } from '../../src/platform/executor.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { formatStep } from '../support/agents/format-step.ts';
 import { agentApps, createAppEnvironment } from './agents/agent-apps.ts';
 import { modelName, MockModel } from './agents/mock-model.ts';
 
 const run = promisify(execFile);
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 

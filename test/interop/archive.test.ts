@@ -8,8 +8,8 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
-import { type Outcome, run as runQuorate } from '../cli/run-quorate.ts';
+import { TestNode } from '../api/test-node.ts';
+import { type CliResult, run as runQuorate } from '../cli/run-quorate.ts';
 import { startArchivedNode } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
@@ -21,8 +21,8 @@ import { startS3 } from './s3-server.ts';
 const directory = createTestDirectory('archive-peers', afterAll);
 const spans = 1_500;
 
-async function startNodeWithSpans(): Promise<OneNode> {
-  const node = await OneNode.start();
+async function startNodeWithSpans(): Promise<TestNode> {
+  const node = await TestNode.start();
   onTestFinished(async () => node.stop());
   const workload = new OtlpWorkload({ seed: 3, batches: 1, spansPerBatch: spans, startMs: Date.now() - 60_000 });
   const headers = { 'content-type': 'application/x-protobuf' };
@@ -116,7 +116,7 @@ test('DuckDB and ClickHouse read the archive with the documented SQL', async ({ 
 test('writes the archive to an S3 server, and explains configuration errors', async ({ skip }) => {
   const { endpoint, client, environment } = await startS3(join(directory, 'minio'), skip);
   const { url } = await startNodeWithSpans();
-  const write = (overrides: Readonly<Record<string, string>> = {}): Promise<Outcome> =>
+  const write = (overrides: Readonly<Record<string, string>> = {}): Promise<CliResult> =>
     runQuorate(['archive', 'write', '--url', url, '--to', 's3://traces/quorate'], { ...environment, ...overrides });
   expect(await write()).toMatchObject({ code: 1, stderr: expect.stringContaining('the bucket traces does not exist') });
   expect((await client.fetch(`${endpoint}/traces`, { method: 'PUT' })).status).toBe(200);

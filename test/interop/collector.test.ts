@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -37,8 +37,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-async function startNode(): Promise<OneNode> {
-  const node = await OneNode.start();
+async function startNode(): Promise<TestNode> {
+  const node = await TestNode.start();
   onTestFinished(async () => node.stop());
   return node;
 }
@@ -94,7 +94,7 @@ async function startCollector(installDirectory: string, files: readonly string[]
   return { url, stop };
 }
 
-async function waitForSpans(node: OneNode): Promise<void> {
+async function waitForSpans(node: TestNode): Promise<void> {
   await eventually(
     'the spans',
     async () => {

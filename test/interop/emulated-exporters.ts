@@ -11,9 +11,10 @@ interface EmulatedExporter {
   readonly retryableStatuses: readonly number[];
   readonly retriesNetworkErrors: boolean;
   /**
-   * Returns the delay before a retry. `retry` counts from 1, and `retryAfter` is in seconds, or 0 without the header.
+   * Returns the delay before a retry. `retry` counts from 1. `retryAfterSeconds` is 0 if the response has no
+   * Retry-After header.
    */
-  readonly backoffMs: (retry: number, retryAfter: number) => number;
+  readonly backoffMs: (retry: number, retryAfterSeconds: number) => number;
   /** Total time allowed for all attempts. */
   readonly deadlineMs?: number;
 }
@@ -27,14 +28,15 @@ export const emulatedExporters: readonly EmulatedExporter[] = [
     maxRetries: 3,
     retryableStatuses: overloadStatuses,
     retriesNetworkErrors: true,
-    backoffMs: (retry, retryAfter) => Math.max(100 * 2 ** (retry - 1) * (0.5 + Math.random() / 2), 1_000 * retryAfter),
+    backoffMs: (retry, retryAfterSeconds) =>
+      Math.max(100 * 2 ** (retry - 1) * (0.5 + Math.random() / 2), 1_000 * retryAfterSeconds),
   },
   {
     language: 'Ruby',
     maxRetries: 5,
     retryableStatuses: [408, ...overloadStatuses],
     retriesNetworkErrors: true,
-    backoffMs: (retry, retryAfter) => 1_000 * (retryAfter || Math.floor(Math.random() * 2 ** retry)),
+    backoffMs: (retry, retryAfterSeconds) => 1_000 * (retryAfterSeconds || Math.floor(Math.random() * 2 ** retry)),
     deadlineMs: 10_000,
   },
   {
@@ -42,21 +44,21 @@ export const emulatedExporters: readonly EmulatedExporter[] = [
     maxRetries: 4,
     retryableStatuses: overloadStatuses,
     retriesNetworkErrors: false,
-    backoffMs: (retry, retryAfter) =>
-      1_000 * (retryAfter || Math.min(5, 1.5 ** (retry - 1)) * (0.8 + 0.4 * Math.random())),
+    backoffMs: (retry, retryAfterSeconds) =>
+      1_000 * (retryAfterSeconds || Math.min(5, 1.5 ** (retry - 1)) * (0.8 + 0.4 * Math.random())),
   },
 ];
 
-interface Target {
+interface ExportTarget {
   readonly url: string;
   readonly token: string;
   readonly service: string;
 }
 
 /** Sends one batch, retrying according to the exporter's policy. */
-async function send(
+async function sendBatch(
   exporter: EmulatedExporter,
-  { url, token, service }: Target,
+  { url, token, service }: ExportTarget,
   names: readonly string[],
 ): Promise<void> {
   const randomId = (bytes: number): string =>
@@ -92,15 +94,15 @@ async function send(
  */
 export async function runEmulatedExporter(
   exporter: EmulatedExporter,
-  target: Target,
+  target: ExportTarget,
   { startMs, spans, burst }: { readonly startMs: number; readonly spans: number; readonly burst: number },
 ): Promise<void> {
   const queue: string[] = [];
   let isDone = false;
-  const exporting = (async () => {
+  const exportLoop = (async () => {
     while (!isDone || queue.length > 0) {
       await sleep(500);
-      if (queue.length > 0) await send(exporter, target, queue.splice(0, 512));
+      if (queue.length > 0) await sendBatch(exporter, target, queue.splice(0, 512));
     }
   })();
   for (let second = 0; second < spans; second += 1) {
@@ -109,5 +111,5 @@ export async function runEmulatedExporter(
     if (second === burst) queue.push(...Array.from({ length: 40 }, () => 'burst'));
   }
   isDone = true;
-  await exporting;
+  await exportLoop;
 }

@@ -14,7 +14,7 @@ export interface ExporterApp {
   readonly prepare: (skip: Skip) => Promise<Command>;
 }
 
-const javaScript = `
+const javaScriptSource = `
 import { OTLPTraceExporter as Grpc } from '@opentelemetry/exporter-trace-otlp-grpc';
 import { OTLPTraceExporter as Json } from '@opentelemetry/exporter-trace-otlp-http';
 import { OTLPTraceExporter as Protobuf } from '@opentelemetry/exporter-trace-otlp-proto';
@@ -35,7 +35,7 @@ for (let second = 0; second < Number(SPANS); second += 1) {
 await provider.shutdown();
 `;
 
-const python = `
+const pythonSource = `
 import os, time
 from opentelemetry import trace
 tracer = trace.get_tracer("app")
@@ -46,7 +46,7 @@ for second in range(int(os.environ["SPANS"])):
         tracer.start_span("burst", attributes={"blob": "x" * 100_000}).end()
 `;
 
-const go = `package main
+const goSource = `package main
 
 import (
 	"context"
@@ -96,7 +96,7 @@ func main() {
 }
 `;
 
-const java = `
+const javaSource = `
 import io.opentelemetry.sdk.autoconfigure.AutoConfiguredOpenTelemetrySdk;
 
 class App {
@@ -113,7 +113,7 @@ class App {
 }
 `;
 
-const rust = `
+const rustSource = `
 use opentelemetry::{trace::{TraceContextExt, Tracer, TracerProvider}, KeyValue};
 use std::{env, thread, time::{Duration, SystemTime, UNIX_EPOCH}};
 
@@ -169,7 +169,7 @@ export const exporterApps: readonly ExporterApp[] = [
   {
     language: 'JavaScript',
     protocols: ['http/protobuf', 'http/json', 'grpc'],
-    prepare: async () => [process.execPath, '--input-type=module', '-e', javaScript],
+    prepare: async () => [process.execPath, '--input-type=module', '-e', javaScriptSource],
   },
   {
     language: 'Python',
@@ -178,7 +178,7 @@ export const exporterApps: readonly ExporterApp[] = [
       const packages = 'opentelemetry-distro opentelemetry-exporter-otlp opentelemetry-exporter-zipkin-json';
       const args = ['-c', `python3 -m venv . && bin/pip install -q ${packages}`];
       const directory = await install({ name: 'opentelemetry-python', command: 'sh', args }, skip);
-      return [join(directory, 'bin/opentelemetry-instrument'), join(directory, 'bin/python'), '-c', python];
+      return [join(directory, 'bin/opentelemetry-instrument'), join(directory, 'bin/python'), '-c', pythonSource];
     },
   },
   {
@@ -187,7 +187,7 @@ export const exporterApps: readonly ExporterApp[] = [
     prepare: async (skip) => {
       const args = ['-c', 'go mod init app && go mod tidy && go build -o app .'];
       const directory = await install(
-        { name: 'opentelemetry-go-3', command: 'sh', args, files: { 'main.go': go } },
+        { name: 'opentelemetry-go-3', command: 'sh', args, files: { 'main.go': goSource } },
         skip,
       );
       return [join(directory, 'app')];
@@ -199,7 +199,7 @@ export const exporterApps: readonly ExporterApp[] = [
     prepare: async (skip) => {
       const names = ['opentelemetry-sdk-extension-autoconfigure', 'opentelemetry-exporter-otlp'];
       const artifacts = names.map((name) => `io.opentelemetry:${name}:1.55.0`);
-      return prepareJava({ name: 'opentelemetry-java-4', app: java, artifacts }, skip);
+      return prepareJava({ name: 'opentelemetry-java-4', app: javaSource, artifacts }, skip);
     },
   },
   {
@@ -212,7 +212,7 @@ export const exporterApps: readonly ExporterApp[] = [
         '-c',
         `cargo init -q --name app && cargo add -q ${packages} && cargo add -q ${otlp} && cargo build -q`,
       ];
-      const files = { 'main.rs': rust };
+      const files = { 'main.rs': rustSource };
       const directory = await install(
         { name: 'opentelemetry-rust-3', command: 'sh', args, files, timeoutMs: 900_000 },
         skip,

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-const run = promisify(execFile);
-const root = join(tmpdir(), 'quorate-interop');
+const execFileAsync = promisify(execFile);
+const cacheDir = join(tmpdir(), 'quorate-interop');
 const defaultTimeoutMs = 240_000;
 
 interface InstallSpec {
@@ -29,14 +29,14 @@ export async function install(
   { name, command, args, files = {}, env = {}, timeoutMs = defaultTimeoutMs }: InstallSpec,
   skip: Skip,
 ): Promise<string> {
-  const directory = join(root, name);
+  const directory = join(cacheDir, name);
   const markerFile = join(directory, 'installed');
   if (existsSync(markerFile)) return directory;
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   for (const [file, text] of Object.entries(files)) writeFileSync(join(directory, file), text);
   try {
-    await run(command, args, {
+    await execFileAsync(command, args, {
       cwd: directory,
       env: { ...process.env, ...env },
       timeout: timeoutMs,
@@ -48,7 +48,7 @@ export async function install(
       .split('\n')
       .slice(-1);
     const message = `${name} could not be installed, so its test is skipped: ${reason.slice(0, 300)}`;
-    // The test report does not show why a test was skipped.
+    // Print the message too, because the test report does not show why a test was skipped.
     process.stderr.write(`${message}\n`);
     skip(message);
   }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -13,10 +13,10 @@ import { install } from './install.ts';
 const module = 'github.com/jaegertracing/jaeger/cmd/jaeger';
 const version = '1.75.0';
 
-let node: OneNode;
+let node: TestNode;
 let directory: string;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   directory = mkdtempSync(join(tmpdir(), 'quorate-jaeger-'));
 });
 afterAll(async () => {

@@ -20,7 +20,7 @@ interface CommandResult {
   readonly stdout: string;
   readonly stderr: string;
 }
-export type Command = (args: readonly string[], input?: string) => CommandResult;
+export type CommandRunner = (args: readonly string[], input?: string) => CommandResult;
 
 /** Returns the directory that contains `kubectl` and `helm`. */
 export async function installKubernetes(skip: Skip): Promise<string> {
@@ -30,12 +30,12 @@ export async function installKubernetes(skip: Skip): Promise<string> {
 
 /** Starts a control plane that stops when the test ends, and returns commands that connect to it. */
 export async function startKubernetes(
-  programs: string,
-): Promise<{ readonly kubectl: Command; readonly helm: Command }> {
+  binDir: string,
+): Promise<{ readonly kubectl: CommandRunner; readonly helm: CommandRunner }> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-kubernetes-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
-  const start = (name: string, ...flags: readonly string[]): void => {
-    const child = spawn(join(programs, name), flags, { cwd: directory, stdio: 'ignore' });
+  const startProcess = (name: string, ...flags: readonly string[]): void => {
+    const child = spawn(join(binDir, name), flags, { cwd: directory, stdio: 'ignore' });
     onTestFinished(async () => {
       const exited = once(child, 'exit');
       if (child.kill('SIGKILL')) await exited;
@@ -43,22 +43,22 @@ export async function startKubernetes(
   };
 
   const [etcdPort, etcdPeerPort, apiPort] = [await allocatePort(), await allocatePort(), await allocatePort()];
-  const url = `http://127.0.0.1:${etcdPort}`;
-  const peerUrl = `http://127.0.0.1:${etcdPeerPort}`;
-  start(
+  const etcdUrl = `http://127.0.0.1:${etcdPort}`;
+  const etcdPeerUrl = `http://127.0.0.1:${etcdPeerPort}`;
+  startProcess(
     'etcd',
-    `--listen-client-urls=${url}`,
-    `--advertise-client-urls=${url}`,
-    `--listen-peer-urls=${peerUrl}`,
-    `--initial-advertise-peer-urls=${peerUrl}`,
-    `--initial-cluster=default=${peerUrl}`,
+    `--listen-client-urls=${etcdUrl}`,
+    `--advertise-client-urls=${etcdUrl}`,
+    `--listen-peer-urls=${etcdPeerUrl}`,
+    `--initial-advertise-peer-urls=${etcdPeerUrl}`,
+    `--initial-cluster=default=${etcdPeerUrl}`,
   );
   writeFileSync(join(directory, 'tokens'), 'secret,admin,admin,system:masters\n');
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   writeFileSync(join(directory, 'key'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
-  start(
+  startProcess(
     'kube-apiserver',
-    `--etcd-servers=${url}`,
+    `--etcd-servers=${etcdUrl}`,
     `--secure-port=${apiPort}`,
     '--bind-address=127.0.0.1',
     '--cert-dir=certificates',
@@ -81,9 +81,9 @@ export async function startKubernetes(
     { mode: 0o600 },
   );
   const createCommand =
-    (name: string): Command =>
+    (name: string): CommandRunner =>
     (args, input = '') =>
-      spawnSync(join(programs, name), args, {
+      spawnSync(join(binDir, name), args, {
         encoding: 'utf8',
         input,
         env: { HOME: directory, KUBECONFIG: kubeconfig },
@@ -93,6 +93,6 @@ export async function startKubernetes(
     timeoutMs: 120_000,
     intervalMs: 500,
   });
-  start('kube-controller-manager', `--kubeconfig=${kubeconfig}`, '--secure-port=0', '--leader-elect=false');
+  startProcess('kube-controller-manager', `--kubeconfig=${kubeconfig}`, '--secure-port=0', '--leader-elect=false');
   return { kubectl, helm };
 }

@@ -16,16 +16,16 @@ interface S3Server {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** `data` must be a directory that does not exist yet. */
-export async function startS3(data: string, skip: Skip): Promise<S3Server> {
+/** `dataDir` must not exist yet. */
+export async function startS3(dataDir: string, skip: Skip): Promise<S3Server> {
   const script = 'micromamba create --yes --prefix "$PWD" --override-channels --channel conda-forge minio-server';
-  const programs = await install({ name: 'minio', command: 'sh', args: ['-c', script] }, skip);
+  const installDir = await install({ name: 'minio', command: 'sh', args: ['-c', script] }, skip);
   const [port, consolePort] = [await allocatePort(), await allocatePort()];
   const keys = { accessKeyId: 'quorate', secretAccessKey: 'quorate-secret' };
-  mkdirSync(data);
+  mkdirSync(dataDir);
   const server = spawn(
-    join(programs, 'bin/minio'),
-    ['server', data, '--address', `127.0.0.1:${port}`, '--console-address', `127.0.0.1:${consolePort}`],
+    join(installDir, 'bin/minio'),
+    ['server', dataDir, '--address', `127.0.0.1:${port}`, '--console-address', `127.0.0.1:${consolePort}`],
     {
       env: { ...process.env, MINIO_ROOT_USER: keys.accessKeyId, MINIO_ROOT_PASSWORD: keys.secretAccessKey },
       stdio: 'ignore',

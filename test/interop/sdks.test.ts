@@ -6,16 +6,16 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import type { JsonMap } from '../support/corpus.ts';
 import { exporterApps, prepareJava } from './exporter-apps.ts';
 
 const run = promisify(execFile);
 const oneSpan = { START: '0', SPANS: '1' };
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 

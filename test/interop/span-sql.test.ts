@@ -12,7 +12,7 @@ import { readSpanBatches } from '../../src/archive/process/parquet/row-groups.ts
 import { buildSpanSql } from '../../src/archive/span-sql.ts';
 import type { SpanCondition } from '../../src/query/language/query.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
-import { naiveMatches, type NaiveSpan } from '../query/naive-search.ts';
+import { matchesSpanCondition, type NaiveSpan } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
 import { generateSpanCondition } from '../query/random-query.ts';
 import { simCodec } from '../sim/platform/codec.ts';
@@ -71,7 +71,7 @@ test.for(['bundled', 'installed'])(
         }
         for (const [query, { condition, time }] of generated.entries()) {
           const matches = (span: NaiveSpan): boolean =>
-            getStartNs(span) >= time.fromNs && getStartNs(span) <= time.toNs && naiveMatches(span, condition);
+            getStartNs(span) >= time.fromNs && getStartNs(span) <= time.toNs && matchesSpanCondition(span, condition);
           const expected = traces.filter((trace) => trace.some(matches)).map(([span]) => `${query} ${span?.traceId}`);
           expect(
             expected.filter((key) => !candidates.has(key)),

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { extname, join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
 import { install } from './install.ts';
@@ -16,10 +16,10 @@ const contentTypes: Readonly<Record<string, string>> = {
   '.html': 'text/html',
 };
 
-let node: OneNode;
+let node: TestNode;
 let browser: TestBrowser;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   // Lens searches the last 15 minutes.
   await sendRecordedSpans(node.url, computeShiftSeconds() + 3_000);
   browser = await TestBrowser.start();

@@ -7,8 +7,8 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
-import { cleanEnvironment, quorate, run } from '../cli/run-quorate.ts';
+import { TestNode } from '../api/test-node.ts';
+import { createCleanEnvironment, quorateExecutable, run } from '../cli/run-quorate.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -71,7 +71,7 @@ async function start(clientId: string, skip: Skip): Promise<{ readonly url: stri
   const files = writeOidcFiles(url, issuer, { clientId, clientSecretFile, scopes: 'openid email' });
   onTestFinished(() => rmSync(files.directory, { recursive: true }));
   writeAuthFile(files.auth, { people: [{ person: email, roles: ['read'] }] });
-  const node = await OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
+  const node = await TestNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
   onTestFinished(() => node.stop());
   return { url, issuer };
 }
@@ -95,7 +95,7 @@ test('a browser signs in, although only the UserInfo endpoint has the email addr
 test('`quorate login` signs in with the device flow', async ({ skip }) => {
   const { url, issuer } = await start('device', skip);
   const state = { XDG_STATE_HOME: createTestDirectory('login') };
-  const login = spawn(quorate, ['login', '--url', url], { env: { ...cleanEnvironment(), ...state } });
+  const login = spawn(quorateExecutable, ['login', '--url', url], { env: { ...createCleanEnvironment(), ...state } });
   onTestFinished(() => void login.kill());
   const [errors, closed] = [text(login.stderr), once(login, 'close')];
   let output = '';

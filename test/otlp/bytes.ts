@@ -13,7 +13,7 @@ export const traceIdB = Buffer.from('0102030405060708090a0b0c0d0e0fff', 'hex');
 export const spanIdA = Buffer.from('a1a2a3a4a5a6a7a8', 'hex');
 
 /** Encodes the fields of a minimal valid span, followed by `extraFields`. */
-export function spanFields(...extraFields: Uint8Array[]): Buffer {
+export function encodeSpanFields(...extraFields: Uint8Array[]): Buffer {
   return Buffer.concat([bytesField(1, traceIdA), bytesField(2, spanIdA), ...extraFields]);
 }
 
@@ -35,7 +35,7 @@ export function encodeSpanAttribute(anyValue: Uint8Array): Uint8Array {
 /**
  * Encodes an AnyValue that is nested `depth` levels deep, in arrays or maps. It is built inside out, in linear time.
  */
-export function nestedAnyValue(depth: number, kind: 'list' | 'map'): Uint8Array {
+export function encodeNestedAnyValue(depth: number, kind: 'list' | 'map'): Uint8Array {
   const pieces: Uint8Array[] = [bytesField(1, 'leaf')];
   let { length } = pieces[0] as Uint8Array;
   const wrap = (piece: Uint8Array): void => {
@@ -53,22 +53,22 @@ export function nestedAnyValue(depth: number, kind: 'list' | 'map'): Uint8Array 
   return Buffer.concat(pieces.toReversed());
 }
 
-export const startTimeField = (ns: bigint): Uint8Array => fixed64Field(7, ns);
+export const encodeStartTime = (ns: bigint): Uint8Array => fixed64Field(7, ns);
 
-export function walk(request: Uint8Array, spanLimits: SpanLimits = testLimits): WalkedExport {
+export function walkTestExport(request: Uint8Array, spanLimits: SpanLimits = testLimits): WalkedExport {
   return walkExportSync(request, spanLimits);
 }
 
 /** Returns the resource, scope and span bytes of each accepted span, in hex. */
 export function listAcceptedSpans(request: Uint8Array): { resource: string; scope: string; span: string }[] {
-  const { spanCount, scopes, spans } = walk(request);
+  const { spanCount, scopes, spans } = walkTestExport(request);
   return Array.from({ length: spanCount }, (_, row) => {
     const scope = scopes[spans.scope[row] ?? -1];
     const span = request.subarray(spans.start[row], spans.end[row]);
-    return { resource: hex(scope?.resourceBytes), scope: hex(scope?.scopeBytes), span: hex(span) };
+    return { resource: toHex(scope?.resourceBytes), scope: toHex(scope?.scopeBytes), span: toHex(span) };
   });
 }
 
-export function hex(bytes: Uint8Array = new Uint8Array(0)): string {
+export function toHex(bytes: Uint8Array = new Uint8Array(0)): string {
   return Buffer.from(bytes).toString('hex');
 }

@@ -41,7 +41,7 @@ const uint32 = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: 0xffff_ffff }));
 const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map(String);
 const uint64 = fc.oneof(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), fc.constantFrom(0n, 2n ** 53n + 1n)).map(String);
 /** Makes a field optional, because a client may omit any field. */
-const maybe = <Value>(value: fc.Arbitrary<Value>): fc.Arbitrary<Value | undefined> =>
+const optional = <Value>(value: fc.Arbitrary<Value>): fc.Arbitrary<Value | undefined> =>
   fc.option(value, { nil: undefined, freq: 3 });
 
 const { keyValue } = fc.letrec<{ value: object; keyValue: object }>((tie) => ({
@@ -66,7 +66,7 @@ const { keyValue } = fc.letrec<{ value: object; keyValue: object }>((tie) => ({
         .map((values) => ({ kvlistValue: { values } })),
     },
   ),
-  keyValue: fc.record({ key: text, value: maybe(tie('value')) }),
+  keyValue: fc.record({ key: text, value: optional(tie('value')) }),
 }));
 
 const attributes = fc.array(keyValue, { maxLength: 4 });
@@ -75,38 +75,43 @@ const attributes = fc.array(keyValue, { maxLength: 4 });
 const spanArbitrary = fc.record({
   traceId: nonZeroId(16),
   spanId: nonZeroId(8),
-  traceState: maybe(text),
-  parentSpanId: maybe(nonZeroId(8)),
-  name: maybe(text),
-  kind: maybe(fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 })),
-  startTimeUnixNano: maybe(uint64),
-  endTimeUnixNano: maybe(uint64),
+  traceState: optional(text),
+  parentSpanId: optional(nonZeroId(8)),
+  name: optional(text),
+  kind: optional(fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 })),
+  startTimeUnixNano: optional(uint64),
+  endTimeUnixNano: optional(uint64),
   attributes,
-  droppedAttributesCount: maybe(uint32),
+  droppedAttributesCount: optional(uint32),
   events: fc.array(
-    fc.record({ timeUnixNano: maybe(uint64), name: maybe(text), attributes, droppedAttributesCount: maybe(uint32) }),
+    fc.record({
+      timeUnixNano: optional(uint64),
+      name: optional(text),
+      attributes,
+      droppedAttributesCount: optional(uint32),
+    }),
     { maxLength: 2 },
   ),
-  droppedEventsCount: maybe(uint32),
+  droppedEventsCount: optional(uint32),
   links: fc.array(
     fc.record({
       traceId: nonZeroId(16),
       spanId: nonZeroId(8),
-      traceState: maybe(text),
+      traceState: optional(text),
       attributes,
-      droppedAttributesCount: maybe(uint32),
-      flags: maybe(uint32),
+      droppedAttributesCount: optional(uint32),
+      flags: optional(uint32),
     }),
     { maxLength: 2 },
   ),
-  droppedLinksCount: maybe(uint32),
-  status: maybe(fc.record({ message: maybe(text), code: maybe(fc.nat(2)) })),
-  flags: maybe(uint32),
+  droppedLinksCount: optional(uint32),
+  status: optional(fc.record({ message: optional(text), code: optional(fc.nat(2)) })),
+  flags: optional(uint32),
 });
 
 const entityRef = fc.record({
-  schemaUrl: maybe(text),
-  type: maybe(text),
+  schemaUrl: optional(text),
+  type: optional(text),
   idKeys: fc.array(text, { maxLength: 2 }),
   descriptionKeys: fc.array(text, { maxLength: 2 }),
 });
@@ -115,24 +120,29 @@ const entityRef = fc.record({
 export const exportArbitrary = fc.record({
   resourceSpans: fc.array(
     fc.record({
-      resource: maybe(
+      resource: optional(
         fc.record({
           attributes,
-          droppedAttributesCount: maybe(uint32),
+          droppedAttributesCount: optional(uint32),
           entityRefs: fc.array(entityRef, { maxLength: 2 }),
         }),
       ),
       scopeSpans: fc.array(
         fc.record({
-          scope: maybe(
-            fc.record({ name: maybe(text), version: maybe(text), attributes, droppedAttributesCount: maybe(uint32) }),
+          scope: optional(
+            fc.record({
+              name: optional(text),
+              version: optional(text),
+              attributes,
+              droppedAttributesCount: optional(uint32),
+            }),
           ),
           spans: fc.array(spanArbitrary, { maxLength: 3 }),
-          schemaUrl: maybe(text),
+          schemaUrl: optional(text),
         }),
         { maxLength: 2 },
       ),
-      schemaUrl: maybe(text),
+      schemaUrl: optional(text),
     }),
     { maxLength: 2 },
   ),

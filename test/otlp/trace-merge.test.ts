@@ -9,12 +9,12 @@ import { WireError } from '../../src/otlp/wire.ts';
 import { bytesField, messageField, varintField } from '../support/protobuf-writer.ts';
 import {
   listAcceptedSpans,
-  startTimeField,
+  encodeStartTime,
   encodeSpanAttribute,
   encodeSpansAsExport,
-  hex,
-  nestedAnyValue,
-  spanFields,
+  toHex,
+  encodeNestedAnyValue,
+  encodeSpanFields,
   traceIdA,
   traceIdB,
 } from './bytes.ts';
@@ -41,7 +41,7 @@ function encodeSpan({ trace, start, id, content }: TestSpan): Uint8Array {
     bytesField(1, trace === 'a' ? traceIdA : traceIdB),
     bytesField(2, Buffer.from([0, 0, 0, id, 255, 0, 0, 9])),
   ];
-  return Buffer.concat([...ids, startTimeField(BigInt(start) << 31n), varintField(777, content)]);
+  return Buffer.concat([...ids, encodeStartTime(BigInt(start) << 31n), varintField(777, content)]);
 }
 
 /** Encodes spans as TracesData in the given order, each with its own resource and scope. */
@@ -60,9 +60,9 @@ const formatKey = (span: { resource: string; scope: string; span: string }): str
   `${span.resource}|${span.scope}|${span.span}`;
 const getExpectedKey = (span: TestSpan): string =>
   formatKey({
-    resource: hex(resourceParts[span.resource]),
-    scope: hex(scopeParts[span.scope]),
-    span: hex(encodeSpan(span)),
+    resource: toHex(resourceParts[span.resource]),
+    scope: toHex(scopeParts[span.scope]),
+    span: toHex(encodeSpan(span)),
   });
 
 describe('the result depends only on the set of spans', () => {
@@ -87,7 +87,7 @@ describe('the result depends only on the set of spans', () => {
             size = sizes.next().value;
             slices.push(encodeSlice(shuffled.slice(index, index + size)));
           }
-          expect(hex(mergeTraceSync(slices, traceIdA))).toBe(hex(mergeTraceSync([encodeSlice(spans)], traceIdA)));
+          expect(toHex(mergeTraceSync(slices, traceIdA))).toBe(toHex(mergeTraceSync([encodeSlice(spans)], traceIdA)));
         },
       ),
       { numRuns: 500 },
@@ -109,8 +109,8 @@ describe('the result depends only on the set of spans', () => {
     fc.assert(
       fc.property(spansArbitrary, spansArbitrary, (firstSpans, secondSpans) => {
         const merged = mergeTraceSync([encodeSlice(firstSpans), encodeSlice(secondSpans)], traceIdA);
-        expect(hex(mergeTraceSync([merged], traceIdA))).toBe(hex(merged));
-        expect(hex(mergeTraceSync([merged, encodeSlice(firstSpans)], traceIdA))).toBe(hex(merged));
+        expect(toHex(mergeTraceSync([merged], traceIdA))).toBe(toHex(merged));
+        expect(toHex(mergeTraceSync([merged, encodeSlice(firstSpans)], traceIdA))).toBe(toHex(merged));
       }),
     );
   });
@@ -143,8 +143,8 @@ describe('span order', () => {
   });
 
   test('compares times as unsigned 64-bit integers', () => {
-    const late = encodeSpansAsExport(spanFields(startTimeField(2n ** 63n + 1n), varintField(777, 1)));
-    const early = encodeSpansAsExport(spanFields(startTimeField(2n ** 63n - 1n), varintField(777, 2)));
+    const late = encodeSpansAsExport(encodeSpanFields(encodeStartTime(2n ** 63n + 1n), varintField(777, 1)));
+    const early = encodeSpansAsExport(encodeSpanFields(encodeStartTime(2n ** 63n - 1n), varintField(777, 2)));
     const times = readTrace(mergeTraceSync([late, early], traceIdA)).map((span) => span.startTimeUnixNano);
     expect(times).toEqual([2n ** 63n - 1n, 2n ** 63n + 1n]);
   });
@@ -152,7 +152,7 @@ describe('span order', () => {
   test('sorts spans with equal ID and start time by their identity hash', () => {
     const spans = [createSpan({ content: 1 }), createSpan({ content: 2 }), createSpan({ content: 1, resource: 1 })];
     const identities = spans.map((span) =>
-      hex(
+      toHex(
         computeSpanIdentity(
           { resourceBytes: resourceParts[span.resource] as Buffer, scopeBytes: Buffer.alloc(0) },
           encodeSpan(span),
@@ -175,8 +175,8 @@ describe('span order', () => {
       createSpan({ start: 3, resource: 2, id: 1 }),
     ];
     const merged = mergeTraceSync([encodeSlice(spans)], traceIdA);
-    expect(hex(merged)).toBe(
-      hex(
+    expect(toHex(merged)).toBe(
+      toHex(
         Buffer.concat([
           messageField(1, [
             resourceParts[2] as Buffer,
@@ -206,13 +206,13 @@ describe('span identity', () => {
       computeSpanIdentity({ resourceBytes: a, scopeBytes: none }, b),
       computeSpanIdentity({ resourceBytes: none, scopeBytes: none }, Buffer.from('ab')),
     ];
-    expect(new Set(identities.map(hex)).size).toBe(4);
+    expect(new Set(identities.map(toHex)).size).toBe(4);
   });
 
   test('keeps spans distinct if only the concatenation of their resource and scope is equal', () => {
     const sharedField = bytesField(3, 'u');
-    const asResource = messageField(1, [sharedField, messageField(2, [bytesField(2, spanFields())])]);
-    const asScope = messageField(1, [messageField(2, [sharedField, bytesField(2, spanFields())])]);
+    const asResource = messageField(1, [sharedField, messageField(2, [bytesField(2, encodeSpanFields())])]);
+    const asScope = messageField(1, [messageField(2, [sharedField, bytesField(2, encodeSpanFields())])]);
     expect(listAcceptedSpans(mergeTraceSync([asResource, asScope], traceIdA))).toHaveLength(2);
   });
 });
@@ -237,13 +237,13 @@ describe('a span that is resent with its attributes in a different order', () =>
         ),
       ]),
     ]);
-  const [first, second] = [spanFields(startTimeField(1n)), spanFields(startTimeField(2n))];
+  const [first, second] = [encodeSpanFields(encodeStartTime(1n)), encodeSpanFields(encodeStartTime(2n))];
 
   test('appears once, with the same result regardless of arrival order', () => {
     const [ab, ba] = [createExport('ab', first, second), createExport('ba', first, second)];
-    expect(hex(mergeTraceSync([ba, ab], traceIdA))).toBe(hex(ab));
-    expect(hex(mergeTraceSync([ab, ba], traceIdA))).toBe(hex(ab));
-    expect(hex(mergeTraceSync([mergeTraceSync([ba], traceIdA), ab], traceIdA))).toBe(hex(ab));
+    expect(toHex(mergeTraceSync([ba, ab], traceIdA))).toBe(toHex(ab));
+    expect(toHex(mergeTraceSync([ab, ba], traceIdA))).toBe(toHex(ab));
+    expect(toHex(mergeTraceSync([mergeTraceSync([ba], traceIdA), ab], traceIdA))).toBe(toHex(ab));
   });
 
   test('is a different span if the attributes themselves differ', () => {
@@ -254,19 +254,22 @@ describe('a span that is resent with its attributes in a different order', () =>
 
 test('returns no bytes if no span belongs to the trace', () => {
   expect(mergeTraceSync([], traceIdA)).toHaveLength(0);
-  expect(mergeTraceSync([encodeSpansAsExport(spanFields())], traceIdB)).toHaveLength(0);
+  expect(mergeTraceSync([encodeSpansAsExport(encodeSpanFields())], traceIdB)).toHaveLength(0);
 });
 
 test('reads a span that was stored under larger limits', () => {
   expect(
     readTrace(
-      mergeTraceSync([encodeSpansAsExport(spanFields(encodeSpanAttribute(nestedAnyValue(60, 'list'))))], traceIdA),
+      mergeTraceSync(
+        [encodeSpansAsExport(encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(60, 'list'))))],
+        traceIdA,
+      ),
     ),
   ).toHaveLength(1);
 });
 
 test('throws on a corrupt slice instead of returning a partial trace', () => {
-  const good = encodeSpansAsExport(spanFields());
+  const good = encodeSpansAsExport(encodeSpanFields());
   expect(() => mergeTraceSync([good, good.subarray(0, 20)], traceIdA)).toThrow(WireError);
   expect(() => mergeTraceSync([encodeSpansAsExport(bytesField(2, 'no trace'))], traceIdA)).toThrow(
     'A stored span cannot be read',
@@ -276,7 +279,7 @@ test('throws on a corrupt slice instead of returning a partial trace', () => {
 test('does not retain the source frames of copied spans', () => {
   const collection = new SpanCollection();
   const fields = new SpanFields();
-  const span = Buffer.from(spanFields());
+  const span = Buffer.from(encodeSpanFields());
   for (let frame = 0; frame < 100; frame += 1) {
     const bytes = Buffer.concat([span, Buffer.alloc(100_000)]);
     fields.read(bytes, 0, span.length);
@@ -293,7 +296,7 @@ test('does not retain the source frames of copied spans', () => {
 
 test('merges a trace of 20,000 spans in many short steps', () => {
   const spans = Array.from({ length: 20_000 }, (_, index) =>
-    spanFields(startTimeField(BigInt((index * 7919) % 20_000))),
+    encodeSpanFields(encodeStartTime(BigInt((index * 7919) % 20_000))),
   );
   const slices = Array.from({ length: 10 }, (_, part) =>
     encodeSpansAsExport(...spans.slice(part * 2_000, (part + 1) * 2_000)),
@@ -307,8 +310,10 @@ test('merges a trace of 20,000 spans in many short steps', () => {
 });
 
 test('merges 5,000 copies of one span in at least as many steps', () => {
-  const otherSpan = encodeSpansAsExport(spanFields(varintField(777, 1)));
-  const slices = Array.from({ length: 50 }, () => encodeSpansAsExport(...Array<Uint8Array>(100).fill(spanFields())));
+  const otherSpan = encodeSpansAsExport(encodeSpanFields(varintField(777, 1)));
+  const slices = Array.from({ length: 50 }, () =>
+    encodeSpansAsExport(...Array<Uint8Array>(100).fill(encodeSpanFields())),
+  );
   const job = mergeTrace([...slices, otherSpan], traceIdA);
   let steps = 0;
   let step = job.next();

@@ -10,7 +10,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WireError } from '../../src/otlp/wire.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
-import { listAcceptedSpans, hex, walk } from './bytes.ts';
+import { listAcceptedSpans, toHex, walkTestExport } from './bytes.ts';
 import { encodeReference, exportArbitrary, referenceAccepts, decodeReference } from './reference.ts';
 
 interface ReferenceSpan {
@@ -31,7 +31,7 @@ const runs = { numRuns: 300 };
 test('finds every generated span, with its IDs and times', () => {
   fc.assert(
     fc.property(exportBytes, (request) => {
-      const { spanCount, rejected, spans } = walk(request);
+      const { spanCount, rejected, spans } = walkTestExport(request);
       const traces = decodeReference('TracesData', request) as ReferenceTraces;
       const expected = (traces.resourceSpans ?? []).flatMap(({ scopeSpans }) =>
         (scopeSpans ?? []).flatMap((scope) => scope.spans ?? []),
@@ -110,9 +110,9 @@ describe('corrupted requests', () => {
         if (rejection === null) seen.accepted += 1;
         else if (stricterErrors.test(rejection)) seen.stricter += 1;
         else seen.rejected += 1;
-        if (rejection === null) expect(isAcceptedByReference, hex(corrupted)).toBe(true);
+        if (rejection === null) expect(isAcceptedByReference, toHex(corrupted)).toBe(true);
         else if (!stricterErrors.test(rejection))
-          expect(isAcceptedByReference, `${rejection}: ${hex(corrupted)}`).toBe(false);
+          expect(isAcceptedByReference, `${rejection}: ${toHex(corrupted)}`).toBe(false);
       }),
       { numRuns: 2_000 },
     );
@@ -132,7 +132,7 @@ describe('corrupted requests', () => {
 /** Returns the message with which the walker rejects the request, or null. Any error but a WireError fails the test. */
 function getRejection(request: Uint8Array): string | null {
   try {
-    walk(request);
+    walkTestExport(request);
     return null;
   } catch (error) {
     if (error instanceof WireError) return error.message;

@@ -15,33 +15,36 @@ import {
 import {
   listAcceptedSpans,
   encodeSpanAttribute,
-  startTimeField,
+  encodeStartTime,
   encodeSpansAsExport,
-  hex,
-  nestedAnyValue,
-  spanFields,
+  toHex,
+  encodeNestedAnyValue,
+  encodeSpanFields,
   spanIdA,
   traceIdA,
-  walk,
+  walkTestExport,
 } from './bytes.ts';
 
 describe('valid requests', () => {
   test('finds no spans in an empty request or in empty envelopes', () => {
-    expect(walk(new Uint8Array(0))).toMatchObject({
+    expect(walkTestExport(new Uint8Array(0))).toMatchObject({
       spanCount: 0,
       scopes: [],
       rejected: { count: 0, firstMessage: null },
     });
-    expect(walk(messageField(1, [messageField(2, [])]))).toMatchObject({ spanCount: 0, scopes: [] });
+    expect(walkTestExport(messageField(1, [messageField(2, [])]))).toMatchObject({ spanCount: 0, scopes: [] });
   });
 
   test('locates a span, its IDs and its times', () => {
     const start = 0xfedc_ba98_7654_3210n;
-    const request = encodeSpansAsExport(spanFields(startTimeField(start), fixed64Field(8, 7n)), spanFields());
-    const { spanCount, spans } = walk(request);
+    const request = encodeSpansAsExport(
+      encodeSpanFields(encodeStartTime(start), fixed64Field(8, 7n)),
+      encodeSpanFields(),
+    );
+    const { spanCount, spans } = walkTestExport(request);
     expect(spanCount).toBe(2);
-    expect(hex(request.subarray(spans.traceIdOffset[0], (spans.traceIdOffset[0] ?? 0) + 16))).toBe(hex(traceIdA));
-    expect(hex(request.subarray(spans.spanIdOffset[1], (spans.spanIdOffset[1] ?? 0) + 8))).toBe(hex(spanIdA));
+    expect(toHex(request.subarray(spans.traceIdOffset[0], (spans.traceIdOffset[0] ?? 0) + 16))).toBe(toHex(traceIdA));
+    expect(toHex(request.subarray(spans.spanIdOffset[1], (spans.spanIdOffset[1] ?? 0) + 8))).toBe(toHex(spanIdA));
     expect([spans.startTimeHigh[0], spans.startTimeLow[0]]).toEqual([0xfedc_ba98, 0x7654_3210]);
     expect([spans.endTimeHigh[0], spans.endTimeLow[0]]).toEqual([0, 7]);
     expect([spans.startTimeHigh[1], spans.startTimeLow[1]], 'absent times are 0').toEqual([0, 0]);
@@ -49,15 +52,17 @@ describe('valid requests', () => {
   });
 
   test('handles a request that is a view into a larger buffer', () => {
-    const request = encodeSpansAsExport(spanFields(startTimeField(5n)));
+    const request = encodeSpansAsExport(encodeSpanFields(encodeStartTime(5n)));
     const view = Buffer.concat([Buffer.alloc(13), request, Buffer.alloc(3)]).subarray(13, 13 + request.length);
     expect(listAcceptedSpans(view)).toEqual(listAcceptedSpans(request));
-    expect(walk(view).spans.startTimeLow[0]).toBe(5);
+    expect(walkTestExport(view).spans.startTimeLow[0]).toBe(5);
   });
 
   test('grows the span table for a thousand spans', () => {
-    const { spanCount, spans } = walk(
-      encodeSpansAsExport(...Array.from({ length: 1000 }, (_, index) => spanFields(startTimeField(BigInt(index))))),
+    const { spanCount, spans } = walkTestExport(
+      encodeSpansAsExport(
+        ...Array.from({ length: 1000 }, (_, index) => encodeSpanFields(encodeStartTime(BigInt(index)))),
+      ),
     );
     expect(spanCount).toBe(1000);
     expect([...spans.startTimeLow.subarray(0, spanCount)]).toEqual(Array.from({ length: 1000 }, (_, index) => index));
@@ -71,13 +76,13 @@ describe('valid requests', () => {
     const resourceUrl = bytesField(3, 'https://r');
     const scope = messageField(1, [bytesField(1, 'lib')]);
     const scopeUrl = bytesField(3, 'https://s');
-    const span = bytesField(2, spanFields(varintField(99, 7)));
+    const span = bytesField(2, encodeSpanFields(varintField(99, 7)));
     const scopeSpans = messageField(2, [scope, span, scopeUrl, span, unknown]);
     const request = messageField(1, [resource, scopeSpans, unknown, resourceUrl]);
     const row = {
-      resource: hex(Buffer.concat([resource, unknown, resourceUrl])),
-      scope: hex(Buffer.concat([scope, scopeUrl, unknown])),
-      span: hex(spanFields(varintField(99, 7))),
+      resource: toHex(Buffer.concat([resource, unknown, resourceUrl])),
+      scope: toHex(Buffer.concat([scope, scopeUrl, unknown])),
+      span: toHex(encodeSpanFields(varintField(99, 7))),
     };
     expect(listAcceptedSpans(request)).toEqual([row, row]);
   });
@@ -85,64 +90,67 @@ describe('valid requests', () => {
   test('accepts the field numbers from before OTLP 0.15, and stores the spans in the current form', () => {
     const resource = messageField(1, [messageField(1, [bytesField(1, 'key')])]);
     const scope = messageField(1, [bytesField(1, 'lib')]);
-    const oldScopes = messageField(1000, [scope, bytesField(2, spanFields())]);
-    const row = { resource: hex(resource), scope: hex(scope), span: hex(spanFields()) };
+    const oldScopes = messageField(1000, [scope, bytesField(2, encodeSpanFields())]);
+    const row = { resource: toHex(resource), scope: toHex(scope), span: toHex(encodeSpanFields()) };
     expect(listAcceptedSpans(messageField(1, [resource, oldScopes, oldScopes]))).toEqual([row, row]);
     // A client that writes both fields sends each span twice.
-    const newScopes = messageField(2, [scope, bytesField(2, spanFields())]);
+    const newScopes = messageField(2, [scope, bytesField(2, encodeSpanFields())]);
     expect(listAcceptedSpans(messageField(1, [oldScopes, resource, newScopes]))).toEqual([row]);
   });
 
   test('does not copy contiguous resource or scope bytes', () => {
     const scope = messageField(1, [bytesField(1, 'lib')]);
-    const request = messageField(1, [messageField(2, [scope, bytesField(2, spanFields())])]);
-    expect(walk(request).scopes[0]?.scopeBytes.buffer).toBe(request.buffer);
+    const request = messageField(1, [messageField(2, [scope, bytesField(2, encodeSpanFields())])]);
+    expect(walkTestExport(request).scopes[0]?.scopeBytes.buffer).toBe(request.buffer);
   });
 
   test('lists scopes in request order, and shares the resource bytes among them', () => {
-    const scopeSpans = messageField(2, [bytesField(2, spanFields())]);
+    const scopeSpans = messageField(2, [bytesField(2, encodeSpanFields())]);
     const resourceSpans = messageField(1, [bytesField(3, 'url'), scopeSpans, messageField(2, []), scopeSpans]);
-    const { spanCount, scopes, spans } = walk(Buffer.concat([resourceSpans, resourceSpans]));
+    const { spanCount, scopes, spans } = walkTestExport(Buffer.concat([resourceSpans, resourceSpans]));
     expect([...spans.scope.subarray(0, spanCount)]).toEqual([0, 1, 2, 3]);
     expect(scopes[0]?.resourceBytes).toBe(scopes[1]?.resourceBytes);
   });
 });
 
 describe('an invalid span is rejected individually (invariant R11)', () => {
-  const good = spanFields();
+  const good = encodeSpanFields();
   const invalidSpans: [string, Uint8Array, string][] = [
     ['no trace id', bytesField(2, spanIdA), 'trace id must be 16 bytes, not 0'],
-    ['a short trace id', spanFields(bytesField(1, Buffer.alloc(8, 1))), 'trace id must be 16 bytes, not 8'],
-    ['a trace id of zeros', spanFields(bytesField(1, Buffer.alloc(16))), 'trace id must not be all zero'],
+    ['a short trace id', encodeSpanFields(bytesField(1, Buffer.alloc(8, 1))), 'trace id must be 16 bytes, not 8'],
+    ['a trace id of zeros', encodeSpanFields(bytesField(1, Buffer.alloc(16))), 'trace id must not be all zero'],
     ['no span id', bytesField(1, traceIdA), 'span id must be 8 bytes, not 0'],
-    ['a long span id', spanFields(bytesField(2, Buffer.alloc(200, 1))), 'span id must be 8 bytes, not 200'],
-    ['a span id of zeros', spanFields(bytesField(2, Buffer.alloc(8))), 'span id must not be all zero'],
+    ['a long span id', encodeSpanFields(bytesField(2, Buffer.alloc(200, 1))), 'span id must be 8 bytes, not 200'],
+    ['a span id of zeros', encodeSpanFields(bytesField(2, Buffer.alloc(8))), 'span id must not be all zero'],
     [
       'a deep list',
-      spanFields(encodeSpanAttribute(nestedAnyValue(33, 'list'))),
+      encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(33, 'list'))),
       'attribute values must not be nested deeper than 32',
     ],
     [
       'a deep map',
-      spanFields(encodeSpanAttribute(nestedAnyValue(33, 'map'))),
+      encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(33, 'map'))),
       'attribute values must not be nested deeper than 32',
     ],
     [
       'a deep value in an event',
-      spanFields(messageField(11, [messageField(3, [bytesField(2, nestedAnyValue(33, 'map'))])])),
+      encodeSpanFields(messageField(11, [messageField(3, [bytesField(2, encodeNestedAnyValue(33, 'map'))])])),
       'attribute values must not be nested deeper than 32',
     ],
   ];
   test.each(invalidSpans)('rejects a span with %s', (_name, bad, reason) => {
-    const walked = walk(encodeSpansAsExport(good, good, bad, good, bad));
+    const walked = walkTestExport(encodeSpansAsExport(good, good, bad, good, bad));
     expect(walked.spanCount).toBe(3);
     expect(walked.rejected).toMatchObject({ count: 2, firstMessage: `span 2: ${reason}` });
     expect(walked.scopes).toHaveLength(1);
   });
 
   test('accepts values nested exactly to the limit', () => {
-    const values = [encodeSpanAttribute(nestedAnyValue(32, 'map')), encodeSpanAttribute(nestedAnyValue(32, 'list'))];
-    expect(walk(encodeSpansAsExport(spanFields(...values))).spanCount).toBe(1);
+    const values = [
+      encodeSpanAttribute(encodeNestedAnyValue(32, 'map')),
+      encodeSpanAttribute(encodeNestedAnyValue(32, 'list')),
+    ];
+    expect(walkTestExport(encodeSpansAsExport(encodeSpanFields(...values))).spanCount).toBe(1);
   });
 
   test('does not count sibling values toward the depth', () => {
@@ -150,31 +158,32 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       5,
       Array.from({ length: 100 }, () => bytesField(1, bytesField(1, 'leaf'))),
     );
-    expect(walk(encodeSpansAsExport(spanFields(encodeSpanAttribute(list)))).spanCount).toBe(1);
+    expect(walkTestExport(encodeSpansAsExport(encodeSpanFields(encodeSpanAttribute(list)))).spanCount).toBe(1);
   });
 
   test('rejects a span whose nesting would overflow the stack, without crashing', () => {
     expect(
-      walk(encodeSpansAsExport(spanFields(encodeSpanAttribute(nestedAnyValue(3_000, 'list'))))).rejected.count,
+      walkTestExport(encodeSpansAsExport(encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(3_000, 'list')))))
+        .rejected.count,
     ).toBe(1);
   });
 
   test('rejects a span over the size limit', () => {
     const smallLimits = { ...limits, spanBytesMax: 40 };
-    const large = spanFields(bytesField(5, 'x'.repeat(40)));
-    const walked = walk(encodeSpansAsExport(large, good), smallLimits);
+    const large = encodeSpanFields(bytesField(5, 'x'.repeat(40)));
+    const walked = walkTestExport(encodeSpansAsExport(large, good), smallLimits);
     expect(walked.spanCount).toBe(1);
     expect(walked.rejected.firstMessage).toBe('span 0: a span must have at most 40 bytes');
   });
 
   test.each(['resource', 'scope'] as const)('rejects the spans of a %s that is nested too deeply', (level) => {
     const deep = messageField(1, [
-      messageField(level === 'resource' ? 1 : 3, [bytesField(2, nestedAnyValue(33, 'list'))]),
+      messageField(level === 'resource' ? 1 : 3, [bytesField(2, encodeNestedAnyValue(33, 'list'))]),
     ]);
     const spans = [bytesField(2, good), bytesField(2, good)];
     const scopeSpans = messageField(2, level === 'scope' ? [...spans, deep] : spans);
     const bad = messageField(1, level === 'resource' ? [scopeSpans, deep] : [scopeSpans]);
-    const walked = walk(Buffer.concat([bad, encodeSpansAsExport(good)]));
+    const walked = walkTestExport(Buffer.concat([bad, encodeSpansAsExport(good)]));
     expect(walked.spanCount).toBe(1);
     expect(walked.rejected.count).toBe(2);
     expect(walked.rejected.firstMessage).toContain('span 0: in its resource or scope attribute values must not');
@@ -186,7 +195,7 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       messageField(2, [bytesField(2, good)]),
       messageField(1, [bytesField(1, 'x'.repeat(40))]),
     ]);
-    const walked = walk(Buffer.concat([large, encodeSpansAsExport(good)]), smallLimits);
+    const walked = walkTestExport(Buffer.concat([large, encodeSpansAsExport(good)]), smallLimits);
     expect(walked.spanCount).toBe(1);
     expect(walked.rejected).toEqual({
       count: 1,
@@ -209,35 +218,38 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
     const repeat = (count: number, field: Encoded): Encoded[] => Array.from({ length: count }, () => field);
     const long = 'y'.repeat(150);
     const rows: [string, SpanRejectionReason, (excess: number) => Encoded][] = [
-      ['short attributes', 'attributes', (excess) => spanFields(...repeat(3 + excess, attribute(9)))],
-      ['long attributes', 'attributes', (excess) => spanFields(...repeat(3 + excess, attribute(9, 'k', long)))],
+      ['short attributes', 'attributes', (excess) => encodeSpanFields(...repeat(3 + excess, attribute(9)))],
+      ['long attributes', 'attributes', (excess) => encodeSpanFields(...repeat(3 + excess, attribute(9, 'k', long)))],
       [
         'attributes of every length',
         'attributes',
-        (excess) => spanFields(attribute(9), ...repeat(2 + excess, attribute(9, 'k', long))),
+        (excess) => encodeSpanFields(attribute(9), ...repeat(2 + excess, attribute(9, 'k', long))),
       ],
       [
         'attributes of an event',
         'attributes',
         (excess) =>
-          spanFields(messageField(11, repeat(3, attribute(3))), messageField(11, repeat(3 + excess, attribute(3)))),
+          encodeSpanFields(
+            messageField(11, repeat(3, attribute(3))),
+            messageField(11, repeat(3 + excess, attribute(3))),
+          ),
       ],
       [
         'attributes of a link',
         'attributes',
-        (excess) => spanFields(messageField(13, repeat(3 + excess, attribute(4, 'k', long)))),
+        (excess) => encodeSpanFields(messageField(13, repeat(3 + excess, attribute(4, 'k', long)))),
       ],
-      ['events', 'events', (excess) => spanFields(...repeat(2 + excess, messageField(11, [bytesField(2, 'e')])))],
-      ['links', 'links', (excess) => spanFields(...repeat(1 + excess, messageField(13, [bytesField(3, 'l')])))],
-      ['a key', 'key-bytes', (excess) => spanFields(attribute(9, 'k'.repeat(200 + excess)))],
+      ['events', 'events', (excess) => encodeSpanFields(...repeat(2 + excess, messageField(11, [bytesField(2, 'e')])))],
+      ['links', 'links', (excess) => encodeSpanFields(...repeat(1 + excess, messageField(13, [bytesField(3, 'l')])))],
+      ['a key', 'key-bytes', (excess) => encodeSpanFields(attribute(9, 'k'.repeat(200 + excess)))],
       [
         'a key in a map',
         'key-bytes',
         (excess) =>
-          spanFields(messageField(9, [bytesField(2, messageField(6, [attribute(1, 'k'.repeat(200 + excess))]))])),
+          encodeSpanFields(messageField(9, [bytesField(2, messageField(6, [attribute(1, 'k'.repeat(200 + excess))]))])),
       ],
       // The tag and length of a string of this size take three bytes.
-      ['a value', 'value-bytes', (excess) => spanFields(attribute(9, 'k', 'v'.repeat(297 + excess)))],
+      ['a value', 'value-bytes', (excess) => encodeSpanFields(attribute(9, 'k', 'v'.repeat(297 + excess)))],
       [
         'groups in a value',
         'depth',
@@ -246,13 +258,13 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
           const groups = Buffer.from(
             [...repeat(depth, Buffer.of(0x7b)), ...repeat(depth, Buffer.of(0x7c))].flatMap((b) => [...b]),
           );
-          return spanFields(messageField(9, [bytesField(2, groups)]));
+          return encodeSpanFields(messageField(9, [bytesField(2, groups)]));
         },
       ],
     ];
     test.each(rows)('accepts %s at the limit, and rejects the span above it', (_, reason, span) => {
-      expect(walk(encodeSpansAsExport(span(0), good), smallLimits).spanCount).toBe(2);
-      const { spanCount, rejected } = walk(encodeSpansAsExport(good, span(1), good), smallLimits);
+      expect(walkTestExport(encodeSpansAsExport(span(0), good), smallLimits).spanCount).toBe(2);
+      const { spanCount, rejected } = walkTestExport(encodeSpansAsExport(good, span(1), good), smallLimits);
       expect([spanCount, [...rejected.countsByReason], rejected.firstMessage]).toEqual([
         2,
         [[reason, 1]],
@@ -261,17 +273,17 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
     });
 
     test('rejects only the spans under a resource or scope with too many attributes', () => {
-      const spans = bytesField(2, spanFields());
+      const spans = bytesField(2, encodeSpanFields());
       const resourceWithTooMany = messageField(1, repeat(4, attribute(1)));
       const scopeWithTooMany = messageField(1, repeat(4, attribute(3)));
       const resource = messageField(1, [resourceWithTooMany, messageField(2, [spans]), messageField(2, [spans])]);
       const scope = messageField(1, [messageField(2, [scopeWithTooMany, spans]), messageField(2, [spans])]);
-      const { spanCount, rejected } = walk(Buffer.concat([resource, scope]), smallLimits);
+      const { spanCount, rejected } = walkTestExport(Buffer.concat([resource, scope]), smallLimits);
       expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['attributes', 3]]]);
     });
 
     test('rejects the spans beyond the limit per request', () => {
-      const { spanCount, rejected } = walk(encodeSpansAsExport(...repeat(5, spanFields())), {
+      const { spanCount, rejected } = walkTestExport(encodeSpansAsExport(...repeat(5, encodeSpanFields())), {
         ...smallLimits,
         spansPerRequestMax: 3,
       });
@@ -286,18 +298,20 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
     const attributes = Buffer.concat(
       Array.from({ length: 100_000 }, () => messageField(9, [bytesField(1, 'k'), bytesField(2, bytesField(1, 'v'))])),
     );
-    const { spanCount, rejected } = walk(encodeSpansAsExport(spanFields(attributes), spanFields()));
+    const { spanCount, rejected } = walkTestExport(
+      encodeSpansAsExport(encodeSpanFields(attributes), encodeSpanFields()),
+    );
     expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['attributes', 1]]]);
   });
 
   describe('the limit on the number of fields at any depth', () => {
     const lowLimits = { ...limits, fieldsMax: 20 };
     const rows: [string, (count: number) => Uint8Array][] = [
-      ['at the top level', (count) => spanFields(...Array.from({ length: count }, () => varintField(99, 1)))],
+      ['at the top level', (count) => encodeSpanFields(...Array.from({ length: count }, () => varintField(99, 1)))],
       [
         'in an event',
         (count) =>
-          spanFields(
+          encodeSpanFields(
             messageField(
               11,
               Array.from({ length: count }, () => varintField(99, 1)),
@@ -307,7 +321,7 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       [
         'in a value',
         (count) =>
-          spanFields(
+          encodeSpanFields(
             encodeSpanAttribute(
               messageField(
                 5,
@@ -318,12 +332,12 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       ],
       [
         'before the IDs',
-        (count) => Buffer.concat([...Array.from({ length: count }, () => varintField(99, 1)), spanFields()]),
+        (count) => Buffer.concat([...Array.from({ length: count }, () => varintField(99, 1)), encodeSpanFields()]),
       ],
     ];
     test.each(rows)('rejects a span with too many fields %s', (_, span) => {
-      expect(walk(encodeSpansAsExport(span(5), good), lowLimits).spanCount).toBe(2);
-      const { spanCount, rejected } = walk(encodeSpansAsExport(span(30), good), lowLimits);
+      expect(walkTestExport(encodeSpansAsExport(span(5), good), lowLimits).spanCount).toBe(2);
+      const { spanCount, rejected } = walkTestExport(encodeSpansAsExport(span(30), good), lowLimits);
       expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
     });
 
@@ -331,7 +345,7 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       const unknown = Array.from({ length: 30 }, () => varintField(99, 1));
       const scope = messageField(2, [...(level === 2 ? unknown : []), bytesField(2, good)]);
       const request = messageField(1, [...(level === 1 ? unknown : []), scope]);
-      const { spanCount, rejected } = walk(Buffer.concat([request, encodeSpansAsExport(good)]), lowLimits);
+      const { spanCount, rejected } = walkTestExport(Buffer.concat([request, encodeSpansAsExport(good)]), lowLimits);
       expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
     });
   });
@@ -341,8 +355,10 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
     const scope = messageField(2, [bytesField(3, 'u'), bytesField(2, good)]);
     const scopes = (count: number): Encoded[] => Array.from({ length: count }, () => scope);
     // The first MiB is always allowed, regardless of the request size.
-    expect(walk(messageField(1, [resource, ...scopes(10)]), { ...limits, sharedRatioMax: 1 }).spanCount).toBe(10);
-    const { spanCount, rejected } = walk(messageField(1, [resource, ...scopes(100)]), limits);
+    expect(walkTestExport(messageField(1, [resource, ...scopes(10)]), { ...limits, sharedRatioMax: 1 }).spanCount).toBe(
+      10,
+    );
+    const { spanCount, rejected } = walkTestExport(messageField(1, [resource, ...scopes(100)]), limits);
     expect(spanCount).toBeGreaterThan(10);
     expect(spanCount).toBeLessThan(20);
     expect([...rejected.countsByReason]).toEqual([['shared-ratio', 100 - spanCount]]);
@@ -355,9 +371,11 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       Buffer.from('a406', 'hex'),
     ]);
     const lowLimits = { ...limits, fieldsMax: 100 };
-    expect(walk(encodeSpansAsExport(spanFields(group, varintField(99, 1))), lowLimits).spanCount).toBe(1);
-    const { spanCount, rejected } = walk(
-      encodeSpansAsExport(spanFields(group, group, group, group, varintField(99, 1)), good),
+    expect(walkTestExport(encodeSpansAsExport(encodeSpanFields(group, varintField(99, 1))), lowLimits).spanCount).toBe(
+      1,
+    );
+    const { spanCount, rejected } = walkTestExport(
+      encodeSpansAsExport(encodeSpanFields(group, group, group, group, varintField(99, 1)), good),
       lowLimits,
     );
     expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
@@ -366,13 +384,15 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
   test('rejects the whole request if it has too many resources and scopes, even empty ones', () => {
     const lowLimits = { ...limits, spansPerRequestMax: 2 };
     const empty = Buffer.of(0x0a, 0);
-    expect(walk(Buffer.concat([empty, empty, empty, empty]), lowLimits).spanCount).toBe(0);
-    expect(() => walk(Buffer.concat([empty, empty, empty, empty, empty]), lowLimits)).toThrow('more than 4 resources');
+    expect(walkTestExport(Buffer.concat([empty, empty, empty, empty]), lowLimits).spanCount).toBe(0);
+    expect(() => walkTestExport(Buffer.concat([empty, empty, empty, empty, empty]), lowLimits)).toThrow(
+      'more than 4 resources',
+    );
   });
 
   test.each([
-    ['spans', encodeSpansAsExport(...Array.from({ length: 20_000 }, () => spanFields()))],
-    ['resources', Buffer.concat(Array.from({ length: 20_000 }, () => encodeSpansAsExport(spanFields())))],
+    ['spans', encodeSpansAsExport(...Array.from({ length: 20_000 }, () => encodeSpanFields()))],
+    ['resources', Buffer.concat(Array.from({ length: 20_000 }, () => encodeSpansAsExport(encodeSpanFields())))],
   ])('yields periodically while walking many %s, and finds all spans', (_label, request) => {
     const job = walkExport(request, limits);
     let yields = 0;
@@ -388,14 +408,14 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
   });
 
   test('uses the last occurrence of a repeated ID field', () => {
-    const overridden = Buffer.concat([bytesField(1, Buffer.alloc(3)), spanFields()]);
-    expect(walk(encodeSpansAsExport(overridden)).spanCount).toBe(1);
-    expect(walk(encodeSpansAsExport(spanFields(bytesField(1, Buffer.alloc(0))))).spanCount).toBe(0);
+    const overridden = Buffer.concat([bytesField(1, Buffer.alloc(3)), encodeSpanFields()]);
+    expect(walkTestExport(encodeSpansAsExport(overridden)).spanCount).toBe(1);
+    expect(walkTestExport(encodeSpansAsExport(encodeSpanFields(bytesField(1, Buffer.alloc(0))))).spanCount).toBe(0);
   });
 });
 
 describe('malformed protobuf rejects the whole request (invariant R8)', () => {
-  const inSpan = (...more: Uint8Array[]): Uint8Array => encodeSpansAsExport(spanFields(...more));
+  const inSpan = (...more: Uint8Array[]): Uint8Array => encodeSpansAsExport(encodeSpanFields(...more));
   const inValue = (bytes: Uint8Array): Uint8Array => inSpan(encodeSpanAttribute(bytes));
   const raw = (text: string): Uint8Array => Buffer.from(text, 'hex');
   const malformed: [string, Uint8Array][] = [
@@ -408,7 +428,7 @@ describe('malformed protobuf rejects the whole request (invariant R8)', () => {
     ['resource malformed', messageField(1, [bytesField(1, raw('0a'))])],
     [
       'resource attribute malformed after the spans',
-      Buffer.concat([encodeSpansAsExport(spanFields()), messageField(1, [bytesField(1, raw('0a0112'))])]),
+      Buffer.concat([encodeSpansAsExport(encodeSpanFields()), messageField(1, [bytesField(1, raw('0a0112'))])]),
     ],
     ['entity ref malformed', messageField(1, [messageField(1, [bytesField(3, raw('1a02'))])])],
     ['schema url as a varint', messageField(1, [varintField(3, 1)])],
@@ -444,18 +464,19 @@ describe('malformed protobuf rejects the whole request (invariant R8)', () => {
     ['wire type 7', inSpan(raw('9f06'))],
   ];
   test.each(malformed)('%s', (_name, request) => {
-    expect(() => walk(request)).toThrow(WireError);
-    expect(() => walk(Buffer.concat([encodeSpansAsExport(spanFields()), request])), 'after valid spans').toThrow(
-      WireError,
-    );
+    expect(() => walkTestExport(request)).toThrow(WireError);
+    expect(
+      () => walkTestExport(Buffer.concat([encodeSpansAsExport(encodeSpanFields()), request])),
+      'after valid spans',
+    ).toThrow(WireError);
   });
 
   test('detects truncation at any byte of a request with one resource', () => {
     const request = encodeSpansAsExport(
-      spanFields(encodeSpanAttribute(bytesField(1, 'value')), encodeSpanAttribute(doubleField(4, 1))),
+      encodeSpanFields(encodeSpanAttribute(bytesField(1, 'value')), encodeSpanAttribute(doubleField(4, 1))),
     );
     for (let length = 1; length < request.length; length += 1) {
-      expect(() => walk(request.subarray(0, length)), `truncated to ${length}`).toThrow(WireError);
+      expect(() => walkTestExport(request.subarray(0, length)), `truncated to ${length}`).toThrow(WireError);
     }
   });
 });

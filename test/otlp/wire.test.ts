@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { putFieldHeader, putVarint, bytesFieldSize, varintSize, WireError, WireReader } from '../../src/otlp/wire.ts';
-import { hex } from './bytes.ts';
+import { toHex } from './bytes.ts';
 
 const createReader = (text: string): WireReader => new WireReader(Buffer.from(text, 'hex'));
 
@@ -30,7 +30,7 @@ describe('varints', () => {
       fc.property(fc.maxSafeNat(), (value) => {
         const bytes = new Uint8Array(varintSize(value));
         expect(putVarint(bytes, 0, value)).toBe(bytes.length);
-        expect(read64(hex(bytes))).toBe(BigInt(value));
+        expect(read64(toHex(bytes))).toBe(BigInt(value));
       }),
     );
   });

@@ -17,8 +17,10 @@ export async function checkArchiveSearch(url: string): Promise<void> {
   };
   await eventually('a ready node', async () => (await fetch(`${url}/readyz`).catch(() => null))?.ok === true);
   await sendSpans(url, [span]);
-  const find = async (archive: string): Promise<readonly object[]> =>
+  const searchTraces = async (archive: string): Promise<readonly object[]> =>
     (await getJson<{ traces: object[] }>(`${url}/api/v1/traces`, { q: 'user.id=4711', archive })).traces;
-  await eventually('the expiry of the trace', async () => (await find('false')).length === 0, { timeoutMs: 240_000 });
-  expect(await find('true')).toMatchObject([{ traceId: deriveTraceId(span.trace), archived: true }]);
+  await eventually('the expiry of the trace', async () => (await searchTraces('false')).length === 0, {
+    timeoutMs: 240_000,
+  });
+  expect(await searchTraces('true')).toMatchObject([{ traceId: deriveTraceId(span.trace), archived: true }]);
 }

@@ -10,7 +10,7 @@ import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.ts';
 import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
-import { dist, runSmokeTest, createTempDirectory } from './packages.ts';
+import { distDir, runSmokeTest, createTempDirectory } from './packages.ts';
 
 const hostArch = process.arch === 'arm64' ? 'arm64' : 'amd64';
 
@@ -18,7 +18,7 @@ const hostArch = process.arch === 'arm64' ? 'arm64' : 'amd64';
 function unpack(arch: string): string {
   const directory = createTempDirectory();
   const name = `quorate-${version}-linux-${arch}`;
-  execFileSync('tar', ['-xzf', join(dist, `${name}.tar.gz`), '-C', directory]);
+  execFileSync('tar', ['-xzf', join(distDir, `${name}.tar.gz`), '-C', directory]);
   return join(directory, name);
 }
 

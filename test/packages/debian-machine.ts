@@ -12,16 +12,16 @@ import { onTestFinished } from 'vitest';
 import { eventually } from '../support/quorate-client.ts';
 
 const packages = 'systemd-sysv,dbus,libnss-systemd,libstdc++6';
-const image = join(tmpdir(), 'quorate-debian');
+const imageDir = join(tmpdir(), 'quorate-debian');
 
 /** Builds the image unless it already exists. A build takes about a minute. */
 async function buildImage(): Promise<void> {
-  if (existsSync(image)) return;
-  const partialImage = `${image}.part`;
-  rmSync(partialImage, { recursive: true, force: true });
-  const args = ['--quiet', '--variant=essential', `--include=${packages}`, 'bookworm', partialImage];
+  if (existsSync(imageDir)) return;
+  const partialImageDir = `${imageDir}.part`;
+  rmSync(partialImageDir, { recursive: true, force: true });
+  const args = ['--quiet', '--variant=essential', `--include=${packages}`, 'bookworm', partialImageDir];
   await promisify(execFile)('mmdebstrap', args, { maxBuffer: 2 ** 26 });
-  renameSync(partialImage, image);
+  renameSync(partialImageDir, imageDir);
 }
 
 function isSystemd(pid: number): boolean {
@@ -51,7 +51,7 @@ export class DebianMachine {
     await buildImage();
     const binds = Object.entries(mounts).map(([containerPath, hostPath]) => `--bind-ro=${hostPath}:${containerPath}`);
     const flags = ['--quiet', '--boot', '--ephemeral', '--register=no', '--keep-unit', '--console=pipe'];
-    const container = spawn('systemd-nspawn', [...flags, `--directory=${image}`, ...binds], { stdio: 'ignore' });
+    const container = spawn('systemd-nspawn', [...flags, `--directory=${imageDir}`, ...binds], { stdio: 'ignore' });
     const exited = once(container, 'exit');
     const listChildren = (): number[] => {
       const text = readFileSync(`/proc/${container.pid}/task/${container.pid}/children`, 'utf8');

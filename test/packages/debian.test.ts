@@ -8,7 +8,7 @@ import { DebianMachine } from './debian-machine.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
-import { dist, runSmokeTest, createTempDirectory } from './packages.ts';
+import { distDir, runSmokeTest, createTempDirectory } from './packages.ts';
 
 const ids = ['n1', 'n2', 'n3'];
 const arch = process.arch === 'arm64' ? 'arm64' : 'amd64';
@@ -17,10 +17,10 @@ const arch = process.arch === 'arm64' ? 'arm64' : 'amd64';
 function preparePackages(): Readonly<Record<string, string>> {
   const directory = createTempDirectory();
   const archive = `quorate-${version}-linux-${arch}`;
-  execFileSync('tar', ['-xzf', join(dist, `${archive}.tar.gz`), '-C', directory]);
+  execFileSync('tar', ['-xzf', join(distDir, `${archive}.tar.gz`), '-C', directory]);
   const environment = { ...process.env, VERSION: '99', DPKG_DEB_COMPRESSOR_TYPE: 'none' };
-  execFileSync(join(dist, '../packaging/deb.sh'), [join(directory, archive), arch, directory], { env: environment });
-  return { '/old': dist, '/new': directory, '/opt/quorate': join(directory, archive) };
+  execFileSync(join(distDir, '../packaging/deb.sh'), [join(directory, archive), arch, directory], { env: environment });
+  return { '/old': distDir, '/new': directory, '/opt/quorate': join(directory, archive) };
 }
 const oldPackage = `/old/quorate_${version.replace('-', '~')}_${arch}.deb`;
 const newPackage = `/new/quorate_99_${arch}.deb`;
@@ -28,7 +28,7 @@ const newPackage = `/new/quorate_99_${arch}.deb`;
 test('the packaged executable runs three nodes', async () => {
   const directory = createTempDirectory();
   const name = `quorate_${version.replace('-', '~')}_${arch}.deb`;
-  execFileSync('dpkg-deb', ['--extract', join(dist, name), directory]);
+  execFileSync('dpkg-deb', ['--extract', join(distDir, name), directory]);
   await runSmokeTest(join(directory, 'usr/bin/quorate'), { PATH: '/usr/bin:/bin' });
 });
 
@@ -124,7 +124,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
 });
 
 test.skipIf(!isRoot)('the service writes and searches an archive, and its settings are private', async () => {
-  const machine = await DebianMachine.boot({ '/old': dist });
+  const machine = await DebianMachine.boot({ '/old': distDir });
   const [http, grpc, peer] = await Promise.all(Array.from({ length: 3 }, async () => allocatePort()));
   const settings = Object.entries({
     ...archiveSettings,

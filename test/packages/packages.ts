@@ -10,8 +10,8 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { version } from '../../src/common/version.ts';
 import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.ts';
 
-export const dist = join(import.meta.dirname, '../../dist');
-export const npmPackage = join(dist, `quorate-${version}.tgz`);
+export const distDir = join(import.meta.dirname, '../../dist');
+export const npmPackage = join(distDir, `quorate-${version}.tgz`);
 
 /** Creates a directory outside the checkout, which is removed when the test ends. */
 export function createTempDirectory(): string {
@@ -25,23 +25,28 @@ export function createTempDirectory(): string {
  * serve the web UI, and exit on Ctrl-C. `environment` is the program's entire environment.
  */
 export async function runSmokeTest(program: string, environment: Readonly<Record<string, string>>): Promise<void> {
-  const base = await findFreeBasePort();
-  const data = createTempDirectory();
-  const running = new BootstrapProcess(['dev', '--base-port', String(base), '--data', data], environment, program, {});
-  onTestFinished(async () => void (await running.stop()));
-  await running.waitForOutput(/Three nodes are running/);
-  const urls = [1, 11, 21].map((offset) => `http://127.0.0.1:${base + offset}`);
-  expect(running.output).toContain(`Web UI    http://localhost:${base + 1}/\n`);
-  const nodes = running.nodePids;
-  expect(nodes).toHaveLength(3);
+  const basePort = await findFreeBasePort();
+  const dataDir = createTempDirectory();
+  const devProcess = new BootstrapProcess(
+    ['dev', '--base-port', String(basePort), '--data', dataDir],
+    environment,
+    program,
+    {},
+  );
+  onTestFinished(async () => void (await devProcess.stop()));
+  await devProcess.waitForOutput(/Three nodes are running/);
+  const urls = [1, 11, 21].map((offset) => `http://127.0.0.1:${basePort + offset}`);
+  expect(devProcess.output).toContain(`Web UI    http://localhost:${basePort + 1}/\n`);
+  const nodePids = devProcess.nodePids;
+  expect(nodePids).toHaveLength(3);
 
   const [httpExport, grpcExport] = [7, 8].map((seed) => createSmallExport(new SeededRandom(seed), { spans: 3 }));
   if (httpExport === undefined || grpcExport === undefined) throw new Error('no exports');
   const headers = { 'content-type': 'application/x-protobuf' };
   expect((await fetch(`${urls[0]}/v1/traces`, { method: 'POST', headers, body: httpExport.body })).status).toBe(200);
-  const grpc = new GrpcClient(`127.0.0.1:${base + 10}`);
-  expect(await grpc.export(grpcExport.body)).toMatchObject({ code: 0 });
-  grpc.close();
+  const grpcClient = new GrpcClient(`127.0.0.1:${basePort + 10}`);
+  expect(await grpcClient.export(grpcExport.body)).toMatchObject({ code: 0 });
+  grpcClient.close();
   for (const { traceId, spanIds } of [httpExport, grpcExport]) {
     const trace = await (await fetch(`${urls[2]}/api/v1/traces/${traceId}`)).text();
     for (const id of spanIds) expect(trace).toContain(id);
@@ -53,8 +58,8 @@ export async function runSmokeTest(program: string, environment: Readonly<Record
   const [, script = ''] = /<script[^>]* src="([^"]+)"/.exec(page) ?? [];
   expect((await fetch(new URL(script, `${urls[0]}/ui/`))).headers.get('content-type')).toContain('text/javascript');
 
-  expect(await running.stop()).toBe(0);
-  await eventually('all processes to exit', async () => nodes.every((pid) => !isRunning(pid)));
+  expect(await devProcess.stop()).toBe(0);
+  await eventually('all processes to exit', async () => nodePids.every((pid) => !isRunning(pid)));
 }
 
 export function isRunning(pid: number): boolean {

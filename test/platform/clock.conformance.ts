@@ -2,11 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/platform/clock.ts';
 import type { Executor } from '../../src/platform/executor.ts';
-import { expectRejection, type Drive } from './harness.ts';
+import { expectRejection, type TestDriver } from './harness.ts';
 
 export function describeClockConformance(
   name: string,
-  open: () => { readonly clock: Clock; readonly drive: Drive },
+  open: () => { readonly clock: Clock; readonly drive: TestDriver },
 ): void {
   describe(`Clock: ${name}`, () => {
     const scenario = (title: string, body: (clock: Clock) => Promise<void>): void =>
@@ -20,14 +20,14 @@ export function describeClockConformance(
     scenario('a timer never fires synchronously or early', async (clock) => {
       for (const delayMs of [0, 1, 1.5, 3, 7]) {
         const startMs = clock.monotonicMs();
-        let armed = false;
+        let isArmed = false;
         const fired = new Promise<void>((resolve) => {
           clock.after(delayMs, () => {
-            expect(armed).toBe(true);
+            expect(isArmed).toBe(true);
             resolve();
           });
         });
-        armed = true;
+        isArmed = true;
         await fired;
         expect(clock.monotonicMs() - startMs).toBeGreaterThanOrEqual(delayMs);
       }
@@ -64,7 +64,7 @@ export function describeClockConformance(
 
 export function describeExecutorConformance(
   name: string,
-  open: () => { readonly executor: Executor; readonly clock: Clock; readonly drive: Drive },
+  open: () => { readonly executor: Executor; readonly clock: Clock; readonly drive: TestDriver },
 ): void {
   describe(`Executor: ${name}`, () => {
     const scenario = (title: string, body: (executor: Executor, clock: Clock) => Promise<void>): void =>
@@ -73,9 +73,9 @@ export function describeExecutorConformance(
         return drive(() => body(executor, clock));
       });
 
-    function* count(to: number): Generator<void, string, void> {
-      for (let n = 0; n < to; n++) yield;
-      return `counted to ${to}`;
+    function* countTo(limit: number): Generator<void, string, void> {
+      for (let n = 0; n < limit; n++) yield;
+      return `counted to ${limit}`;
     }
     /** Throws on its first step. */
     // oxlint-disable-next-line require-yield
@@ -89,24 +89,24 @@ export function describeExecutorConformance(
     }
 
     scenario('a job runs to completion and returns its result', async (executor) => {
-      expect(await executor.run(count(0))).toBe('counted to 0');
-      expect(await executor.run(count(5000))).toBe('counted to 5000');
+      expect(await executor.run(countTo(0))).toBe('counted to 0');
+      expect(await executor.run(countTo(5000))).toBe('counted to 5000');
     });
 
     scenario('a job that throws rejects without affecting other jobs', async (executor) => {
-      const other = executor.run(count(1000));
+      const otherJob = executor.run(countTo(1000));
       await expectRejection(executor.run(fail()), { message: /the job failed/ });
-      expect(await other).toBe('counted to 1000');
+      expect(await otherJob).toBe('counted to 1000');
     });
 
     scenario('timers fire and other jobs finish while a long job runs', async (executor, clock) => {
       const stop = { now: false };
-      const long = executor.run(spin(stop), { sliceMs: 1 });
-      expect(await executor.run(count(100))).toBe('counted to 100');
+      const longJob = executor.run(spin(stop), { sliceMs: 1 });
+      expect(await executor.run(countTo(100))).toBe('counted to 100');
       await new Promise<void>((resolve) => clock.after(3, resolve));
       await executor.nextTurn();
       stop.now = true;
-      expect(await long).toBe('stopped');
+      expect(await longJob).toBe('stopped');
     });
 
     scenario('nextTurn resolves after pending microtasks', async (executor) => {

@@ -12,8 +12,8 @@ export function describeCodecConformance(name: string, codec: Codec): void {
           expect(codec.decompress(codec.compress(raw), raw.length)).toEqual(raw);
         }),
       );
-      const large = new Uint8Array(150_000).map((_, n) => n % 251);
-      expect(Buffer.compare(codec.decompress(codec.compress(large), large.length), large)).toBe(0);
+      const largeValue = new Uint8Array(150_000).map((_, n) => n % 251);
+      expect(Buffer.compare(codec.decompress(codec.compress(largeValue), largeValue.length), largeValue)).toBe(0);
     });
 
     it('round-trips an empty input', () => {
@@ -40,9 +40,9 @@ export function describeCodecConformance(name: string, codec: Codec): void {
     it('a failed decompression does not affect the next one', () => {
       const raw = new Uint8Array(70_000).map((_, n) => (n * n) % 253);
       const frame = codec.compress(raw);
-      const damaged = [frame.length >> 1, frame.length - 1].map((length) => frame.subarray(0, length));
+      const truncatedFrames = [frame.length >> 1, frame.length - 1].map((length) => frame.subarray(0, length));
       for (const [bytes, rawBytes] of [
-        ...damaged.map((truncated) => [truncated, raw.length] as const),
+        ...truncatedFrames.map((truncated) => [truncated, raw.length] as const),
         [frame, 60_000] as const,
       ]) {
         expect(() => codec.decompress(bytes, rawBytes)).toThrow();
@@ -62,19 +62,19 @@ export function describeCodecConformance(name: string, codec: Codec): void {
 export function describeRandomConformance(name: string, random: Random): void {
   describe(`Random: ${name}`, () => {
     it('below stays in range, and returns both extremes', () => {
-      const seen = new Set(Array.from({ length: 500 }, () => random.below(7)));
-      expect([...seen].sort((a, b) => a - b)).toEqual([0, 1, 2, 3, 4, 5, 6]);
+      const seenValues = new Set(Array.from({ length: 500 }, () => random.below(7)));
+      expect([...seenValues].sort((a, b) => a - b)).toEqual([0, 1, 2, 3, 4, 5, 6]);
       expect(random.below(1)).toBe(0);
       for (let n = 0; n < 50; n++) {
-        const large = random.below(2 ** 32);
-        expect(Number.isInteger(large) && large >= 0 && large < 2 ** 32).toBe(true);
+        const largeValue = random.below(2 ** 32);
+        expect(Number.isInteger(largeValue) && largeValue >= 0 && largeValue < 2 ** 32).toBe(true);
       }
     });
 
     it('bytes returns distinct values of the requested length', () => {
       expect(random.bytes(0)).toEqual(new Uint8Array(0));
-      const drawn = new Set(Array.from({ length: 100 }, () => Buffer.from(random.bytes(16)).toString('hex')));
-      expect(drawn.size).toBe(100);
+      const distinctValues = new Set(Array.from({ length: 100 }, () => Buffer.from(random.bytes(16)).toString('hex')));
+      expect(distinctValues.size).toBe(100);
     });
   });
 }

@@ -14,9 +14,9 @@ import { deepTest, isDeep } from '../support/depth.ts';
 import { testSeed as seed, SeededRandom } from '../support/seeded-random.ts';
 import { StoreInspector } from './damage/store-inspector.ts';
 import { generateDamages, applyDamage, type FileDamage, type FileKind } from './damage/file-damage.ts';
-import type { History, Write } from './damage/history.ts';
+import type { WriteHistory, Write } from './damage/history.ts';
 import { collectWrittenEntries, findWrongEntry, type LogOutcome, type WrongEntry } from './damage/log-outcome.ts';
-import { explainOutcome, type Fault, type FaultName, type Outcome } from './damage/outcome.ts';
+import { explainOutcome, type Fault, type FaultName, type StoreOutcome } from './damage/outcome.ts';
 import { findImpossibleFault, possibleFaults } from './damage/possible-faults.ts';
 import { listWrittenKeys, reproduceFaults, isSameOutcome } from './damage/reproduce.ts';
 import { buildStores, type RealStore } from './damage/stores.ts';
@@ -70,7 +70,7 @@ async function withCopy<Result>(
   }
 }
 
-function inspectStoreCopy(store: RealStore, change: (copy: string) => void | Promise<void>): Promise<Outcome> {
+function inspectStoreCopy(store: RealStore, change: (copy: string) => void | Promise<void>): Promise<StoreOutcome> {
   return withCopy(store, change, (copy) => inspector.inspectStore(copy, store.options, listWrittenKeys(store.history)));
 }
 
@@ -187,7 +187,11 @@ describe('the classification of a real store', () => {
     return store;
   };
   /** Applies `writes` to a copy, and returns the first fault that a damaged write-ahead log cannot explain, or null. */
-  const classify = async (store: RealStore, history: History, writes: readonly Write[]): Promise<string | null> => {
+  const classify = async (
+    store: RealStore,
+    history: WriteHistory,
+    writes: readonly Write[],
+  ): Promise<string | null> => {
     const outcome = await inspectStoreCopy({ ...store, history: [...history] }, async (copy) => {
       const keyValue = await openLevel(copy, store.options);
       const operations = writes.map(({ key, value }) =>

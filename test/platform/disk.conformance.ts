@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../../src/platform/key-value.ts';
 import type { Disk } from '../../src/platform/platform.ts';
-import { toBytes, expectRejection, toLatin1, type Drive } from './harness.ts';
+import { toBytes, expectRejection, toLatin1, type TestDriver } from './harness.ts';
 
 export interface DiskSubject {
-  readonly drive: Drive;
+  readonly drive: TestDriver;
   /** Returns a disk with the same data on every call, as after a node restart. */
   readonly disk: () => Disk;
 }
@@ -120,17 +120,17 @@ export function describeKeyValueConformance(name: string, open: () => Promise<Di
         const remaining = [...puts.slice(0, 50), ...puts.slice(150)].map(
           ({ key }) => `${toLatin1(key)}=v${Number(toLatin1(key))}`,
         );
-        const compacted = store.compact({ gte: toBytes('050'), lt: toBytes('150') });
+        const compaction = store.compact({ gte: toBytes('050'), lt: toBytes('150') });
         await store.batch([put('050', 'new'), put('999', 'new')], { sync: true });
-        await compacted;
+        await compaction;
         await store.compact({ gte: toBytes('a'), lt: toBytes('b') });
         await store.compact({ gte: toBytes([]), lt: toBytes([255, 255]) });
         const expected = [...remaining, '050=new', '999=new'].sort();
         expect(await readContents(store)).toEqual(expected);
         await store.close();
-        const reopened = await subject.disk().openKeyValue('store');
-        expect(await readContents(reopened)).toEqual(expected);
-        await reopened.close();
+        const reopenedStore = await subject.disk().openKeyValue('store');
+        expect(await readContents(reopenedStore)).toEqual(expected);
+        await reopenedStore.close();
       },
     );
 
@@ -138,9 +138,9 @@ export function describeKeyValueConformance(name: string, open: () => Promise<Di
       await store.batch([put('a', '1')], { sync: true });
       await store.batch([put('b', '2')], { sync: false });
       await store.close();
-      const reopened = await subject.disk().openKeyValue('store');
-      expect(await readContents(reopened)).toEqual(['a=1', 'b=2']);
-      await reopened.close();
+      const reopenedStore = await subject.disk().openKeyValue('store');
+      expect(await readContents(reopenedStore)).toEqual(['a=1', 'b=2']);
+      await reopenedStore.close();
     });
 
     scenario('opening a store twice fails with a lock error', async (store, subject) => {
@@ -153,17 +153,17 @@ export function describeKeyValueConformance(name: string, open: () => Promise<Di
     });
 
     scenario('stores are isolated, and a destroyed store reopens empty', async (store, subject) => {
-      const other = await subject.disk().openKeyValue('other');
+      const otherStore = await subject.disk().openKeyValue('other');
       await store.batch([put('a', '1')], { sync: true });
-      await other.batch([put('b', '2')], { sync: true });
+      await otherStore.batch([put('b', '2')], { sync: true });
       await store.close();
       await subject.disk().destroyKeyValue('store');
       await subject.disk().destroyKeyValue('never-there');
-      expect(await readContents(other)).toEqual(['b=2']);
-      const reopened = await subject.disk().openKeyValue('store');
-      expect(await readContents(reopened)).toEqual([]);
-      await reopened.close();
-      await other.close();
+      expect(await readContents(otherStore)).toEqual(['b=2']);
+      const reopenedStore = await subject.disk().openKeyValue('store');
+      expect(await readContents(reopenedStore)).toEqual([]);
+      await reopenedStore.close();
+      await otherStore.close();
     });
 
     scenario('a closed handle rejects operations', async (store) => {
@@ -175,8 +175,8 @@ export function describeKeyValueConformance(name: string, open: () => Promise<Di
   });
 }
 
-const shape = { slotBytes: 1024, slotCount: 4 };
-const fillSlots = (value: number, slots = 1): Uint8Array => new Uint8Array(shape.slotBytes * slots).fill(value);
+const slotLayout = { slotBytes: 1024, slotCount: 4 };
+const fillSlots = (value: number, slots = 1): Uint8Array => new Uint8Array(slotLayout.slotBytes * slots).fill(value);
 
 export function describeSlotFileConformance(name: string, open: () => Promise<DiskSubject>): void {
   describe(`SlotFile: ${name}`, () => {
@@ -186,10 +186,10 @@ export function describeSlotFileConformance(name: string, open: () => Promise<Di
         await subject.drive(() => body(subject));
       });
     const readSlotValues = async (subject: DiskSubject): Promise<number[]> => {
-      const file = await subject.disk().openSlotFile('slots', shape);
+      const file = await subject.disk().openSlotFile('slots', slotLayout);
       const slots = await file.read();
       await file.close();
-      expect(slots.map((slot) => slot.length)).toEqual(Array(shape.slotCount).fill(shape.slotBytes));
+      expect(slots.map((slot) => slot.length)).toEqual(Array(slotLayout.slotCount).fill(slotLayout.slotBytes));
       expect(slots.every((slot) => slot.every((byte) => byte === slot[0]))).toBe(true);
       return slots.map((slot) => slot[0] ?? -1);
     };
@@ -199,8 +199,8 @@ export function describeSlotFileConformance(name: string, open: () => Promise<Di
     });
 
     scenario('written slots survive a restart, and other slots are unchanged', async (subject) => {
-      const file = await subject.disk().openSlotFile('slots', shape);
-      expect(file).toMatchObject(shape);
+      const file = await subject.disk().openSlotFile('slots', slotLayout);
+      expect(file).toMatchObject(slotLayout);
       await file.write(0, fillSlots(1, 4));
       await file.write(1, fillSlots(7, 2));
       expect((await file.read()).map((slot) => slot[0])).toEqual([1, 7, 7, 1]);
@@ -209,7 +209,7 @@ export function describeSlotFileConformance(name: string, open: () => Promise<Di
     });
 
     scenario('rejects a write of partial slots or beyond the end of the file', async (subject) => {
-      const file = await subject.disk().openSlotFile('slots', shape);
+      const file = await subject.disk().openSlotFile('slots', slotLayout);
       await expectRejection(file.write(0, new Uint8Array(10)), { message: /whole slots/ });
       await expectRejection(file.write(3, fillSlots(1, 2)), { message: /whole slots/ });
       await file.write(3, fillSlots(2));
@@ -218,10 +218,10 @@ export function describeSlotFileConformance(name: string, open: () => Promise<Di
     });
 
     scenario('rejects concurrent writes', async (subject) => {
-      const file = await subject.disk().openSlotFile('slots', shape);
-      const first = file.write(0, fillSlots(1));
+      const file = await subject.disk().openSlotFile('slots', slotLayout);
+      const firstWrite = file.write(0, fillSlots(1));
       await expectRejection(file.write(1, fillSlots(2)), { message: /one write at a time/ });
-      await first;
+      await firstWrite;
       await file.write(1, fillSlots(3));
       await file.close();
       expect(await readSlotValues(subject)).toEqual([1, 3, 0, 0]);

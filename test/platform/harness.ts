@@ -1,13 +1,14 @@
 /**
- * Runs a test body to completion. A real implementation only awaits it; a simulated one must also run its scheduler.
+ * Runs a test body to completion. A driver for the real platform only awaits the body; a driver for the simulated
+ * platform must also run the scheduler.
  */
 import { expect } from 'vitest';
 
-export interface Drive {
+export interface TestDriver {
   <Result>(body: () => Promise<Result>): Promise<Result>;
 }
 
-export const driveReal: Drive = (body) => body();
+export const realDriver: TestDriver = (body) => body();
 
 /** Converts a string or a list of numbers to bytes. */
 export function toBytes(content: string | readonly number[]): Uint8Array {

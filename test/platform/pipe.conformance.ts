@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import type { Address, Pipe, PipeNetwork } from '../../src/platform/pipe.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
-import { toBytes, expectRejection, toLatin1, type Drive } from './harness.ts';
+import { toBytes, expectRejection, toLatin1, type TestDriver } from './harness.ts';
 
 export interface PipeSubject {
-  readonly drive: Drive;
+  readonly drive: TestDriver;
   /** Two nodes' views of one network. */
   readonly server: PipeNetwork;
   readonly client: PipeNetwork;
@@ -14,26 +14,26 @@ export interface PipeSubject {
 }
 
 /** Collects the bytes of a pipe, and lets a test wait for them. */
-class Reader {
+class PipeReader {
   readonly pipe: Pipe;
   received = '';
-  closes = 0;
+  closeCount = 0;
   #wake: () => void = () => {};
 
   constructor(pipe: Pipe) {
     this.pipe = pipe;
     pipe.onData = (chunk) => {
-      expect(this.closes).toBe(0);
+      expect(this.closeCount).toBe(0);
       this.received += toLatin1(chunk);
       this.#wake();
     };
     pipe.onClose = () => {
-      this.closes++;
+      this.closeCount++;
       this.#wake();
     };
   }
 
-  async waitUntil(predicate: (reader: Reader) => boolean): Promise<void> {
+  async waitUntil(predicate: (reader: PipeReader) => boolean): Promise<void> {
     while (!predicate(this)) await new Promise<void>((resolve) => (this.#wake = resolve));
   }
 }
@@ -48,10 +48,10 @@ export function describePipeConformance(name: string, open: () => PipeSubject): 
 
     /** Starts a listener and connects to it. Returns the listener and both ends of the pipe. */
     const connectPair = async ({ server, client, host }: PipeSubject) => {
-      let accept: (reader: Reader) => void = () => {};
-      const accepted = new Promise<Reader>((resolve) => (accept = resolve));
-      const listener = await server.listen({ host, port: 0 }, (pipe) => accept(new Reader(pipe)));
-      const clientEnd = new Reader(await client.connect(listener.address, { timeoutMs: hangTimeoutMs }));
+      let accept: (reader: PipeReader) => void = () => {};
+      const accepted = new Promise<PipeReader>((resolve) => (accept = resolve));
+      const listener = await server.listen({ host, port: 0 }, (pipe) => accept(new PipeReader(pipe)));
+      const clientEnd = new PipeReader(await client.connect(listener.address, { timeoutMs: hangTimeoutMs }));
       return { listener, clientEnd, serverEnd: await accepted };
     };
 
@@ -65,7 +65,7 @@ export function describePipeConformance(name: string, open: () => PipeSubject): 
       await clientEnd.waitUntil((reader) => reader.received.length >= 8);
       expect([serverEnd.received, clientEnd.received]).toEqual(['hello there!', 'and back']);
       clientEnd.pipe.close();
-      await serverEnd.waitUntil((reader) => reader.closes > 0);
+      await serverEnd.waitUntil((reader) => reader.closeCount > 0);
       await listener.close();
     });
 
@@ -87,13 +87,18 @@ export function describePipeConformance(name: string, open: () => PipeSubject): 
       const { listener, clientEnd, serverEnd } = await connectPair(subject);
       serverEnd.pipe.close();
       serverEnd.pipe.close();
-      await clientEnd.waitUntil((reader) => reader.closes > 0);
-      await serverEnd.waitUntil((reader) => reader.closes > 0);
+      await clientEnd.waitUntil((reader) => reader.closeCount > 0);
+      await serverEnd.waitUntil((reader) => reader.closeCount > 0);
       clientEnd.pipe.write([toBytes('into the void')]);
       serverEnd.pipe.write([toBytes('into the void')]);
       clientEnd.pipe.close();
       await listener.close();
-      expect([clientEnd.closes, serverEnd.closes, clientEnd.received, serverEnd.received]).toEqual([1, 1, '', '']);
+      expect([clientEnd.closeCount, serverEnd.closeCount, clientEnd.received, serverEnd.received]).toEqual([
+        1,
+        1,
+        '',
+        '',
+      ]);
     });
 
     scenario(
@@ -103,19 +108,19 @@ export function describePipeConformance(name: string, open: () => PipeSubject): 
         await listener.close();
         await expectRejection(subject.client.connect(listener.address, { timeoutMs: 200 }), {});
         clientEnd.pipe.write([toBytes('pipes outlive their listener')]);
-        expect(clientEnd.closes).toBe(0);
+        expect(clientEnd.closeCount).toBe(0);
         clientEnd.pipe.close();
-        const reopened = await subject.server.listen(listener.address, () => {});
-        expect(reopened.address).toEqual(listener.address);
-        await reopened.close();
+        const newListener = await subject.server.listen(listener.address, () => {});
+        expect(newListener.address).toEqual(listener.address);
+        await newListener.close();
       },
     );
 
     scenario('listening on an address that is in use fails', async (subject) => {
       const listener = await subject.server.listen({ host: subject.host, port: 0 }, () => {});
-      const taken: Address = listener.address;
+      const addressInUse: Address = listener.address;
       await expectRejection(
-        subject.server.listen(taken, () => {}),
+        subject.server.listen(addressInUse, () => {}),
         { code: 'EADDRINUSE' },
       );
       await listener.close();

@@ -26,7 +26,7 @@ import {
   describeSlotFileConformance,
   type DiskSubject,
 } from './disk.conformance.ts';
-import { toBytes, driveReal, expectRejection } from './harness.ts';
+import { toBytes, realDriver, expectRejection } from './harness.ts';
 import { describePipeConformance } from './pipe.conformance.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 
@@ -40,14 +40,18 @@ afterEach(async () => {
 
 const openSubject = async (): Promise<DiskSubject> => {
   const { disk } = await openRealPlatform({ dataDir });
-  return { drive: driveReal, disk: () => disk };
+  return { drive: realDriver, disk: () => disk };
 };
 
 describeKeyValueConformance('LevelDB', openSubject);
 describeSlotFileConformance('file', openSubject);
 describeDiskSpaceConformance('statfs', openSubject);
-describeClockConformance('system', () => ({ clock: realClock, drive: driveReal }));
-describeExecutorConformance('event loop', () => ({ executor: openRealExecutor(), clock: realClock, drive: driveReal }));
+describeClockConformance('system', () => ({ clock: realClock, drive: realDriver }));
+describeExecutorConformance('event loop', () => ({
+  executor: openRealExecutor(),
+  clock: realClock,
+  drive: realDriver,
+}));
 describeCodecConformance('zstd', realCodec);
 it('compression matches one-shot zstd, regardless of earlier inputs', () => {
   const params = { [constants.ZSTD_c_compressionLevel]: 1 };
@@ -63,7 +67,7 @@ it('compression matches one-shot zstd, regardless of earlier inputs', () => {
 describeRandomConformance('system', realRandom);
 describePipeConformance('TCP', () => {
   const network = new RealPipeNetwork();
-  return { drive: driveReal, server: network, client: network, host: '127.0.0.1' };
+  return { drive: realDriver, server: network, client: network, host: '127.0.0.1' };
 });
 
 async function measureDirectoryBytes(directory: string): Promise<number> {

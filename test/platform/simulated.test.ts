@@ -15,14 +15,14 @@ import {
   describeSlotFileConformance,
   type DiskSubject,
 } from './disk.conformance.ts';
-import type { Drive } from './harness.ts';
+import type { TestDriver } from './harness.ts';
 import { describePipeConformance } from './pipe.conformance.ts';
 
-function open(): { drive: Drive; platform: SimPlatform; scheduler: SimScheduler } {
+function open(): { drive: TestDriver; platform: SimPlatform; scheduler: SimScheduler } {
   const scheduler = new SimScheduler();
   const random = new SimRandom('conformance');
   const machine = { scheduler, disk: new SimDiskState(random.fork('platter')), skew: new ClockSkew() };
-  const drive: Drive = (body) => scheduler.complete(body());
+  const drive: TestDriver = (body) => scheduler.complete(body());
   return { drive, platform: bootSimPlatform(machine, random.fork('boot')), scheduler };
 }
 

@@ -11,13 +11,14 @@ import { roles } from '../../src/config/client-roles.ts';
 import { parseOidcFile } from '../../src/config/oidc-file.ts';
 
 const clusterDirectory = join(import.meta.dirname, '../../cluster');
-const read = (name: string): string => readFileSync(join(clusterDirectory, name), 'utf8');
+const readClusterFile = (name: string): string => readFileSync(join(clusterDirectory, name), 'utf8');
 
 export function listFileContract(): string[] {
-  const compose = read('compose.yaml');
+  const compose = readClusterFile('compose.yaml');
   const { services, volumes } = parse(compose, { merge: true }) as { services: object; volumes: object };
   const composeNames = [...Object.keys(services), ...Object.keys(volumes).map((name) => `volume ${name}`)];
-  const unit = read('systemd/quorate@.service').match(/^(ExecStart|EnvironmentFile|\w+Directory)=.*/gm) ?? [];
+  const unitLines =
+    readClusterFile('systemd/quorate@.service').match(/^(ExecStart|EnvironmentFile|\w+Directory)=.*/gm) ?? [];
   // The Kubernetes alerts file is generated from prometheus/alerts.yaml, and the sidecar is only an example.
   const manifests = globSync(['k8s/**/*.yaml', 'prometheus/alerts.yaml'], { cwd: clusterDirectory }).filter(
     (name) => !/monitoring.alerts|sidecar/.test(name),
@@ -31,9 +32,9 @@ export function listFileContract(): string[] {
     ...[...composeNames, ...(compose.match(/\$\{\w+|127\.0\.0\.1:\d+:\d+/g) ?? [])].map(
       (item) => `compose.yaml: ${item}`,
     ),
-    ...unit.map((line) => `quorate@.service: ${line}`),
+    ...unitLines.map((line) => `quorate@.service: ${line}`),
     ...manifests.flatMap((name) =>
-      parseAllDocuments(read(name)).flatMap((item) => [...walkManifestNames(item.toJS(), `${name}:`)]),
+      parseAllDocuments(readClusterFile(name)).flatMap((item) => [...walkManifestNames(item.toJS(), `${name}:`)]),
     ),
   ];
 }
@@ -51,7 +52,7 @@ function listAcceptedKeys(flag: string, parser: (text: string) => unknown, inval
   });
 }
 
-/** Yields the names, ports and paths in a manifest, each prefixed with those of its enclosing objects. */
+/** Yields the names, ports and paths in a manifest, each prefixed with the identifiers of its enclosing objects. */
 function* walkManifestNames(value: unknown, prefix: string): Generator<string, void, void> {
   if (typeof value !== 'object' || value === null) return;
   const { metadata, ...rest } = value as { readonly metadata?: { readonly name?: string } } & Record<string, unknown>;

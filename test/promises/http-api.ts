@@ -14,7 +14,7 @@ import { hangTimeoutMs } from '../support/timeouts.ts';
 import { describeFields, describeResponse } from './http-responses.ts';
 import { recordRoutes } from './http-routes.ts';
 import { recordMetrics } from './metrics.ts';
-import { pathParameters, queries, zipkinSpan } from './requests.ts';
+import { pathParameters, queriesByRoute, zipkinSpan } from './requests.ts';
 import { InProcessCluster } from './in-process-cluster.ts';
 
 /** Repeats the requests until `isComplete` returns true, because some fields appear only after a while. */
@@ -30,8 +30,8 @@ export async function listHttpContract(
   let serverPrefix = '';
   recordRoutes(lines, () => serverPrefix);
   const cluster = new InProcessCluster();
-  const [peer, otherPeer] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
-  const firstUrl = await cluster.addNode('n1', { cluster: `n1=${peer}` });
+  const [peerAddress, secondPeerAddress] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
+  const firstUrl = await cluster.addNode('n1', { cluster: `n1=${peerAddress}` });
 
   const record = async (route: string, url: string, request: RequestInit = {}): Promise<void> => {
     // A busy node may reject the first attempts.
@@ -50,7 +50,7 @@ export async function listHttpContract(
     eventually(text, async () => (await (await fetch(url)).text()).includes(text));
 
   await waitForText('"ready":true');
-  const secondUrl = await cluster.addNode('n2', { join: peer, peer: otherPeer });
+  const secondUrl = await cluster.addNode('n2', { join: peerAddress, peer: secondPeerAddress });
   await waitForText('"applicants":[{');
   await record('/api/v1/cluster', statusUrl);
   await send('/api/v1/cluster/members', { id: 'n2' });
@@ -58,7 +58,7 @@ export async function listHttpContract(
   const shop = new Shop(() => new OTLPTraceExporter({ url: `${firstUrl}/v1/traces` }));
   const orders = Array.from({ length: 24 }, () => shop.placeOrder());
   // One trace has errors, and the other has links.
-  const ids = [true, false].map((failed) => orders.find((order) => order.failed === failed)?.traceId ?? '');
+  const traceIds = [true, false].map((failed) => orders.find((order) => order.failed === failed)?.traceId ?? '');
   await shop.flush();
   // This SDK format reports every usage field.
   const conversation = new ConversationGenerator('pydantic-ai', new SeededRandom(1), { startMs: Date.now() - 60_000 });
@@ -69,8 +69,8 @@ export async function listHttpContract(
   await waitForText(`"formatLevel":${supportedFormatLevels.newest}`);
   await waitForText('"holdsBack":true');
   await send('/api/v1/deletions/found', { where: 'service:payment', from: '0', to: 'now' });
-  const deleted = orders.find(({ traceId }) => !ids.includes(traceId))?.traceId;
-  await send('/api/v1/deletions', { where: `trace:${deleted}`, confirm: 1, ticket: 'DSR-812' });
+  const deletedTraceId = orders.find(({ traceId }) => !traceIds.includes(traceId))?.traceId;
+  await send('/api/v1/deletions', { where: `trace:${deletedTraceId}`, confirm: 1, ticket: 'DSR-812' });
   await send('/api/v1/deletions', { traceId: 'x' });
   // A deletion empties the service graph, and a histogram without a series shows no labels.
   shop.placeOrder();
@@ -78,7 +78,7 @@ export async function listHttpContract(
 
   await send('/api/v1/cluster/mode', { mode: 'ap' });
   await record('/api/v1/cluster', statusUrl);
-  // The history records the change at the node's next poll.
+  // The cluster history records the mode change at the node's next poll.
   await waitForText('"from":"cp"', `${statusUrl}/history`);
   await send('/api/v1/cluster/mode', { mode: 'cp' });
   for (const route of ['/api/v1/cluster/archive', '/api/v1/cluster/holds'])
@@ -86,15 +86,15 @@ export async function listHttpContract(
       ...{ method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' },
     });
   await record('/api/v1/cluster/checkpoint', `${firstUrl}/api/v1/cluster/checkpoint`);
-  await record('/api/v1/cluster/proofs/:traceId', `${firstUrl}/api/v1/cluster/proofs/${ids[0]}`);
+  await record('/api/v1/cluster/proofs/:traceId', `${firstUrl}/api/v1/cluster/proofs/${traceIds[0]}`);
   await record('/api/v1/cluster/holds/:traceId', `${firstUrl}/api/v1/cluster/holds/1`, { method: 'DELETE' });
   await send('/api/v1/cluster/leader', { to: 'n2' });
   await send('/api/v1/cluster/ok-to-stop', {});
   await send('/api/v1/cluster/members/n2', {}, 'DELETE', '/api/v1/cluster/members/:id');
 
   serverPrefix = 'gateway ';
-  const gateway = await cluster.addGateway({ members: firstUrl });
-  for (const line of await describeMetrics(gateway)) lines.add(serverPrefix + line);
+  const gatewayUrl = await cluster.addGateway({ members: firstUrl });
+  for (const line of await describeMetrics(gatewayUrl)) lines.add(serverPrefix + line);
   serverPrefix = 'gateway --cells ';
   const cells = [{ name: 'a', state: 'write', urls: [firstUrl, secondUrl] }];
   await cluster.addGateway({ cells: cluster.writeJsonFile('cells.json', { cells }) });
@@ -108,23 +108,23 @@ export async function listHttpContract(
   }
   await mcpClient.close();
 
-  const readAll = async (): Promise<void> => {
+  const recordReadRoutes = async (): Promise<void> => {
     await send('/zipkin/api/v2/spans', [zipkinSpan]);
     for (const route of [...lines].flatMap((line) => /^GET (\S+)$/.exec(line)?.[1] ?? [])) {
       const headers = { accept: route === '/api/v1/tail' ? 'text/event-stream' : 'text/html, */*' };
-      for (const traceId of route.includes(':traceId') ? ids : ['']) {
+      for (const traceId of route.includes(':traceId') ? traceIds : ['']) {
         const values: Readonly<Record<string, string>> = { ...pathParameters, traceId };
         const path = route.replaceAll(/:(\w+)|\*/g, (match, name: string | undefined) => values[name ?? match] ?? '');
-        for (const query of queries[route] ?? [''])
-          await record(route, `${firstUrl}${path}?${query.replace('IDS', ids.join(','))}`, { headers });
+        for (const query of queriesByRoute[route] ?? [''])
+          await record(route, `${firstUrl}${path}?${query.replace('IDS', traceIds.join(','))}`, { headers });
       }
     }
     for (const line of await describeMetrics(firstUrl)) lines.add(line);
     for (const field of describeFields(cluster.readAuditLog())) lines.add(`--audit ${field}`);
   };
-  const endMs = performance.now() + hangTimeoutMs;
-  do await readAll();
-  while (!isComplete(lines) && performance.now() < endMs);
+  const deadlineMs = performance.now() + hangTimeoutMs;
+  do await recordReadRoutes();
+  while (!isComplete(lines) && performance.now() < deadlineMs);
   await cluster.stop();
   return lines;
 }

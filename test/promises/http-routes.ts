@@ -19,7 +19,7 @@ export function recordRoutes(lines: Set<string>, getPrefix: () => string): void 
     });
     // Some servers are created only to list their routes, and never listen.
     server.addHook('onListen', async () => routes.forEach((route) => lines.add(route)));
-    const completed = new WeakSet<FastifyRequest>();
+    const completedRequests = new WeakSet<FastifyRequest>();
     server.addHook('preHandler', async (request) => {
       const trackReads = (value: unknown, format: (name: string) => string): unknown =>
         typeof value !== 'object' || value === null || Array.isArray(value)
@@ -27,7 +27,7 @@ export function recordRoutes(lines: Set<string>, getPrefix: () => string): void 
           : new Proxy(value, {
               get: (target, name) => {
                 const route = `${prefix}${request.method} ${request.routeOptions.url}`;
-                if (typeof name === 'string' && !completed.has(request)) lines.add(`${route} ${format(name)}`);
+                if (typeof name === 'string' && !completedRequests.has(request)) lines.add(`${route} ${format(name)}`);
                 return Reflect.get(target, name) as unknown;
               },
             });
@@ -35,7 +35,7 @@ export function recordRoutes(lines: Set<string>, getPrefix: () => string): void 
       request.body = trackReads(request.body, (name) => `{${name}}`);
     });
     // Stop recording here, because the audit log reads every parameter afterward.
-    server.addHook('onSend', async (request) => void completed.add(request));
+    server.addHook('onSend', async (request) => void completedRequests.add(request));
   };
   subscribe('fastify.initialization', instrument);
   // Later test files share this process, and their servers must get the real request bodies.

@@ -10,7 +10,7 @@ import { LeakDetector } from '../support/secrets.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
 
 const unreachableUrl = 'http://127.0.0.1:1';
-const createSources = (flags: object) => ({
+const createConfigSources = (flags: object) => ({
   flags: { http: '127.0.0.1:0', grpc: '127.0.0.1:0', ...flags },
   environment: {},
   readFile: String,
@@ -19,7 +19,7 @@ const createSources = (flags: object) => ({
 export class InProcessCluster {
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-promises-'));
   readonly #logger = new LeakDetector().logger;
-  readonly #running: { stop(): Promise<void> }[] = [];
+  readonly #servers: { stop(): Promise<void> }[] = [];
 
   /** Starts a node and returns its URL. */
   async addNode(id: string, extraFlags: object): Promise<string> {
@@ -29,19 +29,19 @@ export class InProcessCluster {
     const archive = join(this.#directory, 'archive');
     const switches = { 'redact-cards': '', 'service-graph': '', 'watch-changes': '' };
     const featureFlags = { ...switches, 'self-traces': unreachableUrl, nats: 'nats://127.0.0.1:1' };
-    const { config } = readNodeConfig(createSources({ id, ...extraFlags, ...files, ...featureFlags, archive }));
+    const { config } = readNodeConfig(createConfigSources({ id, ...extraFlags, ...files, ...featureFlags, archive }));
     return this.#register(await startNode(config, this.#logger));
   }
 
   async addGateway(extraFlags: object): Promise<string> {
     const config = readGatewayConfig(
-      createSources({ ...extraFlags, 'metrics-to': unreachableUrl, 'logs-to': unreachableUrl }),
+      createConfigSources({ ...extraFlags, 'metrics-to': unreachableUrl, 'logs-to': unreachableUrl }),
     );
     return this.#register(await startGateway(config, this.#logger));
   }
 
   #register(server: Awaited<ReturnType<typeof startGateway>>): string {
-    this.#running.unshift(server);
+    this.#servers.unshift(server);
     return `http://127.0.0.1:${server.http.port}`;
   }
 
@@ -58,7 +58,7 @@ export class InProcessCluster {
   }
 
   async stop(): Promise<void> {
-    for (const server of this.#running) await server.stop();
+    for (const server of this.#servers) await server.stop();
     rmSync(this.#directory, { recursive: true });
   }
 }

@@ -10,16 +10,18 @@ export function recordMetrics(): (url: string) => Promise<string[]> {
   const { mock } = vi.spyOn(Registry.prototype, 'registerMetric');
   return async (url) => {
     const text = await (await fetch(`${url}/metrics`)).text();
-    const declared = mock.calls.flatMap(([metric]) => {
+    const declaredLabels = mock.calls.flatMap(([metric]) => {
       const { name, labelNames = [] } = metric as Metric & { name: string; labelNames?: readonly string[] };
       return labelNames.map((label) => `${name}{${label}}`);
     });
-    const used = [...text.matchAll(/^(\w+?)(?:_count)?\{(.*)\} /gm)].flatMap(([, name, labels = '']) =>
+    const usedLabels = [...text.matchAll(/^(\w+?)(?:_count)?\{(.*)\} /gm)].flatMap(([, name, labels = '']) =>
       [...labels.matchAll(/(\w+)="/g)].map(([, label]) => `${name}{${label}}`),
     );
     return [...text.matchAll(/^# TYPE (\S+) (\S+)$/gm)].flatMap(([, name, type]) => [
       `metric ${name} ${type}`,
-      ...[...declared, ...used].filter((entry) => entry.startsWith(`${name}{`)).map((entry) => `metric ${entry}`),
+      ...[...declaredLabels, ...usedLabels]
+        .filter((entry) => entry.startsWith(`${name}{`))
+        .map((entry) => `metric ${entry}`),
     ]);
   };
 }

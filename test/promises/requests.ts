@@ -2,13 +2,13 @@
 
 const nowMs = Date.now();
 const [sinceMs, untilMs] = [nowMs - 1_800_000, nowMs + 1_800_000];
-const range = `from=${sinceMs}000000&to=${untilMs}000000&step=60000&consistency=stale`;
-const seconds = `start=${Math.floor(sinceMs / 1_000)}&end=${Math.floor(untilMs / 1_000)}`;
-const tempoTags = `${seconds}&limit=50&scope=none&q={}`;
-const jaegerRates = `service=payment&endTs=${untilMs}&lookback=3600000&step=60000&ratePer=600000&groupByOperation=true&spanKind=server`;
-const [since, until] = [new Date(sinceMs).toISOString(), new Date(untilMs).toISOString()];
-const jaegerTimes = `query.start_time_min=${since}&query.start_time_max=${until}&query.search_depth=30`;
-const jaegerSearch = `${jaegerTimes}&query.service_name=payment&query.operation_name=payment/Charge&query.duration_min=1ms&query.duration_max=9s`;
+const rangeParams = `from=${sinceMs}000000&to=${untilMs}000000&step=60000&consistency=stale`;
+const tempoRangeParams = `start=${Math.floor(sinceMs / 1_000)}&end=${Math.floor(untilMs / 1_000)}`;
+const tempoTagParams = `${tempoRangeParams}&limit=50&scope=none&q={}`;
+const jaegerMetricsParams = `service=payment&endTs=${untilMs}&lookback=3600000&step=60000&ratePer=600000&groupByOperation=true&spanKind=server`;
+const [sinceIso, untilIso] = [new Date(sinceMs).toISOString(), new Date(untilMs).toISOString()];
+const jaegerRangeParams = `query.start_time_min=${sinceIso}&query.start_time_max=${untilIso}&query.search_depth=30`;
+const jaegerSearchParams = `${jaegerRangeParams}&query.service_name=payment&query.operation_name=payment/Charge&query.duration_min=1ms&query.duration_max=9s`;
 
 /** Values for path parameters. */
 export const pathParameters = {
@@ -26,51 +26,55 @@ export const zipkinSpan = {
 };
 
 /** Query strings by route. `IDS` is replaced with two trace IDs. Other routes are requested without parameters. */
-export const queries: Readonly<Record<string, readonly string[]>> = {
+export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
   '/api/v1/traces': [
-    `q=service:payment&${range}&over=1&upTo=99999999999&limit=1`,
+    `q=service:payment&${rangeParams}&over=1&upTo=99999999999&limit=1`,
     'order=longest&limit=1',
     'order=oldest&limit=1&columns=service&matching=1',
     'q=servce:payment',
     'q=http.route=/o{1}/',
   ],
   '/api/v1/traces/differences': [
-    `q=service:payment&failed=true&${range}`,
+    `q=service:payment&failed=true&${rangeParams}`,
     'q=&over=1&upTo=9&against=error',
     'slow=true&alike=true',
   ],
-  '/api/v1/traces/histogram': [`q=root&${range}`, `q=service:payment&${range}`],
+  '/api/v1/traces/histogram': [`q=root&${rangeParams}`, `q=service:payment&${rangeParams}`],
   '/api/v1/groups': [
-    `by=operation&q=service:payment&limit=1&over=1&upTo=99999999999&${range}`,
+    `by=operation&q=service:payment&limit=1&over=1&upTo=99999999999&${rangeParams}`,
     'by=exception.type&q=service:payment',
   ],
-  '/api/v1/turns': [`q=agent:*&over=1&upTo=99999999999&${range}`, 'after=1'],
-  '/api/v1/usage': [`by=agent&q=&${range}`],
+  '/api/v1/turns': [`q=agent:*&over=1&upTo=99999999999&${rangeParams}`, 'after=1'],
+  '/api/v1/usage': [`by=agent&q=&${rangeParams}`],
   '/api/v1/prices': ['model=opal-4'],
-  '/api/v1/usual': [`q=service:payment&${range}`, `at=${nowMs}`],
-  '/api/v1/services': [range, `${range}&by=address`],
-  '/api/v1/services/:service/red': [`${range}&by=operation`, `${range}&by=call`, `${range}&by=version`],
-  '/api/v1/services/:service/operations': [range],
-  '/api/v1/attributes': [range, `${range}&service=payment`],
-  '/api/v1/attributes/:key/values': [`${range}&service=payment&prefix=&limit=9`],
-  '/api/v1/conditions': [`${range}&text=pay&limit=9`],
-  '/api/v1/map': [range, `${range}&at=payment&hops=2&addresses=true`],
+  '/api/v1/usual': [`q=service:payment&${rangeParams}`, `at=${nowMs}`],
+  '/api/v1/services': [rangeParams, `${rangeParams}&by=address`],
+  '/api/v1/services/:service/red': [
+    `${rangeParams}&by=operation`,
+    `${rangeParams}&by=call`,
+    `${rangeParams}&by=version`,
+  ],
+  '/api/v1/services/:service/operations': [rangeParams],
+  '/api/v1/attributes': [rangeParams, `${rangeParams}&service=payment`],
+  '/api/v1/attributes/:key/values': [`${rangeParams}&service=payment&prefix=&limit=9`],
+  '/api/v1/conditions': [`${rangeParams}&text=pay&limit=9`],
+  '/api/v1/map': [rangeParams, `${rangeParams}&at=payment&hops=2&addresses=true`],
   '/api/v1/events': ['after=0&service=payment&errors=true&timeout=1s', 'after=1-1'],
   '/api/v1/tail': ['after=0&q=service:payment'],
   '/api/v1/cluster/digest': ['index=1'],
   '/tempo/api/search': [
-    `q={status=error}|select(span.http.route)&${seconds}&limit=30&spss=2`,
+    `q={status=error}|select(span.http.route)&${tempoRangeParams}&limit=30&spss=2`,
     'tags=service.name=payment',
   ],
-  '/tempo/api/search/tags': [tempoTags],
-  '/tempo/api/v2/search/tags': [tempoTags],
-  '/tempo/api/search/tag/:tag/values': [tempoTags],
-  '/tempo/api/v2/search/tag/:tag/values': [tempoTags],
-  '/tempo/api/metrics/query_range': [`q={}|rate()&${seconds}&step=60s`, 'query={}|rate()'],
-  '/tempo/api/metrics/query': [`q={}|rate()&${seconds}`],
-  '/jaeger/api/metrics/calls': [jaegerRates],
-  '/jaeger/api/metrics/errors': [jaegerRates],
-  '/jaeger/api/metrics/latencies': [`${jaegerRates}&quantile=0.95`],
+  '/tempo/api/search/tags': [tempoTagParams],
+  '/tempo/api/v2/search/tags': [tempoTagParams],
+  '/tempo/api/search/tag/:tag/values': [tempoTagParams],
+  '/tempo/api/v2/search/tag/:tag/values': [tempoTagParams],
+  '/tempo/api/metrics/query_range': [`q={}|rate()&${tempoRangeParams}&step=60s`, 'query={}|rate()'],
+  '/tempo/api/metrics/query': [`q={}|rate()&${tempoRangeParams}`],
+  '/jaeger/api/metrics/calls': [jaegerMetricsParams],
+  '/jaeger/api/metrics/errors': [jaegerMetricsParams],
+  '/jaeger/api/metrics/latencies': [`${jaegerMetricsParams}&quantile=0.95`],
   '/jaeger/api/operations': ['service=payment&spanKind=server'],
   '/jaeger/api/dependencies': [`endTs=${untilMs}&lookback=3600000`],
   '/jaeger/api/traces': [
@@ -78,8 +82,8 @@ export const queries: Readonly<Record<string, readonly string[]>> = {
     'service=payment&tags={"error":"true"}',
   ],
   '/jaeger/api/v3/operations': ['service=payment&span_kind=server'],
-  '/jaeger/api/v3/trace-summaries': [jaegerSearch],
-  '/jaeger/api/v3/traces': [jaegerSearch],
+  '/jaeger/api/v3/trace-summaries': [jaegerSearchParams],
+  '/jaeger/api/v3/traces': [jaegerSearchParams],
   '/zipkin/api/v2/spans': ['serviceName=payment'],
   '/zipkin/api/v2/remoteServices': ['serviceName=payment'],
   '/zipkin/api/v2/autocompleteValues': ['key=http.route'],

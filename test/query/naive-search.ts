@@ -60,7 +60,7 @@ interface TracesJson {
 }
 
 /** Parses TracesData in OTLP JSON, the format of a lookup response. */
-export function naiveSpans(json: string): NaiveSpan[] {
+export function parseNaiveSpans(json: string): NaiveSpan[] {
   const { resourceSpans = [] } = JSON.parse(json) as TracesJson;
   return resourceSpans.flatMap(({ resource = {}, scopeSpans = [] }) =>
     scopeSpans.flatMap(({ scope = {}, spans = [] }) => spans.map((span) => ({ ...span, resource, scope }))),
@@ -75,46 +75,49 @@ export interface NaiveResult {
 
 const allTime: TimeRangeNs = { fromNs: 0n, toNs: 1n << 64n };
 
-/** Returns the matching traces in result order. Only spans that started in `time` can make a trace match. */
+/** Returns the matching traces in result order. Only spans that started in `timeRange` can make a trace match. */
 export function naiveSearch(
   spans: readonly NaiveSpan[],
   { traces }: Pick<Query, 'traces'>,
-  time: TimeRangeNs = allTime,
+  timeRange: TimeRangeNs = allTime,
 ): NaiveResult[] {
   const results = [...Map.groupBy(spans, ({ traceId }) => traceId)].flatMap(([traceId, trace]) => {
-    const rank = naiveRank(trace, traces, time);
+    const rank = computeRank(trace, traces, timeRange);
     return rank === null ? [] : [{ traceId, rank }];
   });
   return results.sort((a, b) => compare(b.rank, a.rank) || compare(a.traceId, b.traceId));
 }
 
 /** Returns the latest start time of the spans that make the trace match, or null if it does not match. */
-function naiveRank(trace: readonly NaiveSpan[], condition: TraceCondition, time: TimeRangeNs): bigint | null {
-  const spansInRange = trace.filter((span) => getStartNs(span) >= time.fromNs && getStartNs(span) <= time.toNs);
+function computeRank(trace: readonly NaiveSpan[], condition: TraceCondition, timeRange: TimeRangeNs): bigint | null {
+  const spansInRange = trace.filter(
+    (span) => getStartNs(span) >= timeRange.fromNs && getStartNs(span) <= timeRange.toNs,
+  );
   switch (condition.kind) {
     case 'some':
-      return getLatestStartNs(spansInRange.filter((span) => naiveMatches(span, condition.spans)));
+      return getLatestStartNs(spansInRange.filter((span) => matchesSpanCondition(span, condition.spans)));
     // The conditions `none` and `duration` apply to the whole trace, regardless of the time range.
     case 'none':
-      return trace.some((span) => naiveMatches(span, condition.spans)) ? null : getLatestStartNs(spansInRange);
+      return trace.some((span) => matchesSpanCondition(span, condition.spans)) ? null : getLatestStartNs(spansInRange);
     case 'duration':
-      return evaluateComparison(naiveTraceDuration(trace), condition.compare, condition.ns)
+      return evaluateComparison(getTraceDurationNs(trace), condition.compare, condition.ns)
         ? getLatestStartNs(spansInRange)
         : null;
     case 'and': {
-      const ranks = condition.of.map((operand) => naiveRank(trace, operand, time));
-      // The newest span is an upper bound on every rank, and is the rank of operands without a span condition.
+      const ranks = condition.of.map((operand) => computeRank(trace, operand, timeRange));
+      // The start time of the newest span is an upper bound on every rank. It is also the rank of an operand without a
+      // span condition.
       return ranks.reduce((a, b) => (a === null || b === null ? null : a < b ? a : b), getLatestStartNs(spansInRange));
     }
     default: {
-      const ranks = condition.of.map((operand) => naiveRank(trace, operand, time));
+      const ranks = condition.of.map((operand) => computeRank(trace, operand, timeRange));
       return ranks.reduce((a, b) => (a === null ? b : b === null || a > b ? a : b), null);
     }
   }
 }
 
-/** The time from the earliest start to the latest end. */
-export function naiveTraceDuration(trace: readonly NaiveSpan[]): bigint {
+/** Returns the time from the earliest span start to the latest span end. */
+export function getTraceDurationNs(trace: readonly NaiveSpan[]): bigint {
   return trace.map(getEndNs).reduce((a, b) => (a > b ? a : b)) - getTraceStartNs(trace);
 }
 
@@ -123,29 +126,29 @@ export interface NaiveSummary extends Omit<TraceSummary, 'root'> {
   readonly roots: readonly TraceSummary['root'][];
 }
 
-export function naiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
-  const byStart = trace.toSorted((a, b) => compare(getStartNs(a), getStartNs(b)));
-  const allRoots = byStart.filter(isRoot);
+export function computeNaiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
+  const spansByStart = trace.toSorted((a, b) => compare(getStartNs(a), getStartNs(b)));
+  const allRoots = spansByStart.filter(isRoot);
   const firstRoots = allRoots.filter((span) => getStartNs(span) === getStartNs(allRoots[0] as NaiveSpan));
   return {
     traceId: trace[0]?.traceId ?? '',
     startNs: getTraceStartNs(trace),
-    durationNs: naiveTraceDuration(trace),
+    durationNs: getTraceDurationNs(trace),
     roots:
       allRoots.length === 0
         ? [null]
         : firstRoots.map((span) => ({
-            service: naiveService(span),
+            service: getSpanService(span),
             name: span.name ?? '',
-            durationNs: getStartNs(span) === 0n ? 0n : naiveDuration(span),
+            durationNs: getStartNs(span) === 0n ? 0n : getSpanDurationNs(span),
           })),
     spans: trace.length,
     errors: trace.filter(({ status }) => status?.code === 2).length,
-    services: [...Map.groupBy(byStart, naiveService)]
+    services: [...Map.groupBy(spansByStart, getSpanService)]
       .map(([name, spans]) => ({
         name,
         startNs: getTraceStartNs(spans),
-        durationNs: naiveTraceDuration(spans),
+        durationNs: getTraceDurationNs(spans),
         spans: spans.length,
         errors: spans.filter(({ status }) => status?.code === 2).length,
       }))
@@ -154,7 +157,7 @@ export function naiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
 }
 
 const getStartNs = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
-const getEndNs = (span: NaiveSpan): bigint => getStartNs(span) + naiveDuration(span);
+const getEndNs = (span: NaiveSpan): bigint => getStartNs(span) + getSpanDurationNs(span);
 
 /** A span without a start time is treated as starting at its end time, if it has one. */
 const getTraceStartNs = (spans: readonly NaiveSpan[]): bigint =>
@@ -171,22 +174,22 @@ function compare<Value extends bigint | string>(a: Value, b: Value): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-export function naiveMatches(span: NaiveSpan, condition: SpanCondition): boolean {
+export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition): boolean {
   switch (condition.kind) {
     case 'and':
-      return condition.of.every((operand) => naiveMatches(span, operand));
+      return condition.of.every((operand) => matchesSpanCondition(span, operand));
     case 'or':
-      return condition.of.some((operand) => naiveMatches(span, operand));
+      return condition.of.some((operand) => matchesSpanCondition(span, operand));
     case 'not':
-      return !naiveMatches(span, condition.of);
+      return !matchesSpanCondition(span, condition.of);
     case 'service':
-      return matchesString(naiveService(span), condition.test);
+      return matchesString(getSpanService(span), condition.test);
     case 'operation':
       return matchesString(span.name ?? '', condition.test);
     case 'version':
-      return matchesString(naiveVersion(span), condition.test);
+      return matchesString(getSpanVersion(span), condition.test);
     case 'to':
-      return matchesString(naiveAddress(span), condition.test);
+      return matchesString(getCalledAddress(span), condition.test);
     case 'span-kind':
       return (span.kind ?? 0) === condition.value;
     case 'status':
@@ -194,15 +197,15 @@ export function naiveMatches(span: NaiveSpan, condition: SpanCondition): boolean
     case 'trace-id':
       return span.traceId === condition.id;
     case 'text':
-      return naiveStrings(span).some((text) => listEscapedForms(condition.text).some((form) => text.includes(form)));
+      return listSpanStrings(span).some((text) => listEscapedForms(condition.text).some((form) => text.includes(form)));
     case 'root':
       return isRoot(span);
     case 'duration':
-      return evaluateComparison(naiveDuration(span), condition.compare, condition.ns);
+      return evaluateComparison(getSpanDurationNs(span), condition.compare, condition.ns);
     case 'checked':
       throw new Error('this condition belongs to another language');
     default:
-      return naiveAttributes(span).some(
+      return listSpanAttributes(span).some(
         ({ key = '', value = {} }) =>
           (condition.key === null || key === condition.key) && matchesValue(value, condition.test),
       );
@@ -211,16 +214,16 @@ export function naiveMatches(span: NaiveSpan, condition: SpanCondition): boolean
 
 const isRoot = ({ parentSpanId = '' }: NaiveSpan): boolean => /^0*$/.test(parentSpanId);
 
-export function naiveService({ resource }: NaiveSpan): string {
+export function getSpanService({ resource }: NaiveSpan): string {
   return resource.attributes?.findLast(({ key }) => key === 'service.name')?.value?.stringValue ?? '';
 }
 
-export function naiveVersion({ resource }: NaiveSpan): string {
+export function getSpanVersion({ resource }: NaiveSpan): string {
   return resource.attributes?.findLast(({ key }) => key === 'service.version')?.value?.stringValue ?? '';
 }
 
 /** Returns the address that a span calls: the first candidate attribute that is set, in order of priority. */
-export function naiveAddress({ kind = 0, attributes = [] }: NaiveSpan): string {
+export function getCalledAddress({ kind = 0, attributes = [] }: NaiveSpan): string {
   const findString = (targetKey: string, isUsable = (text: string): boolean => text !== ''): string =>
     attributes.findLast(({ key, value }) => key === targetKey && isUsable(value?.stringValue ?? ''))?.value
       ?.stringValue ?? '';
@@ -237,25 +240,25 @@ export function naiveAddress({ kind = 0, attributes = [] }: NaiveSpan): string {
 }
 
 /** Returns 0 if the span ends before it starts. */
-export function naiveDuration(span: NaiveSpan): bigint {
+export function getSpanDurationNs(span: NaiveSpan): bigint {
   const duration = BigInt(span.endTimeUnixNano ?? 0) - getStartNs(span);
   return duration > 0n ? duration : 0n;
 }
 
 /** Returns all searchable attributes, including those of events, links, the scope and the resource. */
-export function naiveAttributes(span: NaiveSpan): KeyValue[] {
+export function listSpanAttributes(span: NaiveSpan): KeyValue[] {
   const owners = [span, ...(span.events ?? []), ...(span.links ?? []), span.scope, span.resource];
   return owners.flatMap(({ attributes = [] }) => attributes);
 }
 
 /** Returns all strings that a full-text search covers, including attribute keys and nested values. */
-export function naiveStrings(span: NaiveSpan): string[] {
+export function listSpanStrings(span: NaiveSpan): string[] {
   const { name = '', traceState = '', status, events = [], scope } = span;
   return [
     ...[name, traceState, status?.message ?? '', scope.name ?? '', scope.version ?? ''],
     ...events.map((event) => event.name ?? ''),
     ...(span.links ?? []).map((link) => link.traceState ?? ''),
-    ...naiveAttributes(span).flatMap(collectStrings),
+    ...listSpanAttributes(span).flatMap(collectStrings),
   ];
 }
 

@@ -7,15 +7,15 @@ import type { SearchableHour } from '../../src/store/index/searchable-window.ts'
 /** Returns the windows, newest first. Reads of hourly rollups and of blocks are counted in `readCounts`. */
 export function getRollupWindows(node: IndexedNode, readCounts: { hours: number; blocks: number }): RollupWindow[] {
   const windows = node.indexer.searchableAbove(node.base).toReversed();
-  const hours = new Map<object, HourlyRollups>();
-  const findHour = ({ ref, rollups }: SearchableHour): HourlyRollups => {
-    const hour = hours.get(ref) ?? {
+  const rollupsByHour = new Map<object, HourlyRollups>();
+  const getHourlyRollups = ({ ref, rollups }: SearchableHour): HourlyRollups => {
+    const hour = rollupsByHour.get(ref) ?? {
       readRollups: () => {
         readCounts.hours += 1;
         return rollups(unlimited);
       },
     };
-    hours.set(ref, hour);
+    rollupsByHour.set(ref, hour);
     return hour;
   };
   return windows.map((window) => ({
@@ -30,6 +30,6 @@ export function getRollupWindows(node: IndexedNode, readCounts: { hours: number;
       readCounts.blocks += 1;
       return node.log.read(index);
     },
-    hour: window.hour && findHour(window.hour),
+    hour: window.hour && getHourlyRollups(window.hour),
   }));
 }

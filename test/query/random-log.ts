@@ -15,7 +15,7 @@ import { simCodec } from '../sim/platform/codec.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
-import { naiveSpans, type NaiveSpan } from './naive-search.ts';
+import { parseNaiveSpans, type NaiveSpan } from './naive-search.ts';
 
 const logStartMs = 1_750_000_000_000;
 const nsPerMs = 1_000_000n;
@@ -40,7 +40,7 @@ export class RandomLog {
   readonly exports: Uint8Array[] = [];
   readonly entries: Entry[] = [];
   /** The spans of each entry, as TracesData. */
-  readonly #spans: Uint8Array[] = [];
+  readonly #spansByEntry: Uint8Array[] = [];
   #nowMs = logStartMs;
 
   constructor(random: SeededRandom, { entries, includesEdgeCases }: RandomLogOptions) {
@@ -50,19 +50,19 @@ export class RandomLog {
     while (this.entries.length < entries) this.#append();
   }
 
-  /** Returns the spans of the entries in (above, upTo], as TracesData. */
-  getStoredSpans(above: number, upTo: number): readonly Uint8Array[] {
-    return this.#spans.slice(above, upTo);
+  /** Returns the spans of the entries in (afterIndex, throughIndex], as TracesData. */
+  getStoredSpans(afterIndex: number, throughIndex: number): readonly Uint8Array[] {
+    return this.#spansByEntry.slice(afterIndex, throughIndex);
   }
 
-  /** Returns the spans of each trace in the entries (above, upTo], as a lookup would. */
-  getTraces(above: number, upTo: number): readonly (readonly NaiveSpan[])[] {
-    const getStoredSpans = this.#spans.slice(above, upTo);
+  /** Returns the spans of each trace in the entries (afterIndex, throughIndex], as a lookup would. */
+  getTraces(afterIndex: number, throughIndex: number): readonly (readonly NaiveSpan[])[] {
+    const storedSpans = this.#spansByEntry.slice(afterIndex, throughIndex);
     const traceIds = new Set(
-      getStoredSpans.flatMap((spans) => naiveSpans(tracesToJson(spans))).map(({ traceId }) => traceId),
+      storedSpans.flatMap((spans) => parseNaiveSpans(tracesToJson(spans))).map(({ traceId }) => traceId),
     );
     return [...traceIds].map((traceId) =>
-      naiveSpans(tracesToJson(mergeTraceSync(getStoredSpans, Buffer.from(traceId, 'hex')))),
+      parseNaiveSpans(tracesToJson(mergeTraceSync(storedSpans, Buffer.from(traceId, 'hex')))),
     );
   }
 
@@ -72,7 +72,7 @@ export class RandomLog {
     const isBlock = random.below(8) > 0;
     const { payload, spans } = isBlock ? this.#createBlock() : { payload: new Uint8Array(0), spans: new Uint8Array(0) };
     const index = asIndex(this.entries.length + 1);
-    this.#spans.push(spans);
+    this.#spansByEntry.push(spans);
     this.entries.push({
       index,
       term: asTerm(1),
@@ -90,16 +90,17 @@ export class RandomLog {
     const builder = new BlockBuilder({
       codec: simCodec,
       bootId: '0'.repeat(32),
-      // Ranges from a frame per two spans to a single frame, in which case the block has no summary.
+      // The smallest target gives about two spans per frame. The largest gives a single frame, in which case the block
+      // has no stored summary.
       frameRawBytesTarget: random.pick([200, 1_000, 100_000]),
     });
     const spans: Uint8Array[] = [];
     for (let remaining = 1 + random.below(3); remaining > 0 || builder.isEmpty; remaining -= 1) {
       const request = this.#nextExport();
       this.exports.push(request);
-      const walked = walkExportSync(request, limits);
-      builder.add(request, walked);
-      spans.push(encodeStoredSpans(request, walked));
+      const walkedExport = walkExportSync(request, limits);
+      builder.add(request, walkedExport);
+      spans.push(encodeStoredSpans(request, walkedExport));
     }
     // The block format must not affect search results.
     const format = this.entries.length % 2 === 0 ? 1 : 2;

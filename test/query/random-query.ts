@@ -11,14 +11,14 @@ import type {
 import type { SeededRandom } from '../support/seeded-random.ts';
 import {
   type AnyValue,
-  naiveAddress,
-  naiveAttributes,
-  naiveDuration,
-  naiveService,
+  getCalledAddress,
+  listSpanAttributes,
+  getSpanDurationNs,
+  getSpanService,
   type NaiveSpan,
-  naiveStrings,
-  naiveTraceDuration,
-  naiveVersion,
+  listSpanStrings,
+  getTraceDurationNs,
+  getSpanVersion,
 } from './naive-search.ts';
 
 const comparisons = ['<', '<=', '>', '>=', '='] as const satisfies readonly ComparisonOperator[];
@@ -30,15 +30,15 @@ export function generateTraceCondition(
   depth: number,
 ): TraceCondition {
   const generateOperand = (): TraceCondition => generateTraceCondition(random, trace, depth - 1);
-  const spans = (): SpanCondition => generateSpanCondition(random, random.pick(trace), 2);
+  const generateSpanFilter = (): SpanCondition => generateSpanCondition(random, random.pick(trace), 2);
   switch (random.below(depth > 0 ? 10 : 6)) {
     case 0:
-      return { kind: 'none', spans: spans() };
+      return { kind: 'none', spans: generateSpanFilter() };
     case 1:
       return {
         kind: 'duration',
         compare: random.pick(comparisons),
-        ns: naiveTraceDuration(trace) + BigInt(random.between(-1, 1)),
+        ns: getTraceDurationNs(trace) + BigInt(random.between(-1, 1)),
       };
     case 6:
     case 7:
@@ -47,7 +47,7 @@ export function generateTraceCondition(
     case 9:
       return { kind: 'or', of: Array.from({ length: random.below(4) }, generateOperand) };
     default:
-      return { kind: 'some', spans: spans() };
+      return { kind: 'some', spans: generateSpanFilter() };
   }
 }
 
@@ -72,52 +72,56 @@ export function generateSpanCondition(random: SeededRandom, span: NaiveSpan, dep
 const leafGenerators: Readonly<
   Record<LeafCondition['kind'], (random: SeededRandom, span: NaiveSpan) => LeafCondition>
 > = {
-  service: (random, span) => ({ kind: 'service', test: generateStringTest(random, naiveService(span)) }),
+  service: (random, span) => ({ kind: 'service', test: generateStringTest(random, getSpanService(span)) }),
   operation: (random, { name = '' }) => ({ kind: 'operation', test: generateStringTest(random, name) }),
-  version: (random, span) => ({ kind: 'version', test: generateStringTest(random, naiveVersion(span)) }),
-  to: (random, span) => ({ kind: 'to', test: generateStringTest(random, naiveAddress(span)) }),
+  version: (random, span) => ({ kind: 'version', test: generateStringTest(random, getSpanVersion(span)) }),
+  to: (random, span) => ({ kind: 'to', test: generateStringTest(random, getCalledAddress(span)) }),
   'span-kind': (_, { kind = 0 }) => ({ kind: 'span-kind', value: kind }),
   status: (random, { status }) => ({ kind: 'status', value: status?.code ?? random.below(3) }),
   'trace-id': (_, { traceId }) => ({ kind: 'trace-id', id: traceId }),
   text: (random, span) => {
-    const texts = naiveStrings(span).filter((text) => text !== '' && isValidUtf8(text));
+    const texts = listSpanStrings(span).filter((text) => text !== '' && isValidUtf8(text));
     const characters = [...random.pick(texts.length === 0 ? ['text'] : texts).slice(0, 1_000)];
-    const from = random.below(characters.length);
-    return { kind: 'text', text: characters.slice(from, from + random.between(1, 20)).join('') };
+    const startIndex = random.below(characters.length);
+    return { kind: 'text', text: characters.slice(startIndex, startIndex + random.between(1, 20)).join('') };
   },
   root: () => ({ kind: 'root' }),
   duration: (random, span) => ({
     kind: 'duration',
     compare: random.pick(comparisons),
-    ns: naiveDuration(span) + BigInt(random.between(-1, 1)),
+    ns: getSpanDurationNs(span) + BigInt(random.between(-1, 1)),
   }),
   attribute: (random, span) => {
-    const attributes = naiveAttributes(span).filter(({ key = '' }) => isValidUtf8(key));
-    if (attributes.length === 0) return hasAttribute('key', exists);
+    const attributes = listSpanAttributes(span).filter(({ key = '' }) => isValidUtf8(key));
+    if (attributes.length === 0) return createAttributeCondition('key', existsTest);
     const { key = '', value = {} } = random.pick(attributes);
-    return hasAttribute(random.below(6) === 0 ? null : key, generateValueTest(random, value));
+    return createAttributeCondition(random.below(6) === 0 ? null : key, generateValueTest(random, value));
   },
 };
 
-const equals = (text: string): StringTest => ({ kind: 'equals', text });
-const valueIs = (text: string, isString = false): ValueTest => ({ kind: 'equals', text, isString });
-const hasAttribute = (key: string | null, value: ValueTest): LeafCondition => ({ kind: 'attribute', key, test: value });
-const exists: ValueTest = { kind: 'exists' };
+const createStringEquals = (text: string): StringTest => ({ kind: 'equals', text });
+const createValueEquals = (text: string, isString = false): ValueTest => ({ kind: 'equals', text, isString });
+const createAttributeCondition = (key: string | null, value: ValueTest): LeafCondition => ({
+  kind: 'attribute',
+  key,
+  test: value,
+});
+const existsTest: ValueTest = { kind: 'exists' };
 
 /** Strings with invalid UTF-8 cannot be searched for, because decoding changes them. */
 const isValidUtf8 = (text: string): boolean => !text.includes('\ufffd');
 
 function generateStringTest(random: SeededRandom, source: string): StringTest {
   const characters = isValidUtf8(source) ? [...source.slice(0, 1_000)] : [];
-  const from = random.below(characters.length + 1);
-  const substring = characters.slice(from, from + random.below(20)).join('');
+  const startIndex = random.below(characters.length + 1);
+  const substring = characters.slice(startIndex, startIndex + random.below(20)).join('');
   switch (random.below(4)) {
     case 0:
-      return { kind: 'prefix', text: characters.slice(0, from).join('') };
+      return { kind: 'prefix', text: characters.slice(0, startIndex).join('') };
     case 1:
       return { kind: 'pattern', pattern: `${random.pick(['', '^', '^.+', '(?i)'])}${RE2JS.quote(substring)}` };
     default:
-      return equals(random.below(8) === 0 ? substring : isValidUtf8(source) ? source : '');
+      return createStringEquals(random.below(8) === 0 ? substring : isValidUtf8(source) ? source : '');
   }
 }
 
@@ -128,7 +132,7 @@ function generateValueTest(random: SeededRandom, value: AnyValue): ValueTest {
   const text = stringValue ?? String(intValue ?? boolValue ?? doubleValue ?? '');
   switch (random.below(5)) {
     case 0:
-      return exists;
+      return existsTest;
     case 1: {
       const nearbyValue = Number(text) + random.between(-1, 1);
       return {
@@ -139,9 +143,9 @@ function generateValueTest(random: SeededRandom, value: AnyValue): ValueTest {
     }
     case 2: {
       const stringTest = generateStringTest(random, text);
-      return stringTest.kind === 'equals' ? valueIs(stringTest.text) : stringTest;
+      return stringTest.kind === 'equals' ? createValueEquals(stringTest.text) : stringTest;
     }
     default:
-      return valueIs(isValidUtf8(text) ? text : '', random.below(4) === 0);
+      return createValueEquals(isValidUtf8(text) ? text : '', random.below(4) === 0);
   }
 }

@@ -13,14 +13,14 @@ import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { naiveRollups } from './naive-rollups.ts';
-import { type NaiveSpan, naiveSpans } from './naive-search.ts';
+import { computeNaiveRollups } from './naive-rollups.ts';
+import { type NaiveSpan, parseNaiveSpans } from './naive-search.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
 type ViewPlatform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;
 
 /** The clock is frozen, so no sample is cut short by a deadline. */
-export const platform: ViewPlatform = {
+export const frozenClockPlatform: ViewPlatform = {
   clock: { monotonicMs: () => 0 },
   codec: realCodec,
   executor: openRealExecutor(),
@@ -29,7 +29,7 @@ export const platform: ViewPlatform = {
 /** Returns a view whose aggregations read `windows`. */
 export const createTestView = (
   windows: readonly RollupWindow[],
-  { clock, codec, executor }: ViewPlatform = platform,
+  { clock, codec, executor }: ViewPlatform = frozenClockPlatform,
   visibility = Visibility.all,
 ): ReadView => ({
   ...createReadView({ clock, codec, executor, visibility, logs: [], deadlineMs: Infinity }),
@@ -68,16 +68,16 @@ export function createStoredWindows(options: StoredWindowsOptions): StoredWindow
   let timeMs = startMs;
   for (let blockIndex = 0; blockIndex < blocks; blockIndex += 1) {
     timeMs += random.below(maxIntervalMs);
-    const startedMs = timeMs - random.below(maxLatenessMs);
+    const spansStartMs = timeMs - random.below(maxLatenessMs);
     const request = new OtlpWorkload({
-      ...{ seed: random.uint32(), batches: 1, spansPerBatch: spansPerBlock, startMs: startedMs },
+      ...{ seed: random.uint32(), batches: 1, spansPerBatch: spansPerBlock, startMs: spansStartMs },
     }).body(0);
     const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
     builder.add(request, walkExportSync(request, limits));
     entries.push(
       makeEntryAfter(entries.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(blockIndex, timeMs).payload }),
     );
-    exports.push({ timeMs, spans: naiveSpans(tracesToJson(request)) });
+    exports.push({ timeMs, spans: parseNaiveSpans(tracesToJson(request)) });
   }
   const windows: RollupWindow[] = [];
   for (let blockIndex = 0; blockIndex < blocks; blockIndex += blocksPerWindow) {
@@ -102,7 +102,7 @@ function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[]): R
     bytes: entries.reduce((sum, { payload }) => sum + payload.length, 0),
     timeMs: last.timeMs,
     times: { near: summary.near, far: summary.far },
-    readRollups: async () => naiveRollups(spans),
+    readRollups: async () => computeNaiveRollups(spans),
     resentSpans: [],
     hour: null,
     // Round-trips the summary through its on-disk encoding.

@@ -24,7 +24,7 @@ import { hashPayload, getPosition, sealEntry } from '../../src/store/log/entry.t
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
 import { encodeTrim } from '../../src/store/log/trim-record.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
-import { Machine } from '../store/machine.ts';
+import { SimulatedMachine } from '../store/simulated-machine.ts';
 
 const [n1, n2, n3, n4] = ['n1#a', 'n2#b', 'n3#c', 'n4#d'].map(asReplicaId) as [never, never, never, never];
 const bootstrapConfiguration = createVoterConfiguration([n1, n2, n3]);
@@ -46,7 +46,7 @@ const createEntryAfter = (previous: LogPosition, kind: EntryKind, payload: Uint8
 
 /** The second voter, whose log writes can be blocked. */
 class Follower {
-  readonly machine = new Machine(1);
+  readonly machine = new SimulatedMachine(1);
   #gate: Promise<void> = Promise.resolve();
   replica: Replica | null = null;
   hardState: HardStateFile | null = null;

@@ -5,10 +5,10 @@ import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { search, type SearchPosition } from '../../src/query/search/search.ts';
 import { createArchiveFinder } from '../../src/service/archive-finder.ts';
 import { FakeArchive, type FileRange } from '../archive/fake-archive.ts';
-import { naiveSearch, naiveService } from '../query/naive-search.ts';
+import { naiveSearch, getSpanService } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
 import { generateTraceCondition } from '../query/random-query.ts';
-import { Machine } from '../store/machine.ts';
+import { SimulatedMachine } from '../store/simulated-machine.ts';
 import { isDeep } from '../support/depth.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { createReadView } from '../../src/query/read-view.ts';
@@ -36,13 +36,13 @@ test('returns the same traces in the same order as a full scan, across pages', a
       const archive = new FakeArchive(splitIntoFiles(log, random));
       const stored = log.getTraces(0, log.entries.length);
       if (stored.length === 0) return;
-      const machine = new Machine(random.uint32());
+      const machine = new SimulatedMachine(random.uint32());
       const { codec, executor } = machine.platform;
       for (let query = 0; query < 5; query += 1) {
-        const services = random.below(3) === 0 ? new Set([naiveService(random.pick(stored.flat()))]) : null;
+        const services = random.below(3) === 0 ? new Set([getSpanService(random.pick(stored.flat()))]) : null;
         const traces = generateTraceCondition(random, random.pick(stored), 2);
         const visible = stored.map((trace) =>
-          trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))),
+          trace.filter((span) => Visibility.forServices(services).allowsService(getSpanService(span))),
         );
         const expected = naiveSearch(visible.flat(), { traces });
         const finder = createArchiveFinder(

@@ -10,8 +10,8 @@ import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { isArchiveCursor, addArchivedSpans } from '../../src/service/archive-lookup.ts';
 import { createLargeLookupSemaphore, type PageCursor, type TracePage } from '../../src/service/lookup.ts';
 import { FakeArchive } from '../archive/fake-archive.ts';
-import { spanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
-import { Machine } from '../store/machine.ts';
+import { encodeSpanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
+import { SimulatedMachine } from '../store/simulated-machine.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { Visibility } from '../../src/query/visibility.ts';
@@ -21,7 +21,7 @@ function encodeSpan(name: string, service = 'cart', size = 0, startNs = 1_000n):
   const resource = messageField(1, [
     messageField(1, [bytesField(1, 'service.name'), messageField(2, [bytesField(1, service)])]),
   ]);
-  const span = spanFields(
+  const span = encodeSpanFields(
     bytesField(5, name.padEnd(size, '.')),
     fixed64Field(7, startNs),
     fixed64Field(8, startNs + 1_000n),
@@ -71,7 +71,7 @@ function lookUp({
   indexedFrom = base + 1,
   readMs = 0,
 }: TestLookup): Promise<TracePage> {
-  const { platform } = new Machine(1);
+  const { platform } = new SimulatedMachine(1);
   const largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, 1);
   const page = {
     trace,

@@ -8,7 +8,7 @@ import { QuorateError } from '../../src/common/errors.ts';
 import { formatLevelOfRollups } from '../../src/raft/format-level.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { Ingest } from '../../src/service/ingest.ts';
-import { encodeSpansAsExport, spanFields } from '../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields } from '../otlp/bytes.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
 
@@ -50,7 +50,7 @@ function setUp() {
 }
 
 /** An export that fills a whole block. */
-const largeExport = encodeSpansAsExport(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
+const largeExport = encodeSpansAsExport(encodeSpanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
 const runEventLoop = async (count = 40): Promise<void> => {
   for (let turn = 0; turn < count; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 };
@@ -82,8 +82,8 @@ test('removes a write from the queue if it is not in a block by its deadline', a
 });
 
 test.each([
-  ['small exports', encodeSpansAsExport(spanFields())],
-  ['exports of 100 KiB', encodeSpansAsExport(spanFields(bytesField(5, 'n'.repeat(100 * 1_024))))],
+  ['small exports', encodeSpansAsExport(encodeSpanFields())],
+  ['exports of 100 KiB', encodeSpansAsExport(encodeSpanFields(bytesField(5, 'n'.repeat(100 * 1_024))))],
 ])(
   'batches %s from clients that were acknowledged together, and waits only briefly for a late client',
   async (_, body) => {
@@ -119,12 +119,12 @@ test.each([
 
 test('walks a large export in time slices, and a typical one synchronously', async () => {
   const { ingest, proposals, slices } = setUp();
-  const small = ingest.write(encodeSpansAsExport(spanFields()));
+  const small = ingest.write(encodeSpansAsExport(encodeSpanFields()));
   await runEventLoop();
   proposals[0]?.('committed');
   await small;
   expect(slices()).toBe(0);
-  const manySpans = ingest.write(encodeSpansAsExport(...Array.from({ length: 20_000 }, () => spanFields())));
+  const manySpans = ingest.write(encodeSpansAsExport(...Array.from({ length: 20_000 }, () => encodeSpanFields())));
   await runEventLoop();
   proposals[1]?.('committed');
   expect(await manySpans).toMatchObject({ accepted: 20_000, rejected: 0, firstMessage: null });
@@ -134,7 +134,7 @@ test('walks a large export in time slices, and a typical one synchronously', asy
 test('writes rollups into blocks as soon as the format level is raised (invariant U2)', async () => {
   const { ingest, proposals, payloads, cluster } = setUp();
   // The export must span several frames, because single-frame blocks have no summary.
-  const spans = Array.from({ length: 20 }, () => spanFields(bytesField(5, 'n'.repeat(10_000))));
+  const spans = Array.from({ length: 20 }, () => encodeSpanFields(bytesField(5, 'n'.repeat(10_000))));
   for (const level of [formatLevelOfRollups - 1, formatLevelOfRollups]) {
     cluster.formatLevel = level;
     const written = ingest.write(encodeSpansAsExport(...spans));
@@ -151,7 +151,7 @@ test('does not acknowledge a committed export while tombstones are being fetched
   const { ingest, proposals, cluster } = setUp();
   cluster.isFetchingTombstones = true;
   const write = async (outcome: ProposalOutcome): Promise<unknown> => {
-    const result = ingest.write(encodeSpansAsExport(spanFields())).catch((error: unknown) => error);
+    const result = ingest.write(encodeSpansAsExport(encodeSpanFields())).catch((error: unknown) => error);
     await runEventLoop();
     proposals.at(-1)?.(outcome);
     return result;

@@ -8,10 +8,10 @@ import { type HardState, HardStateFile, hardStateSlots } from '../../src/store/l
 import { TraceStore } from '../../src/service/trace-store.ts';
 import type { Hello, Transport, TransportHandlers } from '../../src/replication/transport/transport.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
-import { Machine } from '../store/machine.ts';
+import { SimulatedMachine } from '../store/simulated-machine.ts';
 
 export const voters = ['n1#i1', 'n2#i2', 'n3#i3'].map((voter) => asReplicaId(voter));
-export const freshState: HardState = {
+export const initialHardState: HardState = {
   clusterId: 'c1',
   incarnation: 'i1',
   term: asTerm(0),
@@ -46,7 +46,7 @@ class IsolatedTransport implements Transport {
 }
 
 export class IsolatedNode {
-  readonly machine = new Machine(1);
+  readonly machine = new SimulatedMachine(1);
   readonly transport = new IsolatedTransport();
   readonly committed: Entry[] = [];
   readonly consumers = [createTestConsumer((entry) => this.committed.push(entry))];
@@ -54,11 +54,11 @@ export class IsolatedNode {
 
   /** Writes the hard state and the log that an earlier run would have left. */
   async prepareDisk(state: HardState, log: { voters: typeof voters; entries: readonly Entry[] } | null): Promise<void> {
-    const { disk: prepareDisk } = this.machine.platform;
+    const { disk } = this.machine.platform;
     await this.machine.run(async () => {
-      const hardState = await HardStateFile.open(await prepareDisk.openSlotFile('hard-state', hardStateSlots));
+      const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots));
       await hardState.write(state);
-      const blockLog = await BlockLog.open({ keyValue: await prepareDisk.openKeyValue('log') });
+      const blockLog = await BlockLog.open({ keyValue: await disk.openKeyValue('log') });
       if (log !== null)
         await blockLog.bootstrap({
           clusterId: 'c1',

@@ -29,7 +29,7 @@ import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { encodeTestExport, decodeTestSpans, type TestSpan, makeTraceId } from '../store/export-fixtures.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { isDeep } from '../support/depth.ts';
-import { freshState, IsolatedNode, voters } from './isolated-node.ts';
+import { initialHardState, IsolatedNode, voters } from './isolated-node.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
 const traceId = makeTraceId(1);
@@ -487,7 +487,7 @@ describe('lookups through a trace store', () => {
       entries.push(makeEntryAfter(last, { payload: builder.seal(number, 0).payload }));
     }
     const [self] = voters;
-    await node.prepareDisk(freshState, { voters: self === undefined ? [] : [self], entries });
+    await node.prepareDisk(initialHardState, { voters: self === undefined ? [] : [self], entries });
     const store = await node.open(['n1'], { lookupBlocksMax: 2, lookupBytesMax: unlimitedBytes });
     await node.runFor(2_000);
     return { node, store };
@@ -522,7 +522,7 @@ describe('lookups through a trace store', () => {
     for (const number of [1, 2, 3])
       entries.push(makeEntryAfter(entries.at(-1) ?? emptyLog, { payload: payload(number) }));
     const soleVoter = voters.slice(0, 1);
-    await node.prepareDisk(freshState, { voters: soleVoter, entries });
+    await node.prepareDisk(initialHardState, { voters: soleVoter, entries });
     const before = await node.open(['n1']);
     await node.runFor(2_000);
     // Closing the store flushes the index.

@@ -6,7 +6,7 @@ import { BlockLog } from '../../src/store/log/block-log.ts';
 import { getPosition } from '../../src/store/log/entry.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { toByteKey } from '../sim/platform/ordered-bytes.ts';
-import { Machine } from '../store/machine.ts';
+import { SimulatedMachine } from '../store/simulated-machine.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { StoreCluster } from './store-cluster.ts';
 
@@ -34,7 +34,7 @@ test.each([
   ['lost synced entries', 1, [2]],
   ['lost nothing', 0, []],
 ])('a log that %s searches for trims below the verified tail only if needed', async (_, lost, expected) => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const entries: Entry[] = [];
   for (let index = 1; index <= 10; index += 1) {
     const last = entries.at(-1);

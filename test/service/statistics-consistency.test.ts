@@ -7,7 +7,7 @@ import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { RollupLabels, Rollup } from '../../src/store/blocks/rollups.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
-import { computeReferenceRows } from '../store/blocks/reference-rollups.ts';
+import { computeReferenceRollups } from '../store/blocks/reference-rollups.ts';
 import { type RollupCounts, sumReferenceRows, sumRollups } from '../store/index/indexed-node.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
@@ -15,7 +15,7 @@ import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './stor
 const allTraces = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 const minuteSteps = { ...createStepsBetween(epochMs, epochMs + minuteMs, minuteMs), time: allTime };
-const exportOptions = { nowMs: epochMs, services: 3, versions: 2, operations: 4, addresses: 6 };
+const exportOptions = { nowMs: epochMs, services: 3, versionCount: 2, operations: 4, addresses: 6 };
 
 /** A cluster, together with the exports that were sent to it. */
 class RecordingCluster {
@@ -59,7 +59,7 @@ class RecordingCluster {
   }
 
   get expectedCounts(): RollupCounts {
-    return sumReferenceRows(computeReferenceRows(this.exports).values());
+    return sumReferenceRows(computeReferenceRollups(this.exports).values());
   }
 
   /** Returns the node's results for a fixed set of aggregations, as JSON. */

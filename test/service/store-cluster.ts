@@ -19,7 +19,7 @@ import { SimScheduler } from '../sim/platform/scheduler.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../store/export-fixtures.ts';
 
 /** The delay between two passes of the scrub. */
-export const scrubRestMs = 20_000;
+export const scrubIntervalMs = 20_000;
 
 const members = ['n1', 'n2', 'n3'].map(asNodeId);
 
@@ -36,7 +36,8 @@ export class ClusterNode {
   store: TraceStore | null = null;
   failure: Error | null = null;
   /**
-   * The format levels that the node's binary supports. This setting and the four below take effect at the next start.
+   * The format levels that the node's binary supports. This field, `mode`, `archive`, `address` and `members` take
+   * effect at the next start.
    */
   formats: FormatRange = supportedFormatLevels;
   /** The `--mode` flag. */
@@ -104,7 +105,7 @@ export class ClusterNode {
       tuning: {
         indexFlushEntries: 1,
         logVerifyBytes: this.#cluster.logVerifyBytes,
-        scrubRestMs,
+        scrubRestMs: scrubIntervalMs,
         ...this.#cluster.tuning,
       },
       ...(this.#cluster.retention === undefined ? {} : { retention: this.#cluster.retention }),

@@ -15,12 +15,12 @@ import {
 } from '../../src/raft/types.ts';
 import type { TraceStore } from '../../src/service/trace-store.ts';
 import type { Hello, PeerMessage, TransportHandlers } from '../../src/replication/transport/transport.ts';
-import { encodeSpansAsExport, spanFields, traceIdA } from '../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields, traceIdA } from '../otlp/bytes.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
 import { makeReport } from '../replication/transport/samples.ts';
-import { freshState, IsolatedNode, voters } from './isolated-node.ts';
+import { initialHardState, IsolatedNode, voters } from './isolated-node.ts';
 
 function createThreeEntries(): Entry[] {
   const entries: Entry[] = [];
@@ -35,7 +35,7 @@ describe('startup', () => {
     const node = new IsolatedNode();
     const promised = { index: asIndex(3), term: asTerm(2), hash: asHash('77'.repeat(16)) };
     await node.prepareDisk(
-      { ...freshState, term: asTerm(2), promised, commit: asIndex(3) },
+      { ...initialHardState, term: asTerm(2), promised, commit: asIndex(3) },
       { voters, entries: createThreeEntries() },
     );
     const store = await node.open(['n1', 'n2', 'n3']);
@@ -49,7 +49,7 @@ describe('startup', () => {
     const entries = createThreeEntries();
     const { index, term, hash } = entries[2] as Entry;
     const promised = { index, term, hash };
-    await node.prepareDisk({ ...freshState, term: asTerm(1), promised, commit: asIndex(2) }, { voters, entries });
+    await node.prepareDisk({ ...initialHardState, term: asTerm(1), promised, commit: asIndex(2) }, { voters, entries });
     const store = await node.open(['n1', 'n2', 'n3']);
     await node.runFor(100);
     expect(store.cluster.replicaStatus).toMatchObject({ lostTail: null, commit: 2, applied: 2 });
@@ -60,7 +60,7 @@ describe('startup', () => {
     const entries = createThreeEntries();
     const { index, term, hash } = entries[2] as Entry;
     const promised = { index, term, hash };
-    await node.prepareDisk({ ...freshState, term: asTerm(1), promised, commit: asIndex(3) }, { voters, entries });
+    await node.prepareDisk({ ...initialHardState, term: asTerm(1), promised, commit: asIndex(3) }, { voters, entries });
     const laterIndexes: number[] = [];
     node.consumers.push({ ...createTestConsumer((entry) => laterIndexes.push(entry.index)), applied: asIndex(2) });
     await node.open(['n1', 'n2', 'n3']);
@@ -71,7 +71,7 @@ describe('startup', () => {
 
   test('completes a bootstrap that was interrupted between writing the log and the hard state, without peers', async () => {
     const node = new IsolatedNode();
-    await node.prepareDisk({ ...freshState, clusterId: null }, { voters: [asReplicaId('n1#i1')], entries: [] });
+    await node.prepareDisk({ ...initialHardState, clusterId: null }, { voters: [asReplicaId('n1#i1')], entries: [] });
     const store = await node.open(['n1']);
     await node.runFor(2_000);
     expect(store.cluster.status).toMatchObject({ clusterId: 'c1', ready: true });
@@ -86,7 +86,10 @@ describe('startup', () => {
       const node = new IsolatedNode();
       const entries = createThreeEntries();
       const { index, term, hash } = entries[2] as Entry;
-      await node.prepareDisk({ ...freshState, term: asTerm(1), promised: { index, term, hash } }, { voters, entries });
+      await node.prepareDisk(
+        { ...initialHardState, term: asTerm(1), promised: { index, term, hash } },
+        { voters, entries },
+      );
       damage(node);
       const before = node.machine.disk.entries('log');
       const store = await node.open(['n1', 'n2', 'n3']);
@@ -120,7 +123,7 @@ describe('peer admission', () => {
 
   async function startBootstrappedNode(): Promise<TransportHandlers> {
     const node = new IsolatedNode();
-    await node.prepareDisk(freshState, { voters, entries: [] });
+    await node.prepareDisk(initialHardState, { voters, entries: [] });
     await node.open(['n1', 'n2', 'n3']);
     if (node.transport.handlers === null) throw new Error('the transport was not started');
     return node.transport.handlers;
@@ -136,7 +139,7 @@ describe('peer admission', () => {
 
   test('advertises the hard state counter found at startup, because later writes would hide lost ones', async () => {
     const node = new IsolatedNode();
-    await node.prepareDisk(freshState, { voters, entries: [] });
+    await node.prepareDisk(initialHardState, { voters, entries: [] });
     const startAndGetCounter = async (): Promise<number> => {
       await node.open(['n1', 'n2', 'n3']);
       return node.transport.hello().hardStateCounter;
@@ -168,10 +171,10 @@ describe('an index rebuild on a full disk', () => {
     ['detected by a lookup', false],
   ])('keeps running if corruption is %s, and serves reads once there is space', async (_, atStart) => {
     const node = new IsolatedNode();
-    await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [] });
+    await node.prepareDisk(initialHardState, { voters: [asReplicaId('n1#i1')], entries: [] });
     const first = await node.open(['n1']);
     await node.runFor(2_000);
-    await node.machine.wait(first.write(encodeSpansAsExport(spanFields())));
+    await node.machine.wait(first.write(encodeSpansAsExport(encodeSpanFields())));
     await node.machine.wait(first.close());
     node.machine.crash('process');
     /** Corrupts the index keys of one kind. Lookups read those of kind 1. */
@@ -200,7 +203,7 @@ test('rejects requests asynchronously, instead of throwing, before the node is r
   const store = await node.open(['n1', 'n2', 'n3']);
   const removal = { kind: 'remove', node: asNodeId('n2'), replaces: null, expected: null } as const;
   const sendRequests = (): readonly Promise<unknown>[] => [
-    store.write(encodeSpansAsExport(spanFields())),
+    store.write(encodeSpansAsExport(encodeSpanFields())),
     store.read(traceIdA, 'stale'),
     store.cluster.changeMembers(removal),
     store.cluster.transferLeadership(null),
@@ -234,9 +237,9 @@ test('never becomes ready after a fatal error during bootstrap', async () => {
 test('stops the node and fails all pending requests if an entry cannot be applied (bug l11)', async () => {
   const node = new IsolatedNode();
   const unreadable = makeEntryAfter(emptyLog, { payload: new TextEncoder().encode('no block at all') });
-  await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [unreadable] });
+  await node.prepareDisk(initialHardState, { voters: [asReplicaId('n1#i1')], entries: [unreadable] });
   const store = await node.open(['n1']);
-  const waiting = [store.write(encodeSpansAsExport(spanFields())), store.read(traceIdA, 'linearizable')];
+  const waiting = [store.write(encodeSpansAsExport(encodeSpanFields())), store.read(traceIdA, 'linearizable')];
   const outcomes = Promise.allSettled(waiting);
   await node.runFor(2_000);
   expect(node.failure?.message).toContain('block');
@@ -250,11 +253,12 @@ describe('a stalled disk', () => {
   /** Restarts the node after writing, so that the trace's blocks are on disk but not in any cache. */
   async function startWithTraceOnDisk(): Promise<{ node: IsolatedNode; store: TraceStore }> {
     const node = new IsolatedNode();
-    await node.prepareDisk(freshState, { voters: [asReplicaId('n1#i1')], entries: [] });
+    await node.prepareDisk(initialHardState, { voters: [asReplicaId('n1#i1')], entries: [] });
     const first = await node.open(['n1']);
     await node.runFor(2_000);
     // Write more blocks than a lookup reads in two rounds of disk I/O.
-    for (let block = 0; block < 20; block += 1) await node.machine.wait(first.write(encodeSpansAsExport(spanFields())));
+    for (let block = 0; block < 20; block += 1)
+      await node.machine.wait(first.write(encodeSpansAsExport(encodeSpanFields())));
     node.machine.crash('process');
     const store = await node.open(['n1']);
     await node.runFor(2_000);
@@ -282,11 +286,11 @@ describe('a stalled disk', () => {
 
 describe('a node with a full ingest queue', () => {
   /** An export that fills a whole block. */
-  const largeExport = encodeSpansAsExport(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
+  const largeExport = encodeSpansAsExport(encodeSpanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
 
   test('rejects further exports as unavailable, not as overloaded, if there is no leader', async () => {
     const node = new IsolatedNode();
-    await node.prepareDisk(freshState, { voters, entries: [] });
+    await node.prepareDisk(initialHardState, { voters, entries: [] });
     const store = await node.open(['n1', 'n2', 'n3']);
     const writes = Array.from({ length: limits.blocksInFlightMax + 2 }, async () =>
       store.write(largeExport).catch((error: unknown) => error),

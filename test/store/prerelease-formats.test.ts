@@ -14,7 +14,7 @@ import { decodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
 import { encodeJsonRecord, toDataView } from '../../src/store/record.ts';
 import { makeTraceId } from './export-fixtures.ts';
-import { Machine } from './machine.ts';
+import { SimulatedMachine } from './simulated-machine.ts';
 
 const configuration = createVoterConfiguration([asReplicaId('n1#00ff')]);
 const position = { index: 40, term: 3, hash: 'ab'.repeat(16) };
@@ -29,7 +29,7 @@ function encodeSlotPair(fields: object): Uint8Array {
 }
 
 test('preserves a prerelease hard state, and rewrites it in a format that 0.2.0-dev rejects', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const slots = await machine.wait(machine.platform.disk.openSlotFile('hard-state', hardStateSlots));
   const bootstrapped = {
     clusterId: 'c1',
@@ -77,7 +77,7 @@ test('reads a base record with the prerelease format number', () => {
 });
 
 test('loads prerelease index windows with their sizes, and backfills their summaries across restarts', async () => {
-  const machine = new Machine(2);
+  const machine = new SimulatedMachine(2);
   const { disk, executor, clock, codec } = machine.platform;
   const open = (): Promise<TraceIndex> =>
     machine.wait(

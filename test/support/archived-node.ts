@@ -2,7 +2,7 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import type { ArchiveConfig } from '../../src/config/archive-flags.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { createSmallExport } from './otlp-workload.ts';
 import { eventually } from './quorate-client.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -11,7 +11,7 @@ import { trimLog } from './trim-log.ts';
 const spansPerTrace = 2;
 
 /** Stores a trace with two spans, and returns its ID. */
-async function storeTrace({ url }: OneNode, random: SeededRandom): Promise<string> {
+async function storeTrace({ url }: TestNode, random: SeededRandom): Promise<string> {
   const { traceId, body } = createSmallExport(random, { spans: spansPerTrace });
   const headers = { 'content-type': 'application/x-protobuf' };
   const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
@@ -22,9 +22,9 @@ async function storeTrace({ url }: OneNode, random: SeededRandom): Promise<strin
 export async function startArchivedNode(
   config: Pick<ArchiveConfig, 'location' | 'duckdb'>,
   { seed = 1, traces = 1 } = {},
-): Promise<{ readonly node: OneNode; readonly traceIds: readonly string[] }> {
+): Promise<{ readonly node: TestNode; readonly traceIds: readonly string[] }> {
   const archive = { everyMs: 1_000, keep: [], ...config };
-  const node = await OneNode.start({ archive });
+  const node = await TestNode.start({ archive });
   const random = new SeededRandom(seed);
   const traceIds: string[] = [];
   while (traceIds.length < traces) traceIds.push(await storeTrace(node, random));
@@ -39,7 +39,7 @@ export async function startArchivedNode(
   await eventually('the archive has the traces', isArchived);
   await node.stopAndKeepData();
   await trimLog(node.data, archivedIndex);
-  return { node: await OneNode.start({ archive }, node.data), traceIds };
+  return { node: await TestNode.start({ archive }, node.data), traceIds };
 }
 
 /** Writes a script that imitates DuckDB and returns `traceIds` for every query. */

@@ -7,13 +7,13 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { deriveTraceId } from '../support/json-spans.ts';
 import { eventually } from '../support/quorate-client.ts';
 
 test('retries the first alert until the webhook accepts it', async () => {
-  const node = await OneNode.start();
+  const node = await TestNode.start();
   onTestFinished(() => node.stop());
   const [failureStatuses, accepted] = [[500, 429], [] as string[]];
   const webhook = createServer((request, response) => {

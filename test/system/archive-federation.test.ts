@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { FederatedCells } from '../gateway/federation/federated-cells.ts';
 import { startArchivedNode, writeFakeDuckDb, writeHangingDuckDb } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
@@ -23,7 +23,7 @@ beforeAll(async () => {
     ),
   );
   traceIds = archived.map((cell) => cell.traceIds);
-  cells = await FederatedCells.fromNodes([...archived.map(({ node }) => node), await OneNode.start()]);
+  cells = await FederatedCells.fromNodes([...archived.map(({ node }) => node), await TestNode.start()]);
 }, 200_000);
 afterAll(async () => cells.stop());
 

@@ -2,7 +2,7 @@
 import { copyFileSync, globSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Outcome, run } from '../cli/run-quorate.ts';
+import { type CliResult, run } from '../cli/run-quorate.ts';
 import { writeFakeDuckDb } from '../support/archived-node.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
@@ -28,11 +28,11 @@ const [onlyFirst, split, onlySecond, alsoSecond, onlyThird] = Array.from({ lengt
 let [firstFile, secondFile, thirdFile] = ['', '', ''];
 let firstBytes: Buffer;
 
-const quorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: node.url });
+const quorate = (...args: string[]): Promise<CliResult> => run(args, { QUORATE_URL: node.url });
 const get = (path: string): Promise<Response> => fetch(node.url + path);
 const countFaultyFiles = (): Promise<number> => fetchMetric(node.url, 'quorate_archive_faulty_files');
 const listParquetFiles = (): string[] => globSync('spans/**/*.parquet', { cwd: location }).toSorted();
-const verify = (...flags: string[]): Promise<Outcome> => quorate('verify', '--url', node.url, ...flags);
+const verify = (...flags: string[]): Promise<CliResult> => quorate('verify', '--url', node.url, ...flags);
 const containing = (text: string): string => expect.stringContaining(text) as string;
 
 /**
@@ -148,7 +148,7 @@ test('a deletion purges the intact files immediately, and completes when the cor
 test('serves a manually replaced file only after it is accepted, and audits the acceptance', async () => {
   const [, rewritten = ''] = listParquetFiles();
   copyFileSync(join(location, thirdFile), join(location, rewritten));
-  const accept = (...flags: string[]): Promise<Outcome> =>
+  const accept = (...flags: string[]): Promise<CliResult> =>
     quorate('archive', 'accept', join(location, rewritten), '--ticket', 'DSR-812', ...flags);
   expect(await accept()).toMatchObject({ code: 0, stdout: containing('add --yes') });
   expect((await accept('--lost', '--yes')).code).toBe(1);
@@ -169,7 +169,7 @@ test('clears the alert when a missing file reappears', async () => {
 
 test('requires --lost to accept the loss of a missing file', async () => {
   rmSync(join(location, thirdFile));
-  const accept = (...flags: string[]): Promise<Outcome> =>
+  const accept = (...flags: string[]): Promise<CliResult> =>
     quorate('archive', 'accept', thirdFile, '--ticket', 'INC-3', '--yes', ...flags);
   expect(await accept()).toMatchObject({ code: 1, stderr: containing('--lost') });
   expect((await accept('--lost')).code).toBe(0);

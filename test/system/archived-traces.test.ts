@@ -6,7 +6,7 @@ import { chmodSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readTrace } from '../../src/otlp/read-trace.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -21,7 +21,7 @@ const archive = { location, everyMs: 1_000, keep: [], duckdb };
 const random = new SeededRandom(4);
 const protobuf = 'application/x-protobuf';
 
-let node: OneNode;
+let node: TestNode;
 /** `lateTraceId` has spans in three files and in the log. `oldTraceId` is only in the archive. */
 let lateTraceId: string;
 let oldTraceId: string;
@@ -47,7 +47,7 @@ async function waitUntilArchived(spans: number): Promise<number> {
 }
 
 beforeAll(async () => {
-  node = await OneNode.start({ archive });
+  node = await TestNode.start({ archive });
   lateTraceId = await store();
   oldTraceId = await store();
   await waitUntilArchived(4);
@@ -58,7 +58,7 @@ beforeAll(async () => {
   await store(lateTraceId);
   await node.stopAndKeepData();
   await trimLog(node.data, archivedTo);
-  node = await OneNode.start({ archive }, node.data);
+  node = await TestNode.start({ archive }, node.data);
 }, 300_000);
 afterAll(async () => node.stop());
 
@@ -122,11 +122,11 @@ test('returns 404 to a client that may read only another service', async () => {
   const auth = join(directory, 'auth.json');
   const entry = createTokenEntry('mail', ['read'], { services: ['mail'] });
   writeFileSync(auth, JSON.stringify({ tokens: [entry] }));
-  node = await OneNode.start({ archive, auth }, node.data);
+  node = await TestNode.start({ archive, auth }, node.data);
   const response = await get(`/api/v1/traces/${lateTraceId}`, { authorization: `Bearer ${deriveTestToken('mail')}` });
   expect(response.status).toBe(404);
   await node.stopAndKeepData();
-  node = await OneNode.start({ archive }, node.data);
+  node = await TestNode.start({ archive }, node.data);
 }, 60_000);
 
 test('returns a partial result or 503, never 404, while the archive is unavailable', async () => {
@@ -147,7 +147,7 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
 test('returns the complete trace after an index rebuild has lost the record of what expired', async () => {
   await node.stopAndKeepData();
   rmSync(join(node.data, 'index'), { recursive: true });
-  node = await OneNode.start({ archive }, node.data);
+  node = await TestNode.start({ archive }, node.data);
   expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
 }, 60_000);
 

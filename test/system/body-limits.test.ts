@@ -6,8 +6,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { limits } from '../../src/common/limits.ts';
-import { OneNode } from '../api/one-node.ts';
-import { OneGateway } from '../gateway/one-gateway.ts';
+import { TestNode } from '../api/test-node.ts';
+import { TestGateway } from '../gateway/test-gateway.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { type BodyRoute, recordBodyRoutes } from '../support/route-table.ts';
@@ -31,9 +31,9 @@ let cluster: TestCluster;
 const gateways: LocalGateway[] = [];
 const targets = new Map<string, { readonly url: string; readonly routes: readonly BodyRoute[] }>();
 
-async function addGateway(name: string, flags: readonly string[], config: Parameters<typeof OneGateway.start>[0]) {
+async function addGateway(name: string, flags: readonly string[], config: Parameters<typeof TestGateway.start>[0]) {
   const { auth, oidc } = files;
-  const { started, routes } = await recordBodyRoutes(() => OneGateway.start({ ...config, auth, oidc }));
+  const { started, routes } = await recordBodyRoutes(() => TestGateway.start({ ...config, auth, oidc }));
   await started.stop();
   const [http, grpc] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
   const backendFlags = [...flags, '--auth', auth, '--oidc', oidc];
@@ -48,7 +48,7 @@ beforeAll(async () => {
   files = writeOidcFiles('https://traces.example', provider.url);
   const { auth, oidc } = files;
   writeAuthFile(auth, { anonymous: ['read', 'write', 'admin', 'metrics'] });
-  const { started, routes } = await recordBodyRoutes(() => OneNode.start({ auth, oidc }));
+  const { started, routes } = await recordBodyRoutes(() => TestNode.start({ auth, oidc }));
   await started.stop();
   const settings = { QUORATE_AUTH: auth, QUORATE_OIDC: oidc };
   cluster = await TestCluster.start({ nodes: 1, settings, wrapper: () => heapCap });

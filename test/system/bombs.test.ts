@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { encodeSpansAsExport, spanFields } from '../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -46,7 +46,7 @@ const bombs: [string, Record<string, string>, () => Buffer][] = [
   [
     '60 MiB of unknown varints in a span',
     {},
-    () => Buffer.from(encodeSpansAsExport(spanFields(repeatToSize(Buffer.of(0x50, 1), nearLimitBytes)))),
+    () => Buffer.from(encodeSpansAsExport(encodeSpanFields(repeatToSize(Buffer.of(0x50, 1), nearLimitBytes)))),
   ],
   [
     '4 MiB of empty attributes in each span',
@@ -54,7 +54,7 @@ const bombs: [string, Record<string, string>, () => Buffer][] = [
     () =>
       Buffer.from(
         encodeSpansAsExport(
-          ...Array.from({ length: 14 }, () => spanFields(repeatToSize(Buffer.of(0x4a, 0), 4 * MiB - 100))),
+          ...Array.from({ length: 14 }, () => encodeSpanFields(repeatToSize(Buffer.of(0x4a, 0), 4 * MiB - 100))),
         ),
       ),
   ],

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
-import { OneNode } from '../api/one-node.ts';
-import { type Outcome, run } from '../cli/run-quorate.ts';
-import { OneGateway } from '../gateway/one-gateway.ts';
+import { TestNode } from '../api/test-node.ts';
+import { type CliResult, run } from '../cli/run-quorate.ts';
+import { TestGateway } from '../gateway/test-gateway.ts';
 import { call, createExport, createTraceId } from '../gateway/proxied-cells.ts';
 import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
 import type { Settings, TestCluster } from '../support/cluster.ts';
@@ -32,7 +32,7 @@ async function startGateway(
   const file = join(createTestDirectory('cells-file'), 'cells.json');
   const entries = Object.entries(cells).map(([name, [state, url]]) => ({ name, state, urls: [url] }));
   writeFileSync(file, JSON.stringify({ cells: entries }));
-  const gateway = await OneGateway.start({ cells: file });
+  const gateway = await TestGateway.start({ cells: file });
   onTestFinished(() => gateway.stop());
   return gateway.url;
 }
@@ -110,7 +110,7 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
   const { archivedTo, spans } = await fetchArchive(old);
   const node = old.node('n1');
   await node.stop();
-  const quorate = (...args: readonly string[]): Promise<Outcome> => run([...args, '--url', url]);
+  const quorate = (...args: readonly string[]): Promise<CliResult> => run([...args, '--url', url]);
   expect(await quorate('trace', 'prove', traceId)).toEqual({
     code: 1,
     stdout: '',
@@ -197,7 +197,7 @@ test('a flipped bit in the archive of one cell is reported by lookups and deleti
   const directory = createTestDirectory('corrupt-cell');
   const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
   const [intact, { node: corrupt, traceIds }] = await Promise.all([
-    OneNode.start(),
+    TestNode.start(),
     startArchivedNode({ location, duckdb }),
   ]);
   onTestFinished(async () => void (await Promise.all([intact.stop(), corrupt.stop()])));

@@ -13,7 +13,7 @@ import type { Logger } from '../../src/common/logger.ts';
 import { recoverDirectory } from '../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../src/cli/offline/recovery-source.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { NatsServer } from '../support/nats-server.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
@@ -29,7 +29,7 @@ interface Fixture {
   readonly config: NatsConfig;
   /** Warnings that the nodes have logged. */
   readonly warnings: string[];
-  readonly node: (name: string, config?: Partial<NatsConfig>) => Promise<OneNode>;
+  readonly node: (name: string, config?: Partial<NatsConfig>) => Promise<TestNode>;
 }
 
 async function startFixture(
@@ -46,15 +46,15 @@ async function startFixture(
   };
   const logger = { info: () => undefined, warn, error: warn } as unknown as Logger;
   const config = { servers: [broker.address], isTls: false, credentials: null, subject, ingest: null };
-  const running = new Set<OneNode>();
+  const running = new Set<TestNode>();
   onTestFinished(async () => {
     await Promise.all([...running].map(async (instance) => instance.node.stop()));
     await connection.close();
     await broker.kill();
     rmSync(directory, { recursive: true, force: true });
   });
-  const node = async (name: string, overrides: Partial<NatsConfig> = {}): Promise<OneNode> => {
-    const instance = await OneNode.start({ nats: { ...config, ...overrides } }, join(directory, name), logger);
+  const node = async (name: string, overrides: Partial<NatsConfig> = {}): Promise<TestNode> => {
+    const instance = await TestNode.start({ nats: { ...config, ...overrides } }, join(directory, name), logger);
     running.add(instance);
     const { stopAndKeepData } = instance;
     instance.stopAndKeepData = async () => {
@@ -66,7 +66,7 @@ async function startFixture(
   return { directory, connection, manager: await jetstreamManager(connection), config, warnings, node };
 }
 
-async function send({ url }: OneNode, exports = 1): Promise<void> {
+async function send({ url }: TestNode, exports = 1): Promise<void> {
   const client = new QuorateClient({ id: 'n1', url });
   for (let count = 0; count < exports; count += 1)
     expect(await client.export(createSmallExport(random, { spans: 1 }).body)).toMatchObject({ outcome: 'ok' });

@@ -5,9 +5,9 @@ import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
-import { OneNode } from '../api/one-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { run } from '../cli/run-quorate.ts';
-import { OneGateway } from '../gateway/one-gateway.ts';
+import { TestGateway } from '../gateway/test-gateway.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { NatsServer } from '../support/nats-server.ts';
@@ -76,9 +76,9 @@ test.each([
   onTestFinished(() => connection.close());
   await (await jetstreamManager(connection)).streams.add({ name: 'SPANS', subjects: ['spans'] });
   const nats = { servers: [broker.address], isTls: false, credentials: null, subject: 'events', ingest: 'spans' };
-  const node = await OneNode.start({ ...config, nats }, join(directory, 'n1'));
+  const node = await TestNode.start({ ...config, nats }, join(directory, 'n1'));
   try {
-    const gateway = await OneGateway.start({ members: [node.url] });
+    const gateway = await TestGateway.start({ members: [node.url] });
     try {
       await post(`${gateway.url}/v1/traces`, createOtlpProtobuf('gateway'));
       await post(`${gateway.url}/zipkin/api/v2/spans`, createZipkinJson('gateway-zipkin'));

@@ -13,7 +13,7 @@ import { openObjectStore } from '../../src/archive/process/object-store/store-ow
 import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
-import { cleanEnvironment, run } from '../cli/run-quorate.ts';
+import { createCleanEnvironment, run } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
@@ -265,7 +265,7 @@ test('a cluster that 0.6.0 recovered regains its archive and its holds', async (
   await trimLog(previous.node.data, archivedTo);
   const members = nodes.map(({ id, peer }) => `${id}=${peer}`).join();
   execFileSync(program, ['recover', '--data', previous.node.data, '--cluster', members, '--yes'], {
-    env: cleanEnvironment(),
+    env: createCleanEnvironment(),
   });
 
   const recovered = await ArchivingNode.start(location);

@@ -4,10 +4,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = createTestDirectory('take-over-routes', afterAll);
-let node: OneNode;
+let node: TestNode;
 
 beforeAll(async () => {
   const auth = join(directory, 'auth.json');
@@ -17,7 +17,7 @@ beforeAll(async () => {
     ...overrides,
   }));
   writeFileSync(auth, JSON.stringify({ tokens }));
-  node = await OneNode.start({ auth });
+  node = await TestNode.start({ auth });
 });
 afterAll(async () => node.stop());
 

@@ -4,17 +4,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-log-'));
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
   const tokens = [
     createTokenEntry('all', ['admin']),
     createTokenEntry('limited', ['read', 'admin'], { services: ['cart'] }),
     createTokenEntry('reader', ['read']),
   ];
-  node = await OneNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
+  node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
 });
 afterAll(async () => {
   await node.stop();

@@ -4,11 +4,11 @@ import { fetchMetric } from '../../support/metrics.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 const random = new SeededRandom(1);
-beforeAll(async () => (node = await OneNode.start({ mode: 'ap' })));
+beforeAll(async () => (node = await TestNode.start({ mode: 'ap' })));
 afterAll(() => node.stopAndKeepData());
 
 const post = (path: string, body: string | Buffer, type: string): Promise<Response> =>

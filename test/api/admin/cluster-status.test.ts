@@ -3,10 +3,10 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
-beforeAll(async () => (node = await OneNode.start()));
+let node: TestNode;
+beforeAll(async () => (node = await TestNode.start()));
 afterAll(() => node.stop());
 
 const get = async (path: string): Promise<Record<string, unknown>> =>

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 

@@ -7,12 +7,12 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = createTestDirectory('holds', afterAll);
 const path = '/api/v1/cluster/holds';
 const { traceId, body } = createSmallExport(new SeededRandom(1), { spans: 2 });
-let node: OneNode;
+let node: TestNode;
 
 const createTokenEntry = (name: string, rights: object): object => ({
   ...{ name, sha256: createHash('sha256').update(name).digest('hex'), roles: ['read', 'admin'] },
@@ -28,7 +28,7 @@ beforeAll(async () => {
   ];
   writeFileSync(auth, JSON.stringify({ tokens, anonymous: ['write'] }));
   const archive = { location: join(directory, 'archive'), everyMs: 3_600_000, keep: [], duckdb: null };
-  node = await OneNode.start({ auth, archive, audit: join(directory, 'audit.log') });
+  node = await TestNode.start({ auth, archive, audit: join(directory, 'audit.log') });
   const headers = { 'content-type': 'application/x-protobuf' };
   await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
 });

@@ -14,7 +14,7 @@ import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-audit-'));
 const file = join(directory, 'audit.log');
@@ -26,7 +26,7 @@ const createTokenEntry = (name: string, roles: readonly string[]): object => ({
 const { traceId, body } = createSmallExport(new SeededRandom(5), { spans: 3 });
 const protobuf = { 'content-type': 'application/x-protobuf' };
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
   const auth = join(directory, 'auth.json');
   const tokens = [
@@ -35,7 +35,7 @@ beforeAll(async () => {
     createTokenEntry('ops', ['admin']),
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
-  node = await OneNode.start({ auth, audit: file });
+  node = await TestNode.start({ auth, audit: file });
 });
 afterAll(async () => {
   await node.stop();

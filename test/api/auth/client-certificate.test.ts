@@ -12,7 +12,7 @@ import { expiredValidity, TestAuthority, trustAuthorities, writeCertificates } f
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { HttpClient } from '../../support/http.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const authority = await TestAuthority.create();
 const untrustedAuthority = await TestAuthority.create();
@@ -55,11 +55,11 @@ test('returns no names for a missing, untrusted, expired or server-only certific
 
 describe.each(['optional', 'required'] as const)('a node with --client-certificates %s', (clientCertificates) => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-clients-'));
-  let node: OneNode;
+  let node: TestNode;
   beforeAll(async () => {
     trustAuthorities(authority);
     writeCertificates(directory, await authority.issueNodeCertificate('n1'), authority.certificate);
-    node = await OneNode.start({ tls: { directory, mode: 'require', clientCertificates } });
+    node = await TestNode.start({ tls: { directory, mode: 'require', clientCertificates } });
   });
   afterAll(async () => {
     await node.stop();

@@ -8,18 +8,18 @@ import { encodeReference } from '../../otlp/reference.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { SdkSender, senderKinds } from '../../support/sdk-sender.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-auth-'));
 const path = join(directory, 'auth.json');
 const [old, next] = [createTokenEntry('old', ['read']), createTokenEntry('next', ['read'])];
 const limited = createTokenEntry('limited', ['write'], { bytesPerSecond: '1MB' });
 const bomber = createTokenEntry('bomber', ['write'], { bytesPerSecond: '1MB' });
-let node: OneNode;
+let node: TestNode;
 
 beforeAll(async () => {
   writeAuthFile(path, { tokens: [old, limited], anonymous: ['metrics'] });
-  node = await OneNode.start({ auth: path });
+  node = await TestNode.start({ auth: path });
 });
 afterAll(async () => {
   await node.stop();
@@ -57,14 +57,14 @@ test.each([
   breakFile();
   await node.node.reloadFiles();
   expect(await fetchStatuses()).toEqual([401, 200]);
-  expect(await node.metric('quorate_auth_file_refused')).toBe(1);
+  expect(await node.readMetric('quorate_auth_file_refused')).toBe(1);
 });
 
 test('applies the file again once it is valid', async () => {
   writeAuthFile(path, { tokens: [old, limited, bomber], anonymous: ['metrics'] });
   await node.node.reloadFiles();
   expect(await fetchStatuses()).toEqual([200, 401]);
-  expect(await node.metric('quorate_auth_file_refused')).toBe(0);
+  expect(await node.readMetric('quorate_auth_file_refused')).toBe(0);
 });
 
 test.each(senderKinds)(
@@ -96,7 +96,7 @@ test('returns a retry delay to a client that exceeds its quota, over HTTP and gR
       body,
     });
   const receivedBytesSeries = 'quorate_client_received_bytes_total{name="limited"}';
-  const before = await node.metric(receivedBytesSeries);
+  const before = await node.readMetric(receivedBytesSeries);
   expect((await post()).status).toBe(200);
   const rejected = await post();
   expect([rejected.status, rejected.headers.get('quorate-busy')]).toEqual([503, 'client']);
@@ -109,8 +109,8 @@ test('returns a retry delay to a client that exceeds its quota, over HTTP and gR
   });
   expect(response.details.includes('google.rpc.RetryInfo')).toBe(true);
   client.close();
-  expect(await node.metric('quorate_client_limited_total{name="limited"}')).toBe(2);
-  expect((await node.metric(receivedBytesSeries)) - before).toBe(body.length);
+  expect(await node.readMetric('quorate_client_limited_total{name="limited"}')).toBe(2);
+  expect((await node.readMetric(receivedBytesSeries)) - before).toBe(body.length);
 });
 
 test("charges rejected decompression bombs to the client's quota", async () => {

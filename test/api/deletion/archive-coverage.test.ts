@@ -14,19 +14,19 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { trimLog } from '../../support/trim-log.ts';
 import { createKeywordExport } from '../../support/keyword-export.ts';
-import { OneNode } from '../one-node.ts';
-import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';
+import { TestNode } from '../test-node.ts';
+import { previewDeletion, listBlockingReasons, postJson } from './deletion-client.ts';
 
 const [recentId, keyword] = ['1'.repeat(32), 'Ada-Lovelace'];
 const where = `text:${keyword}`;
 
-async function storeRecentTrace({ url }: OneNode): Promise<void> {
+async function storeRecentTrace({ url }: TestNode): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
   const body = new Uint8Array(createKeywordExport(recentId, keyword));
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
-async function deleteById(node: OneNode, traceId: string): Promise<DeletionResult> {
+async function deleteById(node: TestNode, traceId: string): Promise<DeletionResult> {
   const response = await postJson(node, '/api/v1/deletions', { traceId });
   expect(response.status).toBe(200);
   return (await response.json()) as DeletionResult;
@@ -38,7 +38,7 @@ function findParquetFile(location: string): string {
 }
 
 /** Starts a node with one trace that exists only in an archive file, and one in its log. */
-async function startArchived(): Promise<{ node: OneNode; archivedId: string; file: string; duckdb: string }> {
+async function startArchived(): Promise<{ node: TestNode; archivedId: string; file: string; duckdb: string }> {
   const directory = createTestDirectory('archive-coverage');
   const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
   const { node, traceIds } = await startArchivedNode({ location, duckdb });
@@ -65,7 +65,7 @@ test.each(
   const { node, archivedId, file } = await startArchived();
   damage(file);
   const gap = { reason: 'archive-unreadable', names: [file.slice(file.indexOf('spans/'))] };
-  const preview = await findTraces(node, { where });
+  const preview = await previewDeletion(node, { where });
   expect(preview).toMatchObject({ traceIds: [recentId], complete: false });
   expect(preview.gaps[0]).toMatchObject(gap);
 
@@ -81,7 +81,7 @@ deepTest(
   'a file that is known to be corrupt is reported until it is restored, even though the log has its spans',
   async () => {
     const location = join(createTestDirectory('archive-coverage'), 'archive');
-    const node = await OneNode.start({ archive: { location, everyMs: 1_000, keep: [], duckdb: null } });
+    const node = await TestNode.start({ archive: { location, everyMs: 1_000, keep: [], duckdb: null } });
     onTestFinished(async () => node.stop());
     const waitFor = (field: 'files' | 'faultyFiles'): Promise<unknown> =>
       eventually(`a positive count of ${field}`, async () => {
@@ -114,7 +114,7 @@ test.each([
 
 deepTest('without DuckDB, a deletion by condition fails and a deletion by ID works', async () => {
   const { node, archivedId, duckdb } = await startArchived();
-  expect(await findTraces(node, { where })).toMatchObject({ traceIds: [recentId], complete: true });
+  expect(await previewDeletion(node, { where })).toMatchObject({ traceIds: [recentId], complete: true });
   rmSync(duckdb);
   const rejection = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
   expect([rejection.ok, await rejection.text()]).toEqual([false, expect.stringMatching(/duckdb/i)]);
@@ -122,14 +122,14 @@ deepTest('without DuckDB, a deletion by condition fails and a deletion by ID wor
 });
 
 test('an expired trace is reported as unsearchable, and deleting it by ID propagates the deletion to backups', async () => {
-  let node = await OneNode.start();
+  let node = await TestNode.start();
   onTestFinished(async () => node.stop());
   await storeRecentTrace(node);
   const { commitIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { commitIndex: number };
   await node.stopAndKeepData();
   await trimLog(node.data, commitIndex);
-  node = await OneNode.start({}, node.data);
-  expect(await findTraces(node, { where })).toMatchObject({
+  node = await TestNode.start({}, node.data);
+  expect(await previewDeletion(node, { where })).toMatchObject({
     ...{ traceIds: [], complete: true },
     gaps: [{ reason: 'expired' }, { reason: 'backups' }],
   });

@@ -5,8 +5,8 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import type { RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
-import { OneNode } from '../one-node.ts';
-import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';
+import { TestNode } from '../test-node.ts';
+import { previewDeletion, listBlockingReasons, postJson } from './deletion-client.ts';
 
 type Value = string | number | readonly Value[] | { readonly [key: string]: Value };
 type Attributes = Readonly<Record<string, Value>>;
@@ -183,7 +183,7 @@ function encodeValue(value: Value): object {
 const encodeAttributes = (entries: readonly (readonly [string, Value])[]): object[] =>
   entries.map(([key, value]) => ({ key, value: encodeValue(value) }));
 
-async function storeTraces(node: OneNode, traces: Scenario['traces']): Promise<void> {
+async function storeTraces(node: TestNode, traces: Scenario['traces']): Promise<void> {
   for (const [name, attributes] of Object.entries(traces)) {
     const entries = Object.entries(attributes);
     const resource = { attributes: encodeAttributes(entries.filter(([key]) => key.startsWith('service.'))) };
@@ -198,15 +198,15 @@ async function storeTraces(node: OneNode, traces: Scenario['traces']): Promise<v
 }
 
 describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, rows }) => {
-  let node: OneNode;
+  let node: TestNode;
   beforeAll(async () => {
-    node = await OneNode.start({ redaction: rules && createRules(rules) });
+    node = await TestNode.start({ redaction: rules && createRules(rules) });
     await storeTraces(node, traces);
   });
   afterAll(() => node.stop());
 
   test.each(rows)('%s selects [%s] and reports what it may miss', async (where, names, ...reasons) => {
-    const preview = await findTraces(node, { where });
+    const preview = await previewDeletion(node, { where });
     expect({
       names: preview.traceIds.map(toTraceName).join(' '),
       reasons: listBlockingReasons(preview),
@@ -215,8 +215,8 @@ describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, rows })
   });
 });
 
-async function startNode(rules: Partial<RedactionRules> | null, data?: string): Promise<OneNode> {
-  return OneNode.start({ redaction: rules && createRules(rules) }, data);
+async function startNode(rules: Partial<RedactionRules> | null, data?: string): Promise<TestNode> {
+  return TestNode.start({ redaction: rules && createRules(rules) }, data);
 }
 
 test('values that were stored before and after a change of the hash flags are found or reported', async () => {
@@ -228,17 +228,17 @@ test('values that were stored before and after a change of the hash flags are fo
     node = await startNode(rules, node.data);
   };
   await storeTraces(node, { plain: { 'user.id': '4711' }, digits: { 'user.id': '1234567890123456' } });
-  expect(await findTraces(node, { where })).toMatchObject({ complete: true });
+  expect(await previewDeletion(node, { where })).toMatchObject({ complete: true });
 
   await restart({ hash: ['user.id'] });
   await storeTraces(node, { hashed: { 'user.id': '4711' } });
-  const mixedResult = await findTraces(node, { where });
+  const mixedResult = await previewDeletion(node, { where });
   expect(mixedResult.traceIds.map(toTraceName)).toEqual(['hashed', 'plain']);
   expect(mixedResult.gaps).toContainEqual(expect.objectContaining({ reason: 'hash-key', names: ['user.id'] }));
   expect(JSON.stringify(mixedResult.gaps)).not.toContain('4711');
 
   await restart(null);
-  const withoutFlag = await findTraces(node, { where });
+  const withoutFlag = await previewDeletion(node, { where });
   expect([withoutFlag.traceIds.map(toTraceName), listBlockingReasons(withoutFlag)]).toEqual([['plain'], [hashed]]);
 });
 
@@ -263,9 +263,9 @@ test('a time range is reported, but does not make the search incomplete', async 
   onTestFinished(async () => node.stop());
   await storeTraces(node, { ada: { plan: 'gold' } });
   const backups = { reason: 'backups' };
-  expect(await findTraces(node, { where: 'plan=gold' })).toMatchObject({ gaps: [backups] });
+  expect(await previewDeletion(node, { where: 'plan=gold' })).toMatchObject({ gaps: [backups] });
   for (const range of [{ from: 'now-1h' }, { to: '2020-01-01' }, { where: 'plan=gold last:1h' }])
-    expect(await findTraces(node, { where: 'plan=gold', ...range })).toMatchObject({
+    expect(await previewDeletion(node, { where: 'plan=gold', ...range })).toMatchObject({
       ...{ traceIds: [], complete: true },
       gaps: [{ reason: 'time-range' }, backups],
     });

@@ -5,12 +5,12 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Deletion } from '../../../src/common/api-types.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deriveTestToken, createTokenEntry } from '../../support/secrets.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = createTestDirectory('deleting', afterAll);
 const audit = join(directory, 'audit.log');
 const userId = 'unicorn-4711';
-let node: OneNode;
+let node: TestNode;
 
 beforeAll(async () => {
   const auth = join(directory, 'auth.json');
@@ -20,7 +20,7 @@ beforeAll(async () => {
     { ...createTokenEntry('eve', ['admin', 'read']), services: ['cart'] },
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
-  node = await OneNode.start({ auth, audit });
+  node = await TestNode.start({ auth, audit });
 });
 afterAll(() => node.stop());
 

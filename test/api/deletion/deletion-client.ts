@@ -1,10 +1,10 @@
 /** Requests to the deletion routes of a real node. */
 import { expect } from 'vitest';
 import type { DeletionPreviewChunk, DeletionCoverage, DeletionGapReason } from '../../../src/common/api-types.ts';
-import type { OneNode } from '../one-node.ts';
+import type { TestNode } from '../test-node.ts';
 
 export function postJson(
-  { url }: OneNode,
+  { url }: TestNode,
   path: string,
   body: unknown,
   accept = 'application/json',
@@ -13,8 +13,11 @@ export function postJson(
   return fetch(url + path, { method: 'POST', headers, body: JSON.stringify(body) });
 }
 
-/** Returns the IDs that a deletion would delete, sorted, and the coverage of the search. */
-export async function findTraces(node: OneNode, body: object): Promise<DeletionCoverage & { traceIds: string[] }> {
+/** Returns the sorted IDs of the traces that a deletion would remove, and the coverage of the search. */
+export async function previewDeletion(
+  node: TestNode,
+  body: object,
+): Promise<DeletionCoverage & { traceIds: string[] }> {
   const response = await postJson(node, '/api/v1/deletions/found', body, 'application/x-ndjson');
   const text = await response.text();
   expect(response.status, text).toBe(200);
@@ -26,6 +29,6 @@ export async function findTraces(node: OneNode, body: object): Promise<DeletionC
   return { traceIds: lines.flatMap(({ traceIds = [] }) => traceIds).toSorted(), complete, gaps };
 }
 
-/** The distinct reasons why a match may remain readable, sorted. */
+/** Returns the distinct reasons why a matching trace may remain readable, sorted. */
 export const listBlockingReasons = ({ gaps = [] }: Partial<DeletionCoverage>): DeletionGapReason[] =>
   [...new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason))].toSorted();

@@ -8,12 +8,12 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 import { createKeywordExport } from '../../support/keyword-export.ts';
-import { OneNode } from '../one-node.ts';
-import { findTraces, listBlockingReasons } from './deletion-client.ts';
+import { TestNode } from '../test-node.ts';
+import { previewDeletion, listBlockingReasons } from './deletion-client.ts';
 
 const [traceId, keyword] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
 
-const post = ({ url }: OneNode, path: string, body: unknown): Promise<Response> =>
+const post = ({ url }: TestNode, path: string, body: unknown): Promise<Response> =>
   fetch(url + path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
 
 test('after archiving is stopped, deletions succeed and report that the archive still holds the traces', async () => {
@@ -21,7 +21,7 @@ test('after archiving is stopped, deletions succeed and report that the archive 
   const data = join(directory, 'n1');
   mkdirSync(data);
   const archive = { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null };
-  let node = await OneNode.start({ archive }, data);
+  let node = await TestNode.start({ archive }, data);
   onTestFinished(async () => node.stop());
   const headers = { 'content-type': 'application/x-protobuf' };
   await fetch(`${node.url}/v1/traces`, {
@@ -34,7 +34,7 @@ test('after archiving is stopped, deletions succeed and report that the archive 
   await eventually('a file in the archive', async () => (await getArchiveStatus()).files > 0);
   await node.stopAndKeepData();
 
-  node = await OneNode.start({}, data);
+  node = await TestNode.start({}, data);
   const rejection = await post(node, '/api/v1/deletions', { traceId });
   expect([rejection.status, await rejection.text()]).toEqual([409, expect.stringContaining('cannot read the archive')]);
   expect(
@@ -44,17 +44,17 @@ test('after archiving is stopped, deletions succeed and report that the archive 
   const deletion = (await (await post(node, '/api/v1/deletions', { traceId })).json()) as DeletionResult;
   expect(deletion).toMatchObject({ traces: 1, archive: { left: 1, sinceMs: null }, complete: false });
   expect(listBlockingReasons(deletion)).toEqual(['archive-stopped']);
-  expect(listBlockingReasons(await findTraces(node, { where: 'user.id=4711' }))).toEqual(['archive-stopped']);
+  expect(listBlockingReasons(await previewDeletion(node, { where: 'user.id=4711' }))).toEqual(['archive-stopped']);
 });
 
 test('at startup, deletes the temporary files with spans that killed archive workers left behind', async () => {
-  let node = await OneNode.start();
+  let node = await TestNode.start();
   onTestFinished(async () => node.stop());
   await node.stopAndKeepData();
   for (const subdirectory of ['archive-drafts', 'archive/searches']) {
     mkdirSync(join(node.data, subdirectory), { recursive: true });
     writeFileSync(join(node.data, subdirectory, 'quorate-draft-1'), keyword);
   }
-  node = await OneNode.start({}, node.data);
+  node = await TestNode.start({}, node.data);
   expect(await findStoredKeywords(node.data, [keyword], { openDatabases: false })).toEqual([]);
 });

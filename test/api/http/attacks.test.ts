@@ -11,18 +11,18 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-attacks-'));
 const token = deriveTestToken('ops');
 const bearer = `authorization: Bearer ${token}`;
 const clusterPath = '/api/v1/cluster';
-let node: OneNode;
+let node: TestNode;
 
 beforeAll(async () => {
   const tokens = [createTokenEntry('ops', ['read', 'write', 'admin', 'metrics']), createTokenEntry('reader', ['read'])];
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens });
-  node = await OneNode.start({ auth, headersTimeoutMs: 2_000, requestTimeoutMs: 4_000 });
+  node = await TestNode.start({ auth, headersTimeoutMs: 2_000, requestTimeoutMs: 4_000 });
 });
 afterAll(async () => {
   await node.stop();

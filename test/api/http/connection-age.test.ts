@@ -9,12 +9,12 @@ import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const random = new SeededRandom(5);
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start({ connectionAgeMs: 100 });
+  node = await TestNode.start({ connectionAgeMs: 100 });
 });
 afterAll(async () => node.stop());
 

@@ -1,11 +1,11 @@
 /** gRPC and other HTTP/2 requests to the HTTP port get an explanatory message instead of a protocol error. */
 import { connect } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 

@@ -2,15 +2,15 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { type BodyRoute, recordBodyRoutes } from '../../support/route-table.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 /** These stream their bodies, within the limits for exports (test/system/body-limits.test.ts). */
 const exportRoutes = /^\/v1\/|\/api\/v2\/spans$/;
 let routes: readonly BodyRoute[];
-let node: OneNode;
+let node: TestNode;
 
 beforeAll(async () => {
-  const recorded = await recordBodyRoutes(() => OneNode.start());
+  const recorded = await recordBodyRoutes(() => TestNode.start());
   node = recorded.started;
   routes = recorded.routes.filter(({ path }) => !exportRoutes.test(path));
 });

@@ -11,7 +11,7 @@ import { TestAuthority, trustAuthorities, writeCertificates } from '../../suppor
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../../support/sdk-sender.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-tls-'));
 const validDirectory = join(directory, 'good');
@@ -20,13 +20,13 @@ const lines: string[] = [];
 const record = (_fields: object, message: string): void => void lines.push(message);
 const logger: Logger = { debug: record, info: record, warn: record, error: record };
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
   for (const path of [directory, validDirectory])
     writeCertificates(path, await authority.issueNodeCertificate('n1'), authority.certificate);
   trustAuthorities(authority);
   vi.stubEnv('OTEL_EXPORTER_OTLP_CERTIFICATE', join(directory, 'ca.crt'));
-  node = await OneNode.start({ tls: { directory, mode: 'require', clientCertificates: 'none' } }, undefined, logger);
+  node = await TestNode.start({ tls: { directory, mode: 'require', clientCertificates: 'none' } }, undefined, logger);
 });
 afterAll(async () => {
   await node.stop();
@@ -91,24 +91,24 @@ test('uses reloaded certificates for new connections, and keeps existing connect
 
 test('ignores invalid certificate files, and counts the failure', async () => {
   const failures = 'quorate_tls_reload_failures_total{use="clients"}';
-  expect(await node.metric(failures)).toBe(0);
+  expect(await node.readMetric(failures)).toBe(0);
   const { certificate } = await authority.issueNodeCertificate('n1');
   const { key } = await authority.issueNodeCertificate('n1');
   writeCertificates(directory, { certificate, key }, authority.certificate);
   await node.node.reloadFiles();
   await node.node.reloadFiles();
   expect(lines.filter((line) => line.includes('tls.key is not the key of tls.crt'))).toHaveLength(1);
-  expect(await node.metric(failures)).toBe(1);
-  const expiry = await node.metric('quorate_tls_certificate_not_after_timestamp_seconds{use="clients"}');
+  expect(await node.readMetric(failures)).toBe(1);
+  const expiry = await node.readMetric('quorate_tls_certificate_not_after_timestamp_seconds{use="clients"}');
   expect(expiry).toBeGreaterThan(Date.now() / 1_000);
 });
 
 test('the connection gauge returns to zero after all clients disconnect', async () => {
-  await eventually('no connection', async () => (await node.metric('quorate_connections{protocol="grpc"}')) === 0);
+  await eventually('no connection', async () => (await node.readMetric('quorate_connections{protocol="grpc"}')) === 0);
 });
 
 test('with --tls-mode prefer, accepts both TLS and plaintext clients', async () => {
-  const mixedNode = await OneNode.start({
+  const mixedNode = await TestNode.start({
     tls: { directory: validDirectory, mode: 'prefer', clientCertificates: 'none' },
   });
   for (const url of [mixedNode.url, mixedNode.url.replace('https:', 'http:')]) {
@@ -124,7 +124,7 @@ test.each(['http', 'grpc'] as const)(
   'the %s port closes clients that stall before, during or after the handshake',
   async (protocol) => {
     const tls = { directory: validDirectory, mode: 'require', clientCertificates: 'none' } as const;
-    const limitedNode = await OneNode.start({ tls, headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
+    const limitedNode = await TestNode.start({ tls, headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
     const { port } = limitedNode.node[protocol];
     const silent = connect(port, '127.0.0.1');
     const halfHandshake = connect(port, '127.0.0.1');

@@ -17,8 +17,8 @@ import {
   normalizeJson,
 } from '../../support/corpus.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { OneGateway } from '../../gateway/one-gateway.ts';
-import { OneNode } from '../one-node.ts';
+import { TestGateway } from '../../gateway/test-gateway.ts';
+import { TestNode } from '../test-node.ts';
 
 interface GrpcExchange {
   readonly name: string;
@@ -28,12 +28,12 @@ interface GrpcExchange {
 }
 
 const timeShift = computeShiftSeconds();
-let node: OneNode;
-let gateway: OneGateway;
+let node: TestNode;
+let gateway: TestGateway;
 let clients: Readonly<Record<'node' | 'gateway', GrpcClient>>;
 beforeAll(async () => {
-  node = await OneNode.start();
-  gateway = await OneGateway.start({ members: [node.url] });
+  node = await TestNode.start();
+  gateway = await TestGateway.start({ members: [node.url] });
   clients = { node: new GrpcClient(node.grpcAddress), gateway: new GrpcClient(gateway.grpcAddress) };
   await sendRecordedSpans(node.url, timeShift);
 });

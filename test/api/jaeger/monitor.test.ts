@@ -1,8 +1,8 @@
 /** The requests of Jaeger's Monitor page (jaeger-ui 2.19), and the response fields that the page reads. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 const nowNs = BigInt(Date.now()) * 1_000_000n;
 
 interface Call {
@@ -19,7 +19,7 @@ const calls: readonly Call[] = [
 ];
 
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const spans = calls.map(({ name, kind = 2, ms, hasFailed = false }, index) => ({
     traceId: String(index + 1).padStart(32, '0'),
     spanId: String(index + 1).padStart(16, '0'),

@@ -11,14 +11,14 @@ import {
   sendRecordedSpans,
   normalizeJson,
 } from '../../support/corpus.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const timeShift = computeShiftSeconds();
 const exchanges = readCorpus<Exchange>('jaeger-v1', timeShift);
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   await sendRecordedSpans(node.url, timeShift);
 });
 afterAll(async () => node.stop());
@@ -138,7 +138,7 @@ test.each([
 });
 
 test('returns a trace in full even if it spans several lookup pages', async () => {
-  const pagedNode = await OneNode.start({ lookupBlocksMax: 2 });
+  const pagedNode = await TestNode.start({ lookupBlocksMax: 2 });
   const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
   for (let n = 1; n <= 5; n += 1) {
     const span = { traceId, spanId: `000000000000000${n}`, name: `step ${n}`, startTimeUnixNano: `${n}000` };
@@ -209,9 +209,9 @@ test.each<readonly [traceId: string, expectedWarnings: object]>([
 describe('dependencies of spans that arrive three days late', () => {
   const startMs = 1_797_523_200_000 + (timeShift - 3 * 86_400) * 1_000;
   const endMs = startMs + 3_600_000;
-  let oldDataNode: OneNode;
+  let oldDataNode: TestNode;
   beforeAll(async () => {
-    oldDataNode = await OneNode.start();
+    oldDataNode = await TestNode.start();
     await sendRecordedSpans(oldDataNode.url, timeShift - 3 * 86_400);
   });
   afterAll(async () => oldDataNode.stop());

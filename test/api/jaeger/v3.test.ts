@@ -12,13 +12,13 @@ import {
   sendRecordedSpans,
   normalizeJson,
 } from '../../support/corpus.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const timeShift = computeShiftSeconds();
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   await sendRecordedSpans(node.url, timeShift);
 });
 afterAll(async () => node.stop());

@@ -6,12 +6,12 @@ import { Shop } from '../../../demo/shop.ts';
 import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 let client: Client;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const exporter = new OTLPTraceExporter({ url: `${node.url}/v1/traces` });
   const shop = new Shop(() => exporter);
   for (let order = 0; order < 100; order += 1) shop.placeOrder();

@@ -7,11 +7,11 @@ import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 
@@ -57,7 +57,7 @@ test('counts requests by method, route and status, as well as lookups, commits a
   const expectCountedOnce = async (labels: Record<string, string>, family: string): Promise<void> => {
     const pairs = Object.entries(labels).map(([name, value]) => `${name}="${value}"`);
     // A request is counted after its response is sent, so the client can get here first.
-    await expect.poll(() => node.metric(`${family}_count{${pairs.join()}}`)).toBe(1);
+    await expect.poll(() => node.readMetric(`${family}_count{${pairs.join()}}`)).toBe(1);
   };
   for (const [method, route, status] of [
     ['POST', '/v1/traces', '200'],
@@ -80,8 +80,8 @@ test('counts requests by method, route and status, as well as lookups, commits a
     { rpc_method: rpc, rpc_response_status_code: 'INVALID_ARGUMENT' },
     'rpc_server_call_duration_seconds',
   );
-  expect(await node.metric('quorate_lookup_duration_seconds_count')).toBe(2);
-  expect(await node.metric('quorate_commit_duration_seconds_count')).toBe(1);
-  expect(await node.metric('quorate_commit_duration_seconds_sum')).toBeGreaterThan(0);
-  expect(await node.metric('quorate_log_sync_duration_seconds_count')).toBeGreaterThan(0);
+  expect(await node.readMetric('quorate_lookup_duration_seconds_count')).toBe(2);
+  expect(await node.readMetric('quorate_commit_duration_seconds_count')).toBe(1);
+  expect(await node.readMetric('quorate_commit_duration_seconds_sum')).toBeGreaterThan(0);
+  expect(await node.readMetric('quorate_log_sync_duration_seconds_count')).toBeGreaterThan(0);
 });

@@ -13,19 +13,20 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const inputs = readFileSync(new URL('../tempo/inputs.jsonl', import.meta.url), 'utf8')
   .trim()
   .split('\n');
 
 test('counts calls between services, and spans by operation and status', async () => {
-  const node = await OneNode.start({ serviceGraph: true });
+  const node = await TestNode.start({ serviceGraph: true });
   // Callers' spans arrive after those of their callees.
   for (const body of inputs.toReversed())
     await fetch(`${node.url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
   const edge = (client: string, server: string): string => `{client="${client}",server="${server}",connection_type=""}`;
-  const readMetric = async (name: string, labels: string): Promise<number> => node.metric(`traces_${name}${labels}`);
+  const readMetric = async (name: string, labels: string): Promise<number> =>
+    node.readMetric(`traces_${name}${labels}`);
   await eventually(
     'the calls',
     async () => (await readMetric('service_graph_request_total', edge('gate', 'berth'))) === 2,

@@ -11,7 +11,7 @@ import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const random = new SeededRandom(21);
 const exportPath = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
@@ -19,12 +19,12 @@ const healthPath = '/grpc.health.v1.Health/';
 /** The type URL of google.rpc.RetryInfo, used to detect a retry delay of any length. */
 const retryInfo = 'type.googleapis.com/google.rpc.RetryInfo';
 
-let node: OneNode;
+let node: TestNode;
 let client: GrpcClient;
 const warnings: string[] = [];
 beforeAll(async () => {
   const logger = { ...silentLogger, warn: (_fields: object, message: string) => warnings.push(message) };
-  node = await OneNode.start({}, undefined, logger);
+  node = await TestNode.start({}, undefined, logger);
   client = new GrpcClient(node.grpcAddress);
 });
 afterAll(async () => {
@@ -69,7 +69,7 @@ describe('Export', () => {
     expect(decodeReference('ExportTraceServiceResponse', response.body)).toEqual({
       partialSuccess: { errorMessage: expect.stringMatching(/^the request held no spans/) },
     });
-    expect(await node.metric('quorate_otlp_exports_without_spans_total{protocol="grpc"}')).toBe(1);
+    expect(await node.readMetric('quorate_otlp_exports_without_spans_total{protocol="grpc"}')).toBe(1);
   });
 
   test('returns INVALID_ARGUMENT with matching status details for a malformed message', async () => {
@@ -112,16 +112,16 @@ describe('Export', () => {
   });
 
   test('is counted in the request metrics', async () => {
-    const before = await node.metric('quorate_otlp_requests_total{protocol="grpc",encoding="protobuf",code="ok"}');
+    const before = await node.readMetric('quorate_otlp_requests_total{protocol="grpc",encoding="protobuf",code="ok"}');
     await client.export(createSmallExport(random, { spans: 1 }).body);
-    expect(await node.metric('quorate_otlp_requests_total{protocol="grpc",encoding="protobuf",code="ok"}')).toBe(
+    expect(await node.readMetric('quorate_otlp_requests_total{protocol="grpc",encoding="protobuf",code="ok"}')).toBe(
       before + 1,
     );
   });
 });
 
 test('returns UNAVAILABLE without a retry delay when the admission budget is exhausted', async () => {
-  const limitedNode = await OneNode.start({ requestBytesMax: 1 << 20, admissionBytesMax: 1.5 * (1 << 20) });
+  const limitedNode = await TestNode.start({ requestBytesMax: 1 << 20, admissionBytesMax: 1.5 * (1 << 20) });
   const rawClient = new RawHttp2Client(limitedNode.grpcAddress);
   const grpcClient = new GrpcClient(limitedNode.grpcAddress);
   // The budget fits only one call of 1 MiB. The first call declares that size and then stalls.
@@ -129,14 +129,17 @@ test('returns UNAVAILABLE without a retry delay when the admission budget is exh
   stalled.write(encodePrefix(0, 1 << 20));
   await eventually(
     'the first call to be admitted',
-    async () => (await limitedNode.metric('quorate_admitted_bytes')) === 1 << 20,
+    async () => (await limitedNode.readMetric('quorate_admitted_bytes')) === 1 << 20,
   );
   const rejected = await grpcClient.export(Buffer.alloc(1 << 20));
   expect(rejected).toMatchObject({ code: 14, message: expect.stringContaining('later') });
   expect(rejected.details.includes(retryInfo)).toBe(false);
-  expect(await limitedNode.metric('quorate_limits_met_total{limit="admissionBytesMax"}')).toBe(1);
+  expect(await limitedNode.readMetric('quorate_limits_met_total{limit="admissionBytesMax"}')).toBe(1);
   stalled.close();
-  await eventually('the memory to be released', async () => (await limitedNode.metric('quorate_admitted_bytes')) === 0);
+  await eventually(
+    'the memory to be released',
+    async () => (await limitedNode.readMetric('quorate_admitted_bytes')) === 0,
+  );
   expect((await grpcClient.export(createSmallExport(random, { spans: 1 }).body)).code).toBe(0);
   rawClient.close();
   grpcClient.close();
@@ -260,9 +263,9 @@ describe('calls that grpc-js would never make', () => {
   test('releases the reserved memory when a client cancels in the middle of its message', async () => {
     const stream = http2.openStream(grpc);
     stream.write(encodePrefix(0, 1_000_000));
-    await eventually('admission', async () => (await node.metric('quorate_admitted_bytes')) === 1_000_000);
+    await eventually('admission', async () => (await node.readMetric('quorate_admitted_bytes')) === 1_000_000);
     stream.close(8);
-    await eventually('the memory to be released', async () => (await node.metric('quorate_admitted_bytes')) === 0);
+    await eventually('the memory to be released', async () => (await node.readMetric('quorate_admitted_bytes')) === 0);
   });
 
   test('responds to non-gRPC HTTP/2 with the HTTP endpoint, regardless of the body size', async () => {
@@ -345,27 +348,30 @@ describe('a client that uses another protocol', () => {
 });
 
 test('times out a message that does not arrive, and releases its memory', async () => {
-  const limitedNode = await OneNode.start({ headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
+  const limitedNode = await TestNode.start({ headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
   const http2 = new RawHttp2Client(limitedNode.grpcAddress);
   const stream = http2.openStream({ 'content-type': 'application/grpc' });
   stream.write(encodePrefix(0, 100));
   const [headers] = await once(stream, 'response');
   expect(headers).toMatchObject({ 'grpc-status': '14' });
   await once(stream.resume(), 'close');
-  await eventually('the memory to be released', async () => (await limitedNode.metric('quorate_admitted_bytes')) === 0);
-  expect(await limitedNode.metric('quorate_limits_met_total{limit="requestTimeoutMs"}')).toBe(1);
+  await eventually(
+    'the memory to be released',
+    async () => (await limitedNode.readMetric('quorate_admitted_bytes')) === 0,
+  );
+  expect(await limitedNode.readMetric('quorate_limits_met_total{limit="requestTimeoutMs"}')).toBe(1);
   http2.close();
   await limitedNode.stop();
 });
 
 test('shutdown lets a call in flight finish, and closes idle connections', async () => {
-  const stoppingNode = await OneNode.start();
+  const stoppingNode = await TestNode.start();
   const http2 = new RawHttp2Client(stoppingNode.grpcAddress);
   const { body } = createSmallExport(random, { spans: 1 });
   const stream = http2.openStream({ 'content-type': 'application/grpc' });
   const trailers = once(stream, 'trailers');
   stream.write(encodePrefix(0, body.length));
-  await eventually('admission', async () => (await stoppingNode.metric('quorate_admitted_bytes')) === body.length);
+  await eventually('admission', async () => (await stoppingNode.readMetric('quorate_admitted_bytes')) === body.length);
   const stopped = stoppingNode.stop();
   stream.end(body);
   stream.resume();
@@ -375,7 +381,7 @@ test('shutdown lets a call in flight finish, and closes idle connections', async
 
 describe('shutdown', () => {
   /** Stops the node, and returns whether it stopped before the grace period for requests in flight ran out. */
-  async function stopsPromptly(target: OneNode): Promise<boolean> {
+  async function stopsPromptly(target: TestNode): Promise<boolean> {
     let isLate = false;
     const timer = setTimeout(() => (isLate = true), limits.stopPatienceMs - 1_000);
     await target.stop();
@@ -384,7 +390,7 @@ describe('shutdown', () => {
   }
 
   test('sends NOT_SERVING to a health watch and ends it without waiting', async () => {
-    const watchedNode = await OneNode.start();
+    const watchedNode = await TestNode.start();
     const http2 = new RawHttp2Client(watchedNode.grpcAddress);
     const stream = http2.openStream({ 'content-type': 'application/grpc', ':path': `${healthPath}Watch` });
     const received: Buffer[] = [];
@@ -399,7 +405,7 @@ describe('shutdown', () => {
   });
 
   test('does not wait for connections that have sent nothing', async () => {
-    const idleNode = await OneNode.start();
+    const idleNode = await TestNode.start();
     const sockets = [idleNode.node.grpc.port, idleNode.node.http.port].map((port) => connectTcp(port, '127.0.0.1'));
     await Promise.all(sockets.map(async (socket) => once(socket, 'connect')));
     expect(await stopsPromptly(idleNode)).toBe(true);
@@ -407,7 +413,7 @@ describe('shutdown', () => {
   });
 
   test('waits for an unresponsive peer no longer than the grace period', async () => {
-    const abandonedNode = await OneNode.start();
+    const abandonedNode = await TestNode.start();
     const socket = connectTcp({ port: abandonedNode.node.grpc.port, host: '127.0.0.1', allowHalfOpen: true });
     // Send just enough HTTP/2 to establish a session, and then neither read nor close.
     socket.write(
@@ -415,7 +421,7 @@ describe('shutdown', () => {
     );
     await eventually(
       'the session',
-      async () => (await abandonedNode.metric('quorate_connections{protocol="grpc"}')) === 1,
+      async () => (await abandonedNode.readMetric('quorate_connections{protocol="grpc"}')) === 1,
     );
     socket.pause();
     await abandonedNode.stop();
@@ -424,7 +430,7 @@ describe('shutdown', () => {
 });
 
 test('rejected calls do not leak connections', async () => {
-  const before = await node.metric('quorate_connections{protocol="grpc"}');
+  const before = await node.readMetric('quorate_connections{protocol="grpc"}');
   for (let n = 0; n < 20; n += 1) {
     const http2 = new RawHttp2Client(node.grpcAddress);
     const stream = http2.openStream({ 'content-type': n % 2 === 0 ? 'application/grpc' : 'application/json' });
@@ -435,6 +441,6 @@ test('rejected calls do not leak connections', async () => {
   }
   await eventually(
     'the connections to be gone',
-    async () => (await node.metric('quorate_connections{protocol="grpc"}')) === before,
+    async () => (await node.readMetric('quorate_connections{protocol="grpc"}')) === before,
   );
 });

@@ -8,7 +8,7 @@ import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
-import { encodeSpansAsExport, spanFields, walk } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields, walkTestExport } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 
 const overloaded = new QuorateError('overloaded', 'behind', { limit: 'queueWaitMsMax' });
@@ -22,7 +22,7 @@ function setUp({ admissionError = null }: { admissionError?: QuorateError | null
       admissionError,
       write: async (request) => {
         written.push(request);
-        const { spanCount, rejected } = walk(request);
+        const { spanCount, rejected } = walkTestExport(request);
         return { accepted: spanCount, rejected: rejected.count, mode: 'cp', ...rejected };
       },
     },
@@ -46,7 +46,7 @@ function setUp({ admissionError = null }: { admissionError?: QuorateError | null
   return { ingestPipeline, ingest, written, warnings, metrics, body, reads: () => reads };
 }
 
-const request = encodeSpansAsExport(spanFields());
+const request = encodeSpansAsExport(encodeSpanFields());
 
 test('rejects an export before reading its body if the store is overloaded', async () => {
   const { ingestPipeline, ingest, body, reads } = setUp({ admissionError: overloaded });
@@ -130,7 +130,7 @@ describe('a non-empty export without spans', () => {
 test('logs rejected spans with their sender, because many exporters do not report them', async () => {
   const { ingest, body, warnings } = setUp();
   const reason = 'span 1: trace id must be 16 bytes, not 0';
-  expect(await ingest('protobuf', body(encodeSpansAsExport(spanFields(), Buffer.alloc(0))))).toEqual({
+  expect(await ingest('protobuf', body(encodeSpansAsExport(encodeSpanFields(), Buffer.alloc(0))))).toEqual({
     mode: 'cp',
     rejectedSpans: 1,
     message: reason,

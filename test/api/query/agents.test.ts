@@ -9,9 +9,9 @@ import { type SdkFormatName, sdkFormatNames, modelName } from '../../support/age
 import { ConversationGenerator, type ExpectedUsage } from '../../support/agents/conversation-generator.ts';
 import { scriptedTurns } from '../../support/agents/conversation-script.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 const expectedByFormat = new Map<SdkFormatName, ExpectedUsage>();
 const sessions = new Map<SdkFormatName, string>();
 /** The trace IDs of the conversation in each span format, in turn order. */
@@ -25,7 +25,7 @@ beforeAll(async () => {
   const prices = join(directory, 'prices.json');
   const price = { input_cost_per_token: 3e-6, cache_read_input_token_cost: 3e-7, output_cost_per_token: 15e-6 };
   writeFileSync(prices, JSON.stringify({ [`somebody/${modelName}`]: price }));
-  node = await OneNode.start({ prices });
+  node = await TestNode.start({ prices });
   const random = new SeededRandom(11);
   for (const format of sdkFormatNames) {
     const generator = new ConversationGenerator(format, random, { startMs: Date.now() - 600_000, document });

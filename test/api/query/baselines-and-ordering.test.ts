@@ -1,6 +1,6 @@
 /** Latency baselines (`GET /api/v1/usual`), and the order and columns of trace lists, on a real node. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const minuteNs = 60_000_000_000n;
 /** The middle of a minute five hours ago. */
@@ -8,9 +8,9 @@ const middleNs = ((BigInt(Date.now()) * 1_000_000n) / minuteNs - 300n) * minuteN
 /** The durations of the orders, from 10 to 309 ms. */
 const durationsMs = Array.from({ length: 300 }, (_, index) => 10 + ((index * 7) % 300));
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const createSpan = (index: number, name: string, startNs: bigint, ms: number, parentSpanId?: string): object => ({
     traceId: `${index + 1}`.padStart(32, '0'),
     spanId: `${index + 1}`.padStart(16, parentSpanId === undefined ? '1' : '2'),

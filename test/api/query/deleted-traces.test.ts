@@ -16,7 +16,7 @@ import { writeObject } from '../../../src/otlp/write-object.ts';
 import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { eventually } from '../../support/quorate-client.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 import {
   fetchText,
   callTool,
@@ -30,14 +30,14 @@ import {
   buildPath,
   requestsByRoute,
   sendExport,
-  sharedTraces,
+  mixedTraces,
   encodeSpans,
   readFirstTailEvent,
-  timeRange,
+  timeRangeParams,
   concatTraces,
   argumentsByTool,
   normalizeResponse,
-  marker,
+  leakMarker,
 } from './read-route-fixtures.ts';
 
 const noToken = '';
@@ -51,16 +51,16 @@ async function deleteTraces(traces: readonly number[]): Promise<void> {
   expect(response.status, await response.text()).toBe(200);
 }
 
-let nodeWithDeletions: OneNode;
+let nodeWithDeletions: TestNode;
 /** Never received the deleted traces. */
-let referenceNode: OneNode;
+let referenceNode: TestNode;
 
 beforeAll(async () => {
   [nodeWithDeletions, referenceNode] = await Promise.all([
-    OneNode.start({ lookupBlocksMax: 2 }),
-    OneNode.start({ lookupBlocksMax: 2 }),
+    TestNode.start({ lookupBlocksMax: 2 }),
+    TestNode.start({ lookupBlocksMax: 2 }),
   ]);
-  for (const traces of [visibleTraces, sharedTraces]) {
+  for (const traces of [visibleTraces, mixedTraces]) {
     await sendExport(referenceNode, concatTraces(traces, encodeVisibleSpans));
     await sendExport(
       nodeWithDeletions,
@@ -71,7 +71,7 @@ beforeAll(async () => {
   // Warm the caches: results that are cached now must not appear in responses after the deletion.
   for (const [route, [request = '']] of Object.entries(requestsByRoute))
     await fetchText(nodeWithDeletions, buildPath(route, request), noToken);
-  expect((await fetchText(nodeWithDeletions, `/api/v1/traces?${timeRange}`, noToken)).body).toContain(marker);
+  expect((await fetchText(nodeWithDeletions, `/api/v1/traces?${timeRangeParams}`, noToken)).body).toContain(leakMarker);
   await deleteTraces(hiddenTraces);
 });
 afterAll(() => Promise.all([nodeWithDeletions.stop(), referenceNode.stop()]));
@@ -81,7 +81,7 @@ describe.each(Object.entries(requestsByRoute))('%s', (route, requests) => {
     for (const request of requests) {
       const path = buildPath(route, request);
       const response = await fetchText(nodeWithDeletions, path, noToken);
-      if (!path.includes(marker)) expect(JSON.stringify(response), path).not.toContain(marker);
+      if (!path.includes(leakMarker)) expect(JSON.stringify(response), path).not.toContain(leakMarker);
       expect(normalizeResponse(response), path).toEqual(
         normalizeResponse(await fetchText(referenceNode, path, noToken)),
       );
@@ -95,14 +95,14 @@ test.each(['', 'error', `!{service:${hiddenService}}`])(
     const query = `q=${encodeURIComponent(text)}`;
     const event = await readFirstTailEvent(nodeWithDeletions, query, noToken);
     expect(event).toBe(await readFirstTailEvent(referenceNode, query, noToken));
-    expect(event).not.toContain(marker);
+    expect(event).not.toContain(leakMarker);
   },
 );
 
 test.each(Object.entries(argumentsByTool))('the MCP tool %s omits the deleted traces', async (name, requests) => {
   for (const request of requests) {
     const response = await callTool(nodeWithDeletions, noToken, name, request);
-    if (!JSON.stringify(request).includes(marker)) expect(response).not.toContain(marker);
+    if (!JSON.stringify(request).includes(leakMarker)) expect(response).not.toContain(leakMarker);
     expect(response).toBe(await callTool(referenceNode, noToken, name, request));
   }
 });
@@ -125,14 +125,14 @@ test.each([...jaegerMethods.keys()])('%s omits the deleted traces', async (path)
   const messages = messagesByMethod[path.split('/').at(-1) ?? ''] ?? [
     path.includes('Find') ? search : new Uint8Array(0),
   ];
-  const callMethod = async (node: OneNode): Promise<string> => {
+  const callMethod = async (node: TestNode): Promise<string> => {
     const client = new GrpcClient(node.grpcAddress);
     const results = await Promise.all(messages.map((message) => client.readStream(path, message)));
     client.close();
     return results.map((result) => `${result.code} ${Buffer.concat(result.messages).toString('latin1')}`).join('\n');
   };
   const response = await callMethod(nodeWithDeletions);
-  expect(response).not.toContain(marker);
+  expect(response).not.toContain(leakMarker);
   expect(response).toBe(await callMethod(referenceNode));
 });
 
@@ -150,7 +150,7 @@ test('the log stream for backups and Parquet files omits the deleted traces', as
     );
   }
   expect(texts.join('')).toContain('GET /cart');
-  expect(texts.join('')).not.toContain(marker);
+  expect(texts.join('')).not.toContain(leakMarker);
 });
 
 test('responses are unchanged after the spans are purged from disk', async () => {
@@ -161,7 +161,7 @@ test('responses are unchanged after the spans are purged from disk', async () =>
     return nodes.every(({ state }) => state === 'clean');
   });
   for (const [route, requests] of Object.entries(requestsByRoute)) {
-    const request = requests.find((candidate) => !candidate.includes(marker));
+    const request = requests.find((candidate) => !candidate.includes(leakMarker));
     if (request === undefined) continue;
     const path = buildPath(route, request);
     expect(normalizeResponse(await fetchText(nodeWithDeletions, path, noToken)), path).toEqual(
@@ -192,14 +192,14 @@ describe('resent spans of a deleted trace', () => {
     client.close();
     expect(code).toBe(0);
     expect(readExportResponse(body)).toEqual(partialSuccess);
-    expect(await nodeWithDeletions.metric('quorate_otlp_spans_rejected_total{reason="deleted"}')).toBe(4);
+    expect(await nodeWithDeletions.readMetric('quorate_otlp_spans_rejected_total{reason="deleted"}')).toBe(4);
   });
 
   test('are rejected by the Zipkin endpoint', async () => {
     const spans = [hiddenTraces[0], 77].map((trace = 0) => ({
       traceId: toHexTraceId(trace),
       id: 'ab'.repeat(8),
-      name: marker,
+      name: leakMarker,
     }));
     const body = JSON.stringify(spans);
     const response = await fetch(`${nodeWithDeletions.url}/zipkin/api/v2/spans`, { method: 'POST', body });

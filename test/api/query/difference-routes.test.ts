@@ -8,9 +8,9 @@ import {
 } from '../../../cluster/sample/sample-traces.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 
 /** An order whose database query ran in `pool`. */
 const order = (selfMs: number, pool: string, user: number): Call => ({
@@ -51,7 +51,7 @@ const trip = (seats: number): Call => ({
 });
 
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const shop = createSampleShop(new SeededRandom(3));
   const spansByService: SampleSpans = new Map();
   const orders = [

@@ -6,9 +6,9 @@ import { type StreamMessage, type CommitEvent, streamEvents } from '../../suppor
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { trimLog } from '../../support/trim-log.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 const traceId = (trace: number): string => Buffer.alloc(16, trace).toString('hex');
 
 interface SpanSpec {
@@ -65,7 +65,7 @@ async function fetchError(path: string): Promise<{ status: number; error: { mess
 }
 
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   await store({ shop: [{ trace: 1 }, { trace: 1 }, { trace: 2 }] });
   await store({ shop: [{ trace: 3 }], pay: [{ trace: 3, failed: true }, { trace: 4 }] });
   await store({ pay: [{ trace: 5 }] });
@@ -179,7 +179,7 @@ test('closes streams cleanly on shutdown, and returns 410 for a position that ha
   // Restart with all events but the last one trimmed.
   const index = Number(cursor.split('-')[1]) - 1;
   await trimLog(node.data, index);
-  node = await OneNode.start({}, node.data);
+  node = await TestNode.start({}, node.data);
   const { status, error } = await fetchError(`/api/v1/events?after=${cursor.replace(/\d+$/, String(index - 1))}`);
   expect(status).toBe(410);
   expect(error.message).toContain('have expired');

@@ -7,12 +7,12 @@ import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { trimLog } from '../../support/trim-log.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const random = new SeededRandom(13);
 const protobuf = 'application/x-protobuf';
 
-let node: OneNode;
+let node: TestNode;
 /** This trace spans four blocks, of which the first has expired. */
 let partlyExpiredId: string;
 let expiredId: string;
@@ -31,7 +31,7 @@ async function store(traceId?: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  node = await OneNode.start({ lookupBlocksMax: 2 });
+  node = await TestNode.start({ lookupBlocksMax: 2 });
   expiredId = await store();
   partlyExpiredId = await store();
   const { appliedIndex: index } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as {
@@ -41,7 +41,7 @@ beforeAll(async () => {
   intactId = await store();
   await node.stopAndKeepData();
   trimmed = { index, timeMs: await trimLog(node.data, index) };
-  node = await OneNode.start({ lookupBlocksMax: 2 }, node.data);
+  node = await TestNode.start({ lookupBlocksMax: 2 }, node.data);
 });
 afterAll(async () => node.stop());
 
@@ -101,7 +101,7 @@ test('reports the retention settings, the trim point and the clock alarm', async
 
 test('reports configured retention limits in the status and the metrics', async () => {
   await node.stopAndKeepData();
-  node = await OneNode.start({ lookupBlocksMax: 2 }, node.data, undefined, { ageMs: 604_800_000, bytes: 50e9 });
+  node = await TestNode.start({ lookupBlocksMax: 2 }, node.data, undefined, { ageMs: 604_800_000, bytes: 50e9 });
   const { retention } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { retention: object };
   expect(retention).toMatchObject({ ageMs: 604_800_000, bytes: 50e9 });
   await expectMetrics({ retention_age_seconds: 604_800, retention_bytes: 50e9 });

@@ -1,27 +1,27 @@
 /**
- * Fixtures for tests that hide spans from a reader: sample requests for every route that returns span data, the visible
- * spans of a shop, and hidden spans that contain a marker in every string. service-restrictions.test.ts fails if a
- * route is missing here.
+ * Fixtures for tests that hide spans from a restricted reader: sample requests for every route that returns span data,
+ * visible spans of the `shop` service, and hidden spans that contain a marker in every string. A mixed trace has both
+ * visible and hidden spans. service-restrictions.test.ts fails if a route is missing here.
  */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { expect } from 'vitest';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute, spanKindCodes } from '../../support/shop-model.ts';
-import type { OneNode } from '../one-node.ts';
+import type { TestNode } from '../test-node.ts';
 
 /** Appears in every string of the hidden spans, so that a leak can be detected in any response. */
-export const marker = 'xyzzy';
-export const hiddenService = `vault-${marker}`;
+export const leakMarker = 'xyzzy';
+export const hiddenService = `vault-${leakMarker}`;
 export const tracesPerGroup = 6;
 const nowMs = Date.now();
 
 const listTraceNumbers = (first: number): number[] =>
   Array.from({ length: tracesPerGroup }, (_, index) => first + index);
 export const visibleTraces = listTraceNumbers(1);
-export const sharedTraces = listTraceNumbers(11);
+export const mixedTraces = listTraceNumbers(11);
 export const hiddenTraces = listTraceNumbers(21);
-export const longTrace = 11;
+export const longTraceNumber = 11;
 
 const makeId = (id: number, length = 8): Buffer => Buffer.alloc(length, id);
 export const toHexTraceId = (trace: number): string => makeId(trace, 16).toString('hex');
@@ -75,8 +75,8 @@ export const encodeVisibleSpans = (trace: number): Buffer =>
     {
       trace,
       id: 1,
-      // In shared traces, the parent is a hidden span.
-      ...(sharedTraces.includes(trace) ? { parent: 9 } : {}),
+      // In mixed traces, the parent is a hidden span.
+      ...(mixedTraces.includes(trace) ? { parent: 9 } : {}),
       name: 'GET /cart',
       startedMsAgo: 60_000 * trace,
       durationMs: trace,
@@ -90,40 +90,40 @@ export const encodeVisibleSpans = (trace: number): Buffer =>
   ]);
 
 /**
- * The hidden spans start earlier, last longer and fail, so a leak would change every statistic. One is the parent of a
- * shop span, and the other is a child of one.
+ * Encodes two hidden spans: the parent of one visible span, and the child of another. They start earlier and last
+ * longer than the visible spans, and one fails, so a leak would change every statistic.
  */
 export const encodeHiddenSpans = (trace: number): Buffer =>
   encodeSpans(hiddenService, [
     {
       trace,
       id: 9,
-      name: `POST /${marker}`,
+      name: `POST /${leakMarker}`,
       startedMsAgo: 61_000 * trace,
       durationMs: 70_000,
-      extraFields: [encodeErrorStatus(marker)],
+      extraFields: [encodeErrorStatus(leakMarker)],
     },
     {
       trace,
       id: 8,
       parent: 2,
-      name: `open ${marker}`,
+      name: `open ${leakMarker}`,
       kind: spanKindCodes.client,
       startedMsAgo: 50_000 * trace,
       durationMs: 5_000,
       extraFields: [
-        encodeAttribute(9, 'db.system', marker),
-        encodeAttribute(9, `key.${marker}`, marker),
-        encodeAttribute(9, 'user', marker),
-        encodeAttribute(9, 'peer.service', marker),
-        ...encodeModelCall(marker, 900),
-        messageField(11, [bytesField(2, marker), encodeAttribute(3, 'exception.message', marker)]),
+        encodeAttribute(9, 'db.system', leakMarker),
+        encodeAttribute(9, `key.${leakMarker}`, leakMarker),
+        encodeAttribute(9, 'user', leakMarker),
+        encodeAttribute(9, 'peer.service', leakMarker),
+        ...encodeModelCall(leakMarker, 900),
+        messageField(11, [bytesField(2, leakMarker), encodeAttribute(3, 'exception.message', leakMarker)]),
       ],
     },
   ]);
 
 export const longServiceNameSpans: readonly SpanSpec[] = [
-  { trace: 21, id: 7, name: `PUT /${marker}`, startedMsAgo: 61_000, durationMs: 70_000 },
+  { trace: 21, id: 7, name: `PUT /${leakMarker}`, startedMsAgo: 61_000, durationMs: 70_000 },
 ];
 
 export interface TextResponse {
@@ -133,7 +133,7 @@ export interface TextResponse {
 }
 
 export async function fetchText(
-  node: OneNode,
+  node: TestNode,
   path: string,
   token: string,
   accept = 'application/json',
@@ -154,11 +154,11 @@ export const normalizeResponse = ({ status, body, headers }: TextResponse): obje
   partial: headers['quorate-partial'],
 });
 
-export const timeRange = `from=${BigInt(nowMs - 3_600_000)}000000&to=${BigInt(nowMs + 3_600_000)}000000&step=86400000`;
-const [from, to] = [nowMs - 3_600_000, nowMs + 3_600_000].map((ms) => new Date(ms).toISOString());
-const jaegerRange = `query.startTimeMin=${from}&query.startTimeMax=${to}`;
-const tempoRange = `start=${Math.floor(nowMs / 1_000) - 3_600}&end=${Math.floor(nowMs / 1_000) + 60}`;
-const toQueryString = (text: string): string => `q=${encodeURIComponent(text)}&${timeRange}`;
+export const timeRangeParams = `from=${BigInt(nowMs - 3_600_000)}000000&to=${BigInt(nowMs + 3_600_000)}000000&step=86400000`;
+const [fromIso, toIso] = [nowMs - 3_600_000, nowMs + 3_600_000].map((ms) => new Date(ms).toISOString());
+const jaegerRangeParams = `query.startTimeMin=${fromIso}&query.startTimeMax=${toIso}`;
+const tempoRangeParams = `start=${Math.floor(nowMs / 1_000) - 3_600}&end=${Math.floor(nowMs / 1_000) + 60}`;
+const toQueryString = (query: string): string => `q=${encodeURIComponent(query)}&${timeRangeParams}`;
 const queries = [
   '',
   'error',
@@ -171,11 +171,11 @@ const queries = [
   `{service:shop} !{service:${hiddenService}}`,
   `!{service:${hiddenService}}`,
   `{service:shop -service:${hiddenService}} or {error >1s}`,
-  `key.${marker}=${marker}`,
-  `operation:"POST /${marker}"`,
-  `-user=${marker}`,
+  `key.${leakMarker}=${leakMarker}`,
+  `operation:"POST /${leakMarker}"`,
+  `-user=${leakMarker}`,
   'user=ada1',
-  `text:${marker}`,
+  `text:${leakMarker}`,
 ].map(toQueryString);
 
 /** Sample requests for every route that requires the `read` role. New routes must be added here. */
@@ -187,13 +187,13 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     `${query}&order=longest`,
     `${query}&order=oldest&columns=user,service&matching=100&turns=true`,
   ]),
-  'GET /api/v1/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /api/v1/traces/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),
   'GET /api/v1/events': ['', '&errors=true', '&service=shop', `&service=${hiddenService}`].map(
     (filter) => `after=0${filter}`,
   ),
   'GET /api/v1/traces/histogram': queries,
-  'GET /api/v1/groups': ['service', 'operation', 'version', 'to', 'status', 'user'].flatMap((by) =>
-    queries.map((query) => `by=${by}&${query}`),
+  'GET /api/v1/groups': ['service', 'operation', 'version', 'to', 'status', 'user'].flatMap((groupBy) =>
+    queries.map((query) => `by=${groupBy}&${query}`),
   ),
   'GET /api/v1/traces/differences': [
     toQueryString('error'),
@@ -205,38 +205,46 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     `${toQueryString('')}&failed=true`,
   ],
   'GET /api/v1/usual': queries,
-  'GET /api/v1/turns': [...queries, `after=1&${timeRange}`],
-  'GET /api/v1/usage': ['model', 'conversation', 'trace'].flatMap((by) =>
-    ['', 'error', '>1s', `model:${marker}`, `-text:${marker}`].map((text) => `by=${by}&${toQueryString(text)}`),
+  'GET /api/v1/turns': [...queries, `after=1&${timeRangeParams}`],
+  'GET /api/v1/usage': ['model', 'conversation', 'trace'].flatMap((groupBy) =>
+    ['', 'error', '>1s', `model:${leakMarker}`, `-text:${leakMarker}`].map(
+      (text) => `by=${groupBy}&${toQueryString(text)}`,
+    ),
   ),
-  'GET /api/v1/conditions': ['', marker, 'vault', 'ada', 's', 'POST'].map((text) => `text=${text}&${timeRange}`),
-  'GET /api/v1/services': [timeRange, `by=address&${timeRange}`],
+  'GET /api/v1/conditions': ['', leakMarker, 'vault', 'ada', 's', 'POST'].map(
+    (text) => `text=${text}&${timeRangeParams}`,
+  ),
+  'GET /api/v1/services': [timeRangeParams, `by=address&${timeRangeParams}`],
   'GET /api/v1/services/:service/red': ['shop', hiddenService].flatMap((name) => [
-    `${name}?by=service&${timeRange}`,
-    `${name}?${timeRange}`,
+    `${name}?by=service&${timeRangeParams}`,
+    `${name}?${timeRangeParams}`,
   ]),
-  'GET /api/v1/services/:service/operations': ['shop', hiddenService].map((name) => `${name}?${timeRange}`),
-  'GET /api/v1/attributes': [timeRange, `service=shop&${timeRange}`, `service=${hiddenService}&${timeRange}`],
-  'GET /api/v1/attributes/:key/values': ['user', `key.${marker}`, 'service.name', 'db.system'].flatMap((key) => [
-    `${key}?${timeRange}`,
-    `${key}?service=${hiddenService}&${timeRange}`,
+  'GET /api/v1/services/:service/operations': ['shop', hiddenService].map((name) => `${name}?${timeRangeParams}`),
+  'GET /api/v1/attributes': [
+    timeRangeParams,
+    `service=shop&${timeRangeParams}`,
+    `service=${hiddenService}&${timeRangeParams}`,
+  ],
+  'GET /api/v1/attributes/:key/values': ['user', `key.${leakMarker}`, 'service.name', 'db.system'].flatMap((key) => [
+    `${key}?${timeRangeParams}`,
+    `${key}?service=${hiddenService}&${timeRangeParams}`,
   ]),
   'GET /api/v1/map': [
-    timeRange,
-    `at=shop&${timeRange}`,
-    `at=${hiddenService}&${timeRange}`,
-    `addresses=false&${timeRange}`,
+    timeRangeParams,
+    `at=shop&${timeRangeParams}`,
+    `at=${hiddenService}&${timeRangeParams}`,
+    `addresses=false&${timeRangeParams}`,
   ],
-  'GET /tempo/api/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
-  'GET /tempo/api/v2/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /tempo/api/traces/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /tempo/api/v2/traces/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),
   'GET /tempo/api/search': [
     '{}',
     '{ status = error }',
     '{ traceDuration > 10s }',
     `{ resource.service.name = "${hiddenService}" }`,
     `{ resource.service.name != "${hiddenService}" }`,
-    `{ name = "POST /${marker}" } > { name = "GET /cart" }`,
-    `{ name = "POST /${marker}" } !> { name = "GET /cart" }`,
+    `{ name = "POST /${leakMarker}" } > { name = "GET /cart" }`,
+    `{ name = "POST /${leakMarker}" } !> { name = "GET /cart" }`,
     '{ nestedSetParent < 0 } | select(span.user, rootName, nestedSetRight)',
     '{} | by(resource.service.name) | count() > 1',
     '{ event.exception.message != nil }',
@@ -248,10 +256,10 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
         '{} | rate()',
         '{ nestedSetParent < 0 } | count_over_time() by (resource.service.name)',
         '{} | max_over_time(duration) by (span.user)',
-        `{ name = "POST /${marker}" } > {} | rate()`,
+        `{ name = "POST /${leakMarker}" } > {} | rate()`,
         '{} | compare({ status = error })',
       ].flatMap((text) => {
-        const request = `q=${encodeURIComponent(text)}&${tempoRange}&step=600`;
+        const request = `q=${encodeURIComponent(text)}&${tempoRangeParams}&step=600`;
         // With `counts`, the node returns the raw counts that a gateway merges.
         return text.includes('compare') ? request : [request, `${request}&counts=0`];
       }),
@@ -279,33 +287,33 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     'service=shop',
     'service=shop&tags={"error":"true"}',
     `service=${hiddenService}`,
-    `service=shop&tags={"key.${marker}":"${marker}"}`,
-    `traceID=${toHexTraceId(visibleTraces[0] ?? 0)}&traceID=${toHexTraceId(sharedTraces[0] ?? 0)}&traceID=${toHexTraceId(hiddenTraces[0] ?? 0)}`,
+    `service=shop&tags={"key.${leakMarker}":"${leakMarker}"}`,
+    `traceID=${toHexTraceId(visibleTraces[0] ?? 0)}&traceID=${toHexTraceId(mixedTraces[0] ?? 0)}&traceID=${toHexTraceId(hiddenTraces[0] ?? 0)}`,
   ],
-  'GET /jaeger/api/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /jaeger/api/traces/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),
   'GET /jaeger/api/v3/services': [''],
   'GET /jaeger/api/v3/operations': ['service=shop', `service=${hiddenService}`],
   'GET /jaeger/api/v3/trace-summaries': ['', '&query.serviceName=shop', `&query.serviceName=${hiddenService}`].map(
-    (filter) => `${jaegerRange}${filter}`,
+    (filter) => `${jaegerRangeParams}${filter}`,
   ),
-  'GET /jaeger/api/v3/traces': [jaegerRange],
-  'GET /jaeger/api/v3/traces/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /jaeger/api/v3/traces': [jaegerRangeParams],
+  'GET /jaeger/api/v3/traces/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),
   'GET /zipkin/api/v2/services': [''],
   'GET /zipkin/api/v2/spans': ['serviceName=shop', `serviceName=${hiddenService}`],
   'GET /zipkin/api/v2/remoteServices': ['serviceName=shop', `serviceName=${hiddenService}`],
   'GET /zipkin/api/v2/autocompleteKeys': [''],
-  'GET /zipkin/api/v2/autocompleteValues': ['key=user', `key=key.${marker}`, 'key=service.name'],
+  'GET /zipkin/api/v2/autocompleteValues': ['key=user', `key=key.${leakMarker}`, 'key=service.name'],
   'GET /zipkin/api/v2/dependencies': [`endTs=${nowMs + 60_000}`],
-  'GET /zipkin/api/v2/trace/:traceId': [...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId),
+  'GET /zipkin/api/v2/trace/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),
   'GET /zipkin/api/v2/traceMany': [
-    `traceIds=${[...visibleTraces, ...sharedTraces, ...hiddenTraces].map(toHexTraceId).join()}`,
+    `traceIds=${[...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId).join()}`,
   ],
   'GET /zipkin/api/v2/traces': [
     '',
     'annotationQuery=error',
     'serviceName=shop&annotationQuery=user',
     `serviceName=${hiddenService}`,
-    `annotationQuery=key.${marker}`,
+    `annotationQuery=key.${leakMarker}`,
   ],
 };
 export const buildPath = (route: string, request: string): string => {
@@ -314,27 +322,27 @@ export const buildPath = (route: string, request: string): string => {
   return /[:*]/.test(path) ? `${path.replace(/:\w+|\*/, parameter)}?${query.join('?')}` : `${path}?${request}`;
 };
 
-const [visibleTrace = 0, sharedTrace = 0, hiddenTrace = 0] = [visibleTraces[0], sharedTraces[0], hiddenTraces[0]];
+const [visibleTrace = 0, mixedTrace = 0, hiddenTrace = 0] = [visibleTraces[0], mixedTraces[0], hiddenTraces[0]];
 /** Sample arguments for every MCP tool. */
 export const argumentsByTool: Readonly<Record<string, readonly object[]>> = {
   list_services: [{}, { service: 'shop' }, { service: hiddenService }],
   list_calls: [{}, { service: 'shop' }, { service: hiddenService }],
-  group_spans: ['service', 'operation', 'user', `key.${marker}`].map((by) => ({ query: '', by })),
-  list_attributes: [{}, { key: 'user' }, { key: `key.${marker}` }, { service: hiddenService }],
+  group_spans: ['service', 'operation', 'user', `key.${leakMarker}`].map((groupBy) => ({ query: '', by: groupBy })),
+  list_attributes: [{}, { key: 'user' }, { key: `key.${leakMarker}` }, { service: hiddenService }],
   find_traces: ['error', '>1s', `service:${hiddenService}`].map((query) => ({ query, limit: 50 })),
   explain_traces: [{ query: 'error' }, { query: 'user=ada1' }],
-  read_trace: [visibleTrace, sharedTrace, hiddenTrace].map((trace) => ({ traceId: toHexTraceId(trace) })),
+  read_trace: [visibleTrace, mixedTrace, hiddenTrace].map((trace) => ({ traceId: toHexTraceId(trace) })),
   read_conversation: [
-    ...[visibleTrace, sharedTrace].map((trace) => ({ traceId: toHexTraceId(trace) })),
+    ...[visibleTrace, mixedTrace].map((trace) => ({ traceId: toHexTraceId(trace) })),
     { conversation: 'c1' },
   ],
-  list_usage: [{}, { by: 'conversation' }, { query: 'conversation:c1' }, { query: `model:${marker}` }],
-  compare_traces: [{ traceId: toHexTraceId(visibleTrace), otherTraceId: toHexTraceId(sharedTrace) }],
+  list_usage: [{}, { by: 'conversation' }, { query: 'conversation:c1' }, { query: `model:${leakMarker}` }],
+  compare_traces: [{ traceId: toHexTraceId(visibleTrace), otherTraceId: toHexTraceId(mixedTrace) }],
 };
 
 /** Whether the route returns an empty trace, rather than 404, for an unknown trace ID. */
-export const hasEmptyTraces = (route: string): boolean => route.includes('/api/v2/traces/');
-export const sendExport = async (node: OneNode, body: Buffer): Promise<void> => {
+export const returnsEmptyTraceIfUnknown = (route: string): boolean => route.includes('/api/v2/traces/');
+export const sendExport = async (node: TestNode, body: Buffer): Promise<void> => {
   const headers = { 'content-type': 'application/x-protobuf' };
   const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(response.status).toBe(200);
@@ -342,7 +350,7 @@ export const sendExport = async (node: OneNode, body: Buffer): Promise<void> => 
 export const concatTraces = (ids: readonly number[], encode: (trace: number) => Buffer): Buffer =>
   Buffer.concat(ids.map(encode));
 /** Returns the data of the first event that a live tail sends. */
-export const readFirstTailEvent = async (node: OneNode, query: string, token: string): Promise<string | null> => {
+export const readFirstTailEvent = async (node: TestNode, query: string, token: string): Promise<string | null> => {
   const headers = { authorization: `Bearer ${token}` };
   const { body } = await fetch(`${node.url}/api/v1/tail?after=0&${query}`, { headers });
   if (body === null) throw new Error('the response has no body');
@@ -350,7 +358,7 @@ export const readFirstTailEvent = async (node: OneNode, query: string, token: st
     if (data !== null) return data.includes('truncated') ? readFirstTailEvent(node, query, token) : data;
   return null;
 };
-export const callTool = async (node: OneNode, token: string, name: string, args: object): Promise<string> => {
+export const callTool = async (node: TestNode, token: string, name: string, args: object): Promise<string> => {
   const headers = { authorization: `Bearer ${token}` };
   const client = new Client({ name: 'test', version: '1' });
   await client.connect(new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`), { requestInit: { headers } }));

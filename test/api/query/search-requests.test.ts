@@ -3,13 +3,13 @@
  * to change.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const hourMs = 3_600_000;
 const longPrompt = `${'a long prompt '.repeat(5_000)}about a parcel`;
 const ids = { now: 'a1'.repeat(16), ahead: 'b2'.repeat(16) };
 
-let node: OneNode;
+let node: TestNode;
 
 async function send(traceId: string, startMs: number, attributes: object): Promise<void> {
   const startTimeUnixNano = `${startMs}000000`;
@@ -44,7 +44,7 @@ const findTraceIds = async (parameters: Record<string, string>): Promise<string[
   (await fetchJson(`/api/v1/traces?${String(new URLSearchParams(parameters))}`)).traces.map(({ traceId }) => traceId);
 
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const message = { kvlistValue: { values: [{ key: 'role', value: { stringValue: 'user' } }] } };
   await send(ids.now, Date.now() - 1_000, {
     prompt: { stringValue: longPrompt },

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const minuteMs = 60_000;
 /** The start of the last complete hour. */
@@ -69,7 +69,7 @@ function createCallSpans(
   ];
 }
 
-let node: OneNode;
+let node: TestNode;
 
 const fetchJson = async <Body>(path: string): Promise<Body> => {
   const response = await fetch(node.url + path);
@@ -83,7 +83,7 @@ const fetchMap = (
   fetchJson(`/api/v1/map?${range}${extraQuery}`);
 
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const browsers = Array.from({ length: browserCalls }, (_, index) =>
     wrapSpan('accounts', {
       ...{ traceId: makeId(9_000 + index, 32), spanId: makeId(9_000 + index, 16), name: '/', kind: 2 },

@@ -9,32 +9,32 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { FastifyInstance, RouteOptions } from 'fastify';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 import {
   type TextResponse,
   fetchText,
   callTool,
-  hasEmptyTraces,
+  returnsEmptyTraceIfUnknown,
   toHexTraceId,
   hiddenService,
   encodeHiddenSpans,
   hiddenTraces,
   longServiceNameSpans,
-  longTrace,
+  longTraceNumber,
   encodeVisibleSpans,
   visibleTraces,
   buildPath,
   requestsByRoute,
   sendExport,
-  sharedTraces,
+  mixedTraces,
   encodeSpans,
   readFirstTailEvent,
-  timeRange,
+  timeRangeParams,
   concatTraces,
   argumentsByTool,
   tracesPerGroup,
   normalizeResponse,
-  marker,
+  leakMarker,
 } from './read-route-fixtures.ts';
 
 const restrictedToken = 'token-of-limited';
@@ -62,9 +62,9 @@ const recordRoutes = (message: unknown): void =>
 
 let directory: string;
 /** Has the spans of both services. */
-let fullNode: OneNode;
+let fullNode: TestNode;
 /** Has only the spans of the shop. */
-let referenceNode: OneNode;
+let referenceNode: TestNode;
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-auth-'));
@@ -72,21 +72,21 @@ beforeAll(async () => {
   writeFileSync(auth, JSON.stringify(authFile));
   subscribe(channel, recordRoutes);
   // Each trace has more blocks than fit on one page.
-  fullNode = await OneNode.start({ auth, lookupBlocksMax: 2 });
+  fullNode = await TestNode.start({ auth, lookupBlocksMax: 2 });
   unsubscribe(channel, recordRoutes);
-  referenceNode = await OneNode.start({ auth, lookupBlocksMax: 2 });
+  referenceNode = await TestNode.start({ auth, lookupBlocksMax: 2 });
   // Use few blocks, so that sampling never skips one.
   for (const node of [fullNode, referenceNode]) await sendExport(node, concatTraces(visibleTraces, encodeVisibleSpans));
   await sendExport(
     fullNode,
-    concatTraces(sharedTraces, (trace) => Buffer.concat([encodeHiddenSpans(trace), encodeVisibleSpans(trace)])),
+    concatTraces(mixedTraces, (trace) => Buffer.concat([encodeHiddenSpans(trace), encodeVisibleSpans(trace)])),
   );
-  await sendExport(referenceNode, concatTraces(sharedTraces, encodeVisibleSpans));
-  await sendExport(fullNode, encodeHiddenSpans(longTrace));
+  await sendExport(referenceNode, concatTraces(mixedTraces, encodeVisibleSpans));
+  await sendExport(fullNode, encodeHiddenSpans(longTraceNumber));
   // Together with the previous block, these fill two pages. Hidden spans follow.
   for (let n = 0; n < 3; n += 1)
-    for (const node of [fullNode, referenceNode]) await sendExport(node, encodeVisibleSpans(longTrace));
-  await sendExport(fullNode, concatTraces([...sharedTraces, ...hiddenTraces], encodeHiddenSpans));
+    for (const node of [fullNode, referenceNode]) await sendExport(node, encodeVisibleSpans(longTraceNumber));
+  await sendExport(fullNode, concatTraces([...mixedTraces, ...hiddenTraces], encodeHiddenSpans));
   // Rollups do not record a service name that is this long.
   await sendExport(fullNode, encodeSpans(`${hiddenService}-${'x'.repeat(130)}`, longServiceNameSpans));
 });
@@ -148,12 +148,12 @@ describe.each(Object.entries(requestsByRoute))('%s', (route, requests) => {
       const path = buildPath(route, request);
       const response = await fetchText(fullNode, path, restrictedToken);
       const isHidden = hiddenTraces.some((trace) => path.includes(`/${toHexTraceId(trace)}`));
-      expect(response.status, path).toBe(isHidden && !hasEmptyTraces(route) ? 404 : 200);
+      expect(response.status, path).toBe(isHidden && !returnsEmptyTraceIfUnknown(route) ? 404 : 200);
       expect(response.headers['cache-control'], path).toBe('no-store');
       expect(normalizeResponse(response), path).toEqual(
         normalizeResponse(await fetchText(referenceNode, path, restrictedToken)),
       );
-      if (!path.includes(marker)) expect(JSON.stringify(response), path).not.toContain(marker);
+      if (!path.includes(leakMarker)) expect(JSON.stringify(response), path).not.toContain(leakMarker);
     }
   });
 
@@ -171,7 +171,7 @@ test('a live tail shows traces as if the hidden spans did not exist', async () =
     const query = `q=${encodeURIComponent(text)}`;
     const event = await readFirstTailEvent(fullNode, query, restrictedToken);
     expect(event, query).toBe(await readFirstTailEvent(referenceNode, query, restrictedToken));
-    expect(event, query).not.toContain(marker);
+    expect(event, query).not.toContain(leakMarker);
     expect(event, query).not.toBe(await readFirstTailEvent(fullNode, query, unrestrictedToken));
   }
 });
@@ -179,7 +179,7 @@ test('a live tail shows traces as if the hidden spans did not exist', async () =
 test.each(nodeStatusRoutes)('%s returns no span data', async (route) => {
   const { status, body } = await fetchText(fullNode, buildPath(route, ''), restrictedToken);
   expect(status).toBe(200);
-  expect(body).not.toContain(marker);
+  expect(body).not.toContain(leakMarker);
 });
 
 test.each(allSpansRoutes)('%s requires access to all services', async (route) => {
@@ -196,21 +196,21 @@ test('verifying the archive requires access to all services', async () => {
 });
 
 test('protobuf and NDJSON responses omit the hidden spans', async () => {
-  const path = `/api/v1/traces/${toHexTraceId(sharedTraces[0] ?? 0)}`;
+  const path = `/api/v1/traces/${toHexTraceId(mixedTraces[0] ?? 0)}`;
   const protobuf = 'application/x-protobuf';
   const response = await fetchText(fullNode, path, restrictedToken, protobuf);
   expect(response).toMatchObject({ status: 200, headers: { 'content-type': protobuf } });
   expect(response.body).toContain('GET /cart');
-  expect(response.body).not.toContain(marker);
-  const lines = await fetchText(fullNode, `/api/v1/traces?${timeRange}`, restrictedToken, 'application/x-ndjson');
+  expect(response.body).not.toContain(leakMarker);
+  const lines = await fetchText(fullNode, `/api/v1/traces?${timeRangeParams}`, restrictedToken, 'application/x-ndjson');
   expect(lines.body.trim().split('\n')).toHaveLength(2 * tracesPerGroup + 1);
-  expect(lines.body).not.toContain(marker);
+  expect(lines.body).not.toContain(leakMarker);
 });
 
 test('paginates a trace by its visible spans only', async () => {
-  const fetchPages = async (node: OneNode): Promise<object[]> => {
+  const fetchPages = async (node: TestNode): Promise<object[]> => {
     const pages: object[] = [];
-    let path: string | undefined = `/api/v1/traces/${toHexTraceId(longTrace)}`;
+    let path: string | undefined = `/api/v1/traces/${toHexTraceId(longTraceNumber)}`;
     while (path !== undefined && pages.length < 9) {
       const page: TextResponse = await fetchText(node, path, restrictedToken);
       pages.push(normalizeResponse(page));
@@ -238,7 +238,7 @@ test('every MCP tool responds as if the hidden spans did not exist', async () =>
     for (const request of requests) {
       const response = await callTool(fullNode, restrictedToken, name, request);
       expect(response, name).toBe(await callTool(referenceNode, restrictedToken, name, request));
-      if (!JSON.stringify(request).includes(marker)) expect(response, name).not.toContain(marker);
+      if (!JSON.stringify(request).includes(leakMarker)) expect(response, name).not.toContain(leakMarker);
     }
     const unrestricted = await Promise.all(
       requests.map((request) => callTool(fullNode, unrestrictedToken, name, request)),

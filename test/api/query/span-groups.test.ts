@@ -13,13 +13,13 @@ import type { SpanCondition } from '../../../src/query/language/query.ts';
 import { encodeStoredSpans } from '../../fuzz/stored-spans.ts';
 import {
   type AnyValue,
-  naiveAttributes,
-  naiveDuration,
-  naiveMatches,
-  naiveAddress,
-  naiveService,
-  naiveSpans,
-  naiveVersion,
+  listSpanAttributes,
+  getSpanDurationNs,
+  matchesSpanCondition,
+  getCalledAddress,
+  getSpanService,
+  parseNaiveSpans,
+  getSpanVersion,
   type NaiveSpan,
 } from '../../query/naive-search.ts';
 import { RandomLog } from '../../query/random-log.ts';
@@ -27,7 +27,7 @@ import { generateSpanCondition } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const random = new SeededRandom(testSeed);
 const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
@@ -37,16 +37,16 @@ const getStartNs = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(st
 const starts = spans.map(getStartNs).filter((ns) => ns > 1_749_990_000_000_000_000n && ns < 1_750_500_000_000_000_000n);
 
 const exportIdentities = [...new Set(log.exports)].map((request) => {
-  const ids = naiveSpans(tracesToJson(encodeStoredSpans(request, walkExportSync(request, limits)))).map(
+  const ids = parseNaiveSpans(tracesToJson(encodeStoredSpans(request, walkExportSync(request, limits)))).map(
     ({ traceId, spanId }) => `${traceId}/${spanId}`,
   );
   return `${ids.length} ${ids[0]} ${ids.at(-1)}`;
 });
 const hasLookalikeExports = new Set(exportIdentities).size < exportIdentities.length;
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   // Deduplicate, because a resent export would be counted twice.
   for (const body of new Set(log.exports)) {
     const headers = { 'content-type': 'application/x-protobuf' };
@@ -68,9 +68,9 @@ function flattenValue({ arrayValue, kvlistValue, ...scalar }: AnyValue): string[
 
 const kinds = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'];
 const fields: Readonly<Record<string, (span: NaiveSpan) => string | undefined>> = {
-  service: naiveService,
-  version: naiveVersion,
-  to: naiveAddress,
+  service: getSpanService,
+  version: getSpanVersion,
+  to: getCalledAddress,
   operation: ({ name = '' }) => (Buffer.byteLength(name) > 128 ? name.slice(0, 128) : name),
   kind: ({ kind = 0 }) => kinds[kind],
   status: ({ status }) => ['unset', 'ok', 'error'][status?.code ?? 0],
@@ -80,12 +80,12 @@ const fields: Readonly<Record<string, (span: NaiveSpan) => string | undefined>> 
 function naiveGroups(span: NaiveSpan, by: string): Set<string> | null {
   const field = fields[by];
   if (field !== undefined) return new Set([field(span) ?? '\uFFFD'].filter((text) => !text.includes('\uFFFD')));
-  const attributes = naiveAttributes(span).filter(({ key = '' }) => key === by);
+  const attributes = listSpanAttributes(span).filter(({ key = '' }) => key === by);
   return attributes.length === 0 ? null : new Set(attributes.flatMap(({ value = {} }) => flattenValue(value)));
 }
 
 const sumValues = (counts: readonly number[] = []): number => counts.reduce((sum, count) => sum + count, 0);
-const keys = [...new Set(spans.flatMap((span) => naiveAttributes(span).map(({ key = '' }) => key)))].filter(
+const keys = [...new Set(spans.flatMap((span) => listSpanAttributes(span).map(({ key = '' }) => key)))].filter(
   (key) =>
     key !== '' &&
     !/^service\.(name|version)$/.test(key) &&
@@ -136,7 +136,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
     if (from === to) continue;
     const context = `${q} by ${by} from ${from} to ${to}`;
     const matching = spans.filter(
-      (span) => getStartNs(span) >= from && getStartNs(span) <= to && naiveMatches(span, condition),
+      (span) => getStartNs(span) >= from && getStartNs(span) <= to && matchesSpanCondition(span, condition),
     );
     const result = await fetchGroups({ q, by, from: String(from), to: String(to), limit: '1000' });
     expect(result.summarisedFrom, context).toBeNull();
@@ -153,7 +153,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
     const expectedSizes = Array.from(expected, ([text, members]) => [text, members.length]);
     expect(Object.fromEntries(actualSizes), context).toEqual(Object.fromEntries(expectedSizes));
     const expectGroup = (group: GroupStatistics | null, members: readonly NaiveSpan[]): void => {
-      const durations = members.map((span) => Number(naiveDuration(span))).toSorted((a, b) => a - b);
+      const durations = members.map((span) => Number(getSpanDurationNs(span))).toSorted((a, b) => a - b);
       const longest = durations.at(-1) ?? 0;
       expect(sumValues(group?.calls), context).toBe(members.length);
       expect(sumValues(group?.errors), context).toBe(members.filter(({ status }) => status?.code === 2).length);
@@ -165,7 +165,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
       const groupCondition = parseSpanCondition(group.query ?? '');
       if (groupCondition === null) throw new Error(`${group.query} is not a valid query: ${context}`);
       const byQuery = spans.filter(
-        (span) => getStartNs(span) >= from && getStartNs(span) <= to && naiveMatches(span, groupCondition),
+        (span) => getStartNs(span) >= from && getStartNs(span) <= to && matchesSpanCondition(span, groupCondition),
       );
       expect(byQuery.length, `${group.query}, ${context}`).toBe(members.length);
     };

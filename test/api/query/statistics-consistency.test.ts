@@ -10,7 +10,7 @@ import type { CountAccuracy, GroupsResponse, MapEdge } from '../../../src/common
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const random = new SeededRandom(testSeed);
 const minuteMs = 60_000;
@@ -106,10 +106,10 @@ async function send(
   expect(response.status, await response.text()).toBe(200);
 }
 
-let singleNode: OneNode;
+let singleNode: TestNode;
 let cells: FederatedCells;
 beforeAll(async () => {
-  [singleNode, cells] = await Promise.all([OneNode.start(), FederatedCells.start(2)]);
+  [singleNode, cells] = await Promise.all([TestNode.start(), FederatedCells.start(2)]);
   const cellUrlByExport = new Map(exports.map((spans) => [spans, random.pick(cells.nodes).url]));
   for (const [spans, url] of cellUrlByExport)
     await Promise.all([singleNode.url, url].map((target) => send(target, spans)));

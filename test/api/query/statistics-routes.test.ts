@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute, spanKindCodes } from '../../support/shop-model.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const minuteMs = 60_000;
 const errorStatus = messageField(15, [varintField(3, 2)]);
@@ -40,10 +40,10 @@ function encodeExport(service: string, trace: number, spans: readonly SpanSpec[]
   return messageField(1, [resource, messageField(2, encoded)]);
 }
 
-let node: OneNode;
+let node: TestNode;
 
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   for (const trace of [1, 2, 3]) {
     const isFailed = trace === 3;
     const exports = [

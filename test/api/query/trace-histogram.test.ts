@@ -6,13 +6,13 @@ import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
-import { naiveMatches, type NaiveSpan } from '../../query/naive-search.ts';
+import { matchesSpanCondition, type NaiveSpan } from '../../query/naive-search.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { generateSpanCondition } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { computeExportFingerprint } from '../export-fingerprint.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const random = new SeededRandom(testSeed);
 const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
@@ -28,9 +28,9 @@ const exports = [...new Set(log.exports)];
  */
 const hasUniqueFingerprints = new Set(exports.map(computeExportFingerprint)).size === exports.length;
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   for (const body of exports) {
     const headers = { 'content-type': 'application/x-protobuf' };
     expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: Buffer.from(body) })).status).toBe(
@@ -70,7 +70,7 @@ test(`the histogram matches a full scan (SEED=${testSeed})`, async () => {
     );
     if (from === to) continue;
     const expected = spans.filter(
-      (span) => getStartNs(span) >= from && getStartNs(span) <= to && naiveMatches(span, condition),
+      (span) => getStartNs(span) >= from && getStartNs(span) <= to && matchesSpanCondition(span, condition),
     ).length;
     const parameters = new URLSearchParams({ q, from: String(from), to: String(to) }).toString();
     const response = await fetch(`${node.url}/api/v1/traces/histogram?${parameters}`);

@@ -12,17 +12,17 @@ import { HttpClient } from '../../support/http.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
-import { OneNode, shopOrigin } from '../one-node.ts';
+import { TestNode, shopOrigin } from '../test-node.ts';
 
 const random = new SeededRandom(12);
 const protobuf = 'application/x-protobuf';
 const maxBlocks = 40;
 
-let node: OneNode;
+let node: TestNode;
 let url: string;
 
 beforeAll(async () => {
-  node = await OneNode.start({ lookupBlocksMax: maxBlocks });
+  node = await TestNode.start({ lookupBlocksMax: maxBlocks });
   ({ url } = node);
 });
 afterAll(async () => node.stop());

@@ -4,11 +4,11 @@ import { request } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
-import { OneNode, shopOrigin } from '../one-node.ts';
+import { TestNode, shopOrigin } from '../test-node.ts';
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 
@@ -81,7 +81,7 @@ test('ignores an h2c upgrade offer, and responds over HTTP/1.1', async () => {
 });
 
 test('closes WebSockets with code 1001 on shutdown', async () => {
-  const stoppingNode = await OneNode.start();
+  const stoppingNode = await TestNode.start();
   const socket = new WebSocket(`${stoppingNode.url.replace('http', 'ws')}/api/v1/events`);
   await once(socket, 'open');
   const [[code]] = await Promise.all([once(socket, 'close') as Promise<[number]>, stoppingNode.stop()]);

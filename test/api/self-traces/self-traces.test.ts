@@ -23,7 +23,7 @@ import { asNodeId } from '../../../src/raft/types.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 const callerId = '00f067aa0ba902b7';
@@ -32,7 +32,7 @@ test("records a lookup as a span in the caller's trace, and puts its IDs in the 
   const directory = mkdtempSync(join(tmpdir(), 'quorate-self-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const audit = join(directory, 'audit.log');
-  const node = await OneNode.start({ selfTraces: 'self', audit });
+  const node = await TestNode.start({ selfTraces: 'self', audit });
   onTestFinished(async () => node.stop());
   const lookUp = async (id: string, flags: string): Promise<{ status: number; text: string }> => {
     const headers = { traceparent: `00-${traceId}-${callerId}-${flags}` };
@@ -97,7 +97,7 @@ test('adds trace IDs only to the log lines that a request writes', async () => {
   const record = (fields: object, message: string): void =>
     void lines.push(JSON.stringify({ message, ...getTraceLogFields(), ...fields }));
   const logger = { debug: record, info: record, warn: record, error: record };
-  const node = await OneNode.start({ selfTraces: 'self' }, undefined, logger);
+  const node = await TestNode.start({ selfTraces: 'self' }, undefined, logger);
   onTestFinished(async () => node.stop());
   const headers = { 'content-type': 'application/json', traceparent: `00-${traceId}-${callerId}-01` };
   await fetch(`${node.url}/api/v1/cluster/mode`, { method: 'POST', headers, body: '{"mode":"ap"}' });
@@ -178,7 +178,7 @@ test('sends spans to an external receiver, marked so that the receiver does not 
 });
 
 test('logs a failing receiver only once', async () => {
-  const node = await OneNode.start();
+  const node = await TestNode.start();
   onTestFinished(async () => node.stop());
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };

@@ -1,16 +1,16 @@
 /** `compare()` over enough spans that each block is sampled. The scaled counts must add up to the true totals. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const blocks = 4;
 const spansPerBatch = 3_000;
 const endSeconds = Math.ceil(Date.now() / 1_000) + 1;
 const startMs = endSeconds * 1_000 - 20_000;
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   // Each batch has the same spans, with new IDs.
   const workload = new OtlpWorkload({ seed: 1, batches: 1, spansPerBatch, startMs });
   for (let batch = 0; batch < blocks; batch += 1) {

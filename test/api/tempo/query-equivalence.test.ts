@@ -4,16 +4,16 @@ import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { randomFilter } from '../../support/random-filter.ts';
 import { testSeed, SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const filterCount = isDeep ? 2_000 : 100;
 const blocks = 3;
 const spansPerBatch = 150;
 const startMs = Date.now() - 60_000;
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const workload = new OtlpWorkload({ seed: 1, batches: blocks, spansPerBatch, startMs });
   for (let batch = 0; batch < blocks; batch += 1) {
     const headers = { 'content-type': 'application/x-protobuf' };

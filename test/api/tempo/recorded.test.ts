@@ -9,7 +9,7 @@ import { type Attributes, readTrace } from '../../../src/otlp/read-trace.ts';
 import { makeMessageTag, iterateNestedMessages } from '../../../src/otlp/read-object.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
 import { allocatePort } from '../../../cluster/local-ports.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 /** The IDs of the matching spans, by trace ID. */
 type Matches = Readonly<Record<string, readonly string[]>>;
@@ -37,9 +37,9 @@ const exchanges = splitLines(gunzipSync(readFileSync(new URL('exchanges.jsonl.gz
 const selectExchanges = (...paths: readonly string[]): Exchange[] =>
   exchanges.filter(({ path }) => paths.some((prefix) => path.startsWith(prefix)));
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   for (const body of splitLines(readFileSync(new URL('inputs.jsonl', fixtureDirectory), 'utf8'))) {
     const response = await fetch(`${node.url}/v1/traces`, {
       method: 'POST',
@@ -261,7 +261,7 @@ test.each(['rest/01', 'rest/03'])('%s returns the same plain text as Tempo', asy
 
 test('with --tempo-port, serves the API without a prefix', async () => {
   const port = await allocatePort();
-  const portNode = await OneNode.start({ toolPorts: { tempo: { host: 'localhost', port } } });
+  const portNode = await TestNode.start({ toolPorts: { tempo: { host: 'localhost', port } } });
   for (const host of ['127.0.0.1', 'localhost']) {
     expect(await (await fetch(`http://${host}:${port}/api/echo`)).text()).toBe('echo');
     expect(await (await fetch(`http://${host}:${port}/api/search?q={}`)).json()).toEqual({ traces: [], metrics: {} });

@@ -1,7 +1,7 @@
 /** Request variants that Grafana, Kiali and users send to the Tempo API, beyond those in `recorded.test.ts`. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const nowMs = Date.now();
 const secondMs = 1_000;
@@ -41,9 +41,9 @@ const spans: readonly SpanSpec[] = [
   { service: 'sundial', name: 'shine', agoMs: -20 * minuteMs },
 ];
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   const encodeValue = (value: string | readonly string[]): object =>
     typeof value === 'string'
       ? { stringValue: value }
@@ -304,7 +304,7 @@ describe('time ranges and metrics', () => {
 
 test('estimates sub-minute steps if there are too many spans, and marks the response as sampled', async () => {
   const { countedBytesMax } = limits;
-  const busyNode = await OneNode.start();
+  const busyNode = await TestNode.start();
   const endMs = Math.floor(nowMs / minuteMs) * minuteMs;
   const count = async (step: string): Promise<readonly unknown[]> => {
     const q = '{ resource.service.name = "till" } | count_over_time() by (name)';

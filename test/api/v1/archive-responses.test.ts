@@ -6,18 +6,18 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const directory = createTestDirectory('archive-responses', afterAll);
 const data = join(directory, 'data');
-let node: OneNode | undefined;
+let node: TestNode | undefined;
 afterAll(() => node?.stopAndKeepData());
 
 /** Restarts the node with an archive in the subdirectory `location`, or without an archive. */
-async function restart(location: string | null): Promise<OneNode> {
+async function restart(location: string | null): Promise<TestNode> {
   await node?.stopAndKeepData();
   const settings = { everyMs: 1_000, keep: [], proofs: true, duckdb: null };
-  node = await OneNode.start(
+  node = await TestNode.start(
     { archive: location === null ? null : { ...settings, location: join(directory, location) } },
     data,
   );

@@ -4,8 +4,8 @@ import { z } from 'zod';
 import { buildOpenApiDocument } from '../../../src/api/v1/openapi.ts';
 import type { Route } from '../../../src/api/v1/route.ts';
 import { routes } from '../../../src/api/v1/routes.ts';
-import { OneGateway } from '../../gateway/one-gateway.ts';
-import { OneNode } from '../one-node.ts';
+import { TestGateway } from '../../gateway/test-gateway.ts';
+import { TestNode } from '../test-node.ts';
 
 interface Document {
   readonly paths: Record<string, Record<string, { readonly operationId: string }>>;
@@ -14,14 +14,14 @@ interface Document {
 const json = JSON.stringify(buildOpenApiDocument());
 const document = JSON.parse(json) as Document;
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(() => node.stop());
 
 test('a node and a gateway serve the document', async () => {
-  const gateway = await OneGateway.start({ members: [node.url] });
+  const gateway = await TestGateway.start({ members: [node.url] });
   onTestFinished(() => gateway.stop());
   for (const { url } of [node, gateway]) {
     const response = await fetch(`${url}/api/v1/openapi.json`);

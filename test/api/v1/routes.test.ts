@@ -10,9 +10,9 @@ import type { FastifyInstance } from 'fastify';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Route } from '../../../src/api/v1/route.ts';
 import { routes } from '../../../src/api/v1/routes.ts';
-import { OneGateway } from '../../gateway/one-gateway.ts';
+import { TestGateway } from '../../gateway/test-gateway.ts';
 import { findViolations } from '../../support/response-validation.ts';
-import { OneNode } from '../one-node.ts';
+import { TestNode } from '../test-node.ts';
 
 const declared: readonly Route[] = Object.values(routes);
 const declaredNames = declared.map(({ method, path }) => `${method} ${path}`).toSorted();
@@ -35,19 +35,19 @@ async function listRegisteredRoutes(start: () => Promise<{ stop(): Promise<void>
   return listening;
 }
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(() => node.stop());
 
 describe('the registered routes equal the declared ones', () => {
   test('on a node', async () => {
-    expect(await listRegisteredRoutes(() => OneNode.start())).toEqual(declaredNames);
+    expect(await listRegisteredRoutes(() => TestNode.start())).toEqual(declaredNames);
   });
 
   test('on a gateway for one cluster', async () => {
-    expect(await listRegisteredRoutes(() => OneGateway.start({ members: [node.url] }))).toEqual(declaredNames);
+    expect(await listRegisteredRoutes(() => TestGateway.start({ members: [node.url] }))).toEqual(declaredNames);
   });
 
   test('on a gateway with cells', async () => {
@@ -55,7 +55,7 @@ describe('the registered routes equal the declared ones', () => {
     onTestFinished(() => rmSync(directory, { recursive: true }));
     const cells = join(directory, 'cells.json');
     writeFileSync(cells, JSON.stringify({ cells: [{ name: 'a', state: 'write', urls: [node.url] }] }));
-    expect(await listRegisteredRoutes(() => OneGateway.start({ cells }))).toEqual(declaredNames);
+    expect(await listRegisteredRoutes(() => TestGateway.start({ cells }))).toEqual(declaredNames);
   });
 });
 

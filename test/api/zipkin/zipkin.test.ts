@@ -17,8 +17,8 @@ import { writeObject } from '../../../src/otlp/write-object.ts';
 import type { JsonObject } from '../../../src/otlp/read-object.ts';
 import { fetchMetric } from '../../support/metrics.ts';
 import { allocatePort } from '../../../cluster/local-ports.ts';
-import { OneGateway } from '../../gateway/one-gateway.ts';
-import { OneNode } from '../one-node.ts';
+import { TestGateway } from '../../gateway/test-gateway.ts';
+import { TestNode } from '../test-node.ts';
 
 interface ZipkinExchange extends Exchange {
   readonly thenZipkin?: { readonly path: string; readonly status: number; readonly body: Json };
@@ -29,9 +29,9 @@ const exchanges = readCorpus<ZipkinExchange>('zipkin', timeShift).map(
   (exchange) => [exchange.name.replace('zipkin-', ''), exchange] as const,
 );
 
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
   await sendRecordedSpans(node.url, timeShift);
 });
 afterAll(async () => node.stop());
@@ -180,7 +180,7 @@ describe('an invalid span does not affect the others in its request', () => {
   });
 
   test('through a gateway', async () => {
-    const gateway = await OneGateway.start({ members: [node.url] });
+    const gateway = await TestGateway.start({ members: [node.url] });
     const body = JSON.stringify([{ ...good, id: 'd' }, { id: 'e' }]);
     const response = await fetch(`${gateway.url}/zipkin/api/v2/spans`, { method: 'POST', body });
     expect([response.status, await response.text()]).toEqual([
@@ -336,7 +336,7 @@ test('a span round-trips unchanged, whether it is reported as JSON or protobuf',
 test('with --zipkin-port and --jaeger-port, serves each API on its own port', async () => {
   const [zipkin, jaeger] = [await allocatePort(), await allocatePort()];
   const toAddress = (port: number): { host: string; port: number } => ({ host: '127.0.0.1', port });
-  const portNode = await OneNode.start({ toolPorts: { zipkin: toAddress(zipkin), jaeger: toAddress(jaeger) } });
+  const portNode = await TestNode.start({ toolPorts: { zipkin: toAddress(zipkin), jaeger: toAddress(jaeger) } });
   // Zipkin Lens uses the /zipkin/ prefix, and other clients do not.
   for (const path of ['api/v2/services', 'zipkin/api/v2/services'])
     expect(await (await fetch(`http://127.0.0.1:${zipkin}/${path}`)).json()).toEqual([]);

@@ -1,4 +1,4 @@
-/** A worker process whose requests name the behavior that a test needs. */
+/** A worker process for tests. Each request names the behavior that the worker performs. */
 import { once } from 'node:events';
 import { serveRequests } from '../../../src/archive/process/worker-rpc.ts';
 import { QuorateError } from '../../../src/common/errors.ts';

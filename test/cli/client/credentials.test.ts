@@ -1,7 +1,7 @@
 /** Runs commands against a node that requires TLS client certificates. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../../api/one-node.ts';
+import { TestNode } from '../../api/test-node.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../../support/certificates.ts';
 import { deepTest } from '../../support/depth.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -9,15 +9,15 @@ import { run } from '../run-quorate.ts';
 
 const directory = createTestDirectory('access', afterAll);
 const caFile = join(directory, 'admin', 'ca.crt');
-let secure: OneNode;
-let plain: OneNode;
+let secure: TestNode;
+let plain: TestNode;
 beforeAll(async () => {
   const authority = await TestAuthority.create();
   trustAuthorities(authority);
   writeCertificates(join(directory, 'n1'), await authority.issueNodeCertificate('n1'), authority.certificate);
   writeCertificates(join(directory, 'admin'), await authority.issueClientCertificate('admin'), authority.certificate);
   const tls = { directory: join(directory, 'n1'), mode: 'require', clientCertificates: 'required' } as const;
-  [secure, plain] = await Promise.all([OneNode.start({ tls }), OneNode.start()]);
+  [secure, plain] = await Promise.all([TestNode.start({ tls }), TestNode.start()]);
 });
 afterAll(async () => {
   await Promise.all([secure.stop(), plain.stop()]);

@@ -6,7 +6,7 @@ import { CommandError } from '../../../src/cli/command.ts';
 import { getRemainingPeriods, StoreReader } from '../../../src/cli/import/store-reader.ts';
 import { StoreClient } from '../../../src/cli/import/store-client.ts';
 import { encodeBytesField } from '../../../src/otlp/wire.ts';
-import { encodeSpansAsExport, spanFields } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields } from '../../otlp/bytes.ts';
 
 const nowMs = 1_797_523_200_000;
 /** 250 traces within 1 s, and one a day for a week. */
@@ -17,7 +17,7 @@ const traces = [
 const findTraces = (fromMs: number, toMs: number, limit: number): typeof traces =>
   traces.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs).slice(0, limit);
 
-const tempoTrace = Buffer.from(encodeBytesField(1, encodeSpansAsExport(spanFields())));
+const tempoTrace = Buffer.from(encodeBytesField(1, encodeSpansAsExport(encodeSpanFields())));
 
 /** A response with an explicit status and content type. */
 class RawResponse {

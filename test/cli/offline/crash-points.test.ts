@@ -37,9 +37,9 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every crash point (
 
   test('while purging deleted traces from the log and the index', async () => {
     const { cluster, leader } = await startFixture({ seed });
-    const traceIds = await cluster.write(leader, 6);
+    const traceIds = await cluster.writeTraces(leader, 6);
     for (const deleted of [traceIds.slice(0, 2), traceIds.slice(4)]) {
-      await cluster.delete(leader, deleted);
+      await cluster.deleteTraces(leader, deleted);
       await cluster.runFor(100);
       await cluster.runUntil(() => cluster.nodes.every((node) => node.reportsPurged));
     }
@@ -51,11 +51,11 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every crash point (
     disconnect(cluster.links, leader, cluster.nodes);
     const committed = getLastIndex(leader);
     // Several blocks, so that the new log is also shorter.
-    for (let sent = 0; sent < 3; sent += 1) cluster.send(leader, 2_000);
+    for (let sent = 0; sent < 3; sent += 1) cluster.sendTrace(leader, 2_000);
     await cluster.runUntil(() => getLastIndex(leader) >= committed + 2);
     const newLeader = await cluster.findLeader(cluster.nodes.filter((node) => node !== leader));
     cluster.links.heal();
-    await cluster.write(newLeader, 3);
+    await cluster.writeTraces(newLeader, 3);
     await cluster.runFor(2_000);
     expect([...cluster.findings]).toEqual([]);
   });
@@ -63,21 +63,21 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every crash point (
   test('while flushing an index that is ahead of the log', async () => {
     const { cluster, leader, follower } = await startFixture({ seed });
     follower.crash('process');
-    await cluster.write(leader, 26);
+    await cluster.writeTraces(leader, 26);
     follower.disk.latency = { ...follower.disk.latency, syncMs: [1, 800] };
     await cluster.start();
-    await cluster.write(leader, 26);
+    await cluster.writeTraces(leader, 26);
     await cluster.runFor(3_000);
     expect([...cluster.findings]).toEqual([]);
   });
 
   test('while trimming, and while catching up after the deletions have been trimmed', async () => {
     const { cluster, leader, follower } = await startFixture({ seed, retentionBytes: 4_000 });
-    const traceIds = await cluster.write(leader, 2);
+    const traceIds = await cluster.writeTraces(leader, 2);
     follower.crash('process');
-    for (const traceId of traceIds) await cluster.delete(leader, [traceId]);
+    for (const traceId of traceIds) await cluster.deleteTraces(leader, [traceId]);
     const deletionIndex = getLastIndex(leader);
-    await cluster.write(leader, 12);
+    await cluster.writeTraces(leader, 12);
     await cluster.runUntil(() => leader.view.base > deletionIndex);
     await cluster.start();
     await cluster.runUntil(() => cluster.nodes.every((node) => node.reportsPurged));
@@ -87,10 +87,10 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every crash point (
   test('while writing and draining the local log in AP mode', async () => {
     const { cluster, leader, follower } = await startFixture({ seed, mode: 'ap' });
     disconnect(cluster.links, follower, cluster.nodes);
-    const traceIds = await cluster.write(follower, 5);
+    const traceIds = await cluster.writeTraces(follower, 5);
     cluster.links.heal();
     await cluster.runFor(5_000);
-    await cluster.delete(leader, traceIds.slice(0, 1));
+    await cluster.deleteTraces(leader, traceIds.slice(0, 1));
     await cluster.runUntil(() => cluster.nodes.every((node) => node.reportsPurged));
     expect([...cluster.findings]).toEqual([]);
   });
@@ -98,7 +98,7 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every crash point (
 
 test('verify passes if a kill falls between the two copies of the hard state', async () => {
   const { cluster, leader } = await startFixture({ seed: 1 });
-  await cluster.write(leader, 1);
+  await cluster.writeTraces(leader, 1);
   const { slotBytes } = hardStateSlots;
   const { offset, bytes } =
     leader.disk.slotFiles.get('hard-state')?.undoLog.at(-1) ?? expect.fail('nothing was written');
@@ -111,7 +111,7 @@ test('verify passes if a kill falls between the two copies of the hard state', a
 describe('verify still reports corruption that resembles a crash', () => {
   test('an acknowledged entry is missing', async () => {
     const { cluster, leader, follower } = await startFixture({ seed: 1 });
-    await cluster.write(leader, 2);
+    await cluster.writeTraces(leader, 2);
     await cluster.runFor(500);
     follower.disk.keyValue('log').contents.set(toByteKey(entryKey(getLastIndex(follower))), undefined);
     expect(await verifyDisk(follower.disk)).toEqual([expect.stringMatching(/^hard state, the end of the log/)]);
@@ -119,9 +119,9 @@ describe('verify still reports corruption that resembles a crash', () => {
 
   test('an applied and trimmed deletion is missing from the journal', async () => {
     const { cluster, leader } = await startFixture({ seed: 1, retentionBytes: 4_000 });
-    await cluster.delete(leader, await cluster.write(leader, 1));
+    await cluster.deleteTraces(leader, await cluster.writeTraces(leader, 1));
     const index = leader.store?.deletions.all[0]?.index ?? expect.fail('nothing was deleted');
-    await cluster.write(leader, 12);
+    await cluster.writeTraces(leader, 12);
     await cluster.runUntil(() => leader.view.base > index && leader.reportsPurged);
     leader.disk.keyValue('log').contents.set(toByteKey(journalKey(index, 'erase')), undefined);
     expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/missing from the list of deleted traces/)]);

@@ -30,7 +30,7 @@ export interface CrashPointOptions {
 export class CrashPointCluster {
   readonly nodes: readonly SimNode[];
   readonly links: MessageLinks;
-  /** Everything that `verify` has reported, with numbers replaced by `N`. */
+  /** All findings that `verify` has reported, with numbers replaced by `N`. */
   readonly findings = new Set<string>();
   readonly #scheduler = new SimScheduler();
   readonly #random: SeededRandom;
@@ -63,33 +63,33 @@ export class CrashPointCluster {
 
   /** Runs until one of the candidates is the leader, and returns it. */
   async findLeader(candidates = this.nodes): Promise<SimNode> {
-    const find = (): SimNode | undefined =>
+    const findCurrentLeader = (): SimNode | undefined =>
       candidates.find(({ store }) => store?.cluster.replicaStatus?.role === 'leader');
-    await this.runUntil(() => find() !== undefined);
-    return find() as SimNode;
+    await this.runUntil(() => findCurrentLeader() !== undefined);
+    return findCurrentLeader() as SimNode;
   }
 
   /** Sends one trace without waiting for the response. `stored` resolves with false if the write fails. */
-  send(node: SimNode, noiseBytes = 0): { readonly traceId: string; readonly stored: Promise<boolean> } {
+  sendTrace(node: SimNode, noiseBytes = 0): { readonly traceId: string; readonly stored: Promise<boolean> } {
     const { body, traceId } = createSmallExport(this.#random, { spans: 2, noiseBytes });
     const stored = getStore(node).write(body);
     return { traceId, stored: stored.then(Boolean, () => false) };
   }
 
   /** Sends traces sequentially, and returns their IDs. */
-  async write(node: SimNode, count: number): Promise<string[]> {
+  async writeTraces(node: SimNode, count: number): Promise<string[]> {
     const traceIds: string[] = [];
     while (traceIds.length < count) {
-      const { traceId, stored } = this.send(node);
-      await this.#complete(stored);
+      const { traceId, stored } = this.sendTrace(node);
+      await this.#runUntilSettled(stored);
       traceIds.push(traceId);
     }
     return traceIds;
   }
 
-  async delete(node: SimNode, traceIds: readonly string[]): Promise<void> {
+  async deleteTraces(node: SimNode, traceIds: readonly string[]): Promise<void> {
     const request = { traceIds: Buffer.from(traceIds.join(''), 'hex'), spans: traceIds.length, ticket: null, by: null };
-    await this.#complete(getStore(node).deletions.deleteTraces(request));
+    await this.#runUntilSettled(getStore(node).deletions.deleteTraces(request));
   }
 
   async runFor(durationMs: number): Promise<void> {
@@ -109,7 +109,7 @@ export class CrashPointCluster {
     }
   }
 
-  async #complete(promise: Promise<unknown>): Promise<void> {
+  async #runUntilSettled(promise: Promise<unknown>): Promise<void> {
     let isSettled = false;
     void promise.catch(() => undefined).then(() => (isSettled = true));
     await this.runUntil(() => isSettled);

@@ -4,7 +4,7 @@ import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asNodeId, asReplicaId, asTerm, type LogPosition } from '../../../src/raft/types.ts';
 import { planRecovery, type RecoveryPlan } from '../../../src/cli/offline/recovery-plan.ts';
 import type { RecoverySource } from '../../../src/cli/offline/recovery-source.ts';
-import { freshState } from '../../service/isolated-node.ts';
+import { initialHardState } from '../../service/isolated-node.ts';
 
 const position = (term: number, index: number): LogPosition => ({
   term: asTerm(term),
@@ -27,7 +27,7 @@ function createSource(
   return {
     directory: `/n${node}`,
     replica: asReplicaId(`n${node}#${node}`),
-    state: { ...freshState, incarnation: String(node), promised },
+    state: { ...initialHardState, incarnation: String(node), promised },
     clusterId: 'c1',
     end,
     endTimeMs: 0,

@@ -6,10 +6,10 @@ import {
   call,
   createExport,
   createTraceId,
-  failedIn,
-  type Fault,
+  matchCellFailure,
+  type FaultInjector,
   type JsonResponse,
-  noSuchPath,
+  unknownRouteResponse,
   type ProxiedCell,
   ProxiedCells,
 } from '../proxied-cells.ts';
@@ -32,7 +32,7 @@ afterAll(() => setup.stop());
 const isDeleteRequest = ({ method, url: target = '' }: IncomingMessage): boolean =>
   method === 'POST' && target.startsWith(`${deletionsPath}?`);
 const internalError: JsonResponse = { status: 500, body: { error: { code: 'internal', message: 'failed' } } };
-const failDeleteRequests: Fault = (request) => (isDeleteRequest(request) ? internalError : null);
+const failDeleteRequests: FaultInjector = (request) => (isDeleteRequest(request) ? internalError : null);
 
 /**
  * Stores one trace for each cell in `matchingIn`. The trace has a matching span in that cell, and a non-matching span
@@ -52,7 +52,7 @@ async function storeTraces(...matchingIn: readonly ProxiedCell[]): Promise<{ whe
 
 /** Returns the concatenated names of the cells that store each trace. */
 const locate = (traceIds: readonly string[]): Promise<string[]> =>
-  Promise.all(traceIds.map(async (id) => `${(await a.has(id)) ? 'a' : ''}${(await b.has(id)) ? 'b' : ''}`));
+  Promise.all(traceIds.map(async (id) => `${(await a.hasTrace(id)) ? 'a' : ''}${(await b.hasTrace(id)) ? 'b' : ''}`));
 
 test('a hold in the last cell prevents the deletion in all cells, by condition and by ID', async () => {
   const { where, traceIds } = await storeTraces(a, b);
@@ -72,23 +72,23 @@ test('a hold in the last cell prevents the deletion in all cells, by condition a
   expect(await locate(traceIds)).toEqual(['', '']);
 });
 
-test.each<[string, Fault, number]>([
+test.each<[string, FaultInjector, number]>([
   ['is down', () => 'drop', 503],
-  ['predates deletion', () => noSuchPath, 409],
+  ['predates deletion', () => unknownRouteResponse, 409],
   ['cannot list its holds', ({ url: target }) => (target?.startsWith(holdsPath) === true ? internalError : null), 500],
   ['cannot search', ({ url: target }) => (target === `${deletionsPath}/found` ? internalError : null), 500],
 ])('nothing is deleted while a cell %s, and the cell is named', async (_, fault, status) => {
   const { where, traceIds } = await storeTraces(a);
   b.fault = fault;
   for (const body of [{ where, confirm: 1 }, { traceId: traceIds[0] }])
-    expect(await call(url, 'POST', deletionsPath, body)).toMatchObject(failedIn(status, ['b']));
+    expect(await call(url, 'POST', deletionsPath, body)).toMatchObject(matchCellFailure(status, ['b']));
   const headers = { 'content-type': 'application/json', accept: 'application/x-ndjson' };
   const streamed = await fetch(`${url}${deletionsPath}/found`, {
     method: 'POST',
     headers,
     body: JSON.stringify({ where }),
   });
-  expect({ status: streamed.status, body: await streamed.json() }).toMatchObject(failedIn(status, ['b']));
+  expect({ status: streamed.status, body: await streamed.json() }).toMatchObject(matchCellFailure(status, ['b']));
   expect(await locate(traceIds)).toEqual(['ab']);
 });
 
@@ -102,7 +102,7 @@ test.each([
   b.fault = failDeleteRequests;
   for (let attempt = 0; attempt < 2; attempt += 1)
     expect(await call(url, 'POST', deletionsPath, { where, confirm: 2, ticket: 'DSR-1' })).toMatchObject(
-      failedIn(500, ['b'], { deletedIn: ['a'] }),
+      matchCellFailure(500, ['b'], { deletedIn: ['a'] }),
     );
   expect(await locate(traceIds)).toEqual(['b', 'b']);
   b.fault = null;
@@ -135,11 +135,13 @@ test('a hold placed during a deletion keeps the remaining spans until it is rele
   const { where, traceIds } = await storeTraces(a, a);
   const traceId = traceIds[1];
   a.fault = async (request) => {
-    if (isDeleteRequest(request)) await b.call('POST', holdsPath, { traceId, ticket: 'late' });
+    if (isDeleteRequest(request)) await b.requestJson('POST', holdsPath, { traceId, ticket: 'late' });
     return null;
   };
   const deletion = { where, confirm: 2 };
-  expect(await call(url, 'POST', deletionsPath, deletion)).toMatchObject(failedIn(409, ['b'], { deletedIn: ['a'] }));
+  expect(await call(url, 'POST', deletionsPath, deletion)).toMatchObject(
+    matchCellFailure(409, ['b'], { deletedIn: ['a'] }),
+  );
   a.fault = null;
   expect((await call(url, 'POST', deletionsPath, deletion)).status).toBe(409);
   expect(await locate(traceIds)).toEqual(['b', 'b']);
@@ -187,7 +189,7 @@ test('the gaps of each cell are reported with its name', async () => {
   const totals = { traces: 0, spans: 0, matching: 0, uncopied: [] };
   const gap = { reason: 'archive-unreadable', mayRemainReadable: true, names: ['x.parquet'], message: 'Unreadable.' };
   const respond =
-    (body: JsonResponse['body']): Fault =>
+    (body: JsonResponse['body']): FaultInjector =>
     (request) =>
       request.url === `${deletionsPath}/found` ? { status: 200, body } : null;
   a.fault = respond({ ...totals, gaps: [gap] });
@@ -209,10 +211,10 @@ test('the first deletion after a cell is added gives it all earlier deletions', 
   expect((await call(gateway.url, 'POST', deletionsPath, { where: later.where, confirm: 1 })).body).toMatchObject({
     traces: 1,
   });
-  expect((await added.call('POST', '/v1/traces', createExport(earlier.traceIds))).body).toMatchObject({
+  expect((await added.requestJson('POST', '/v1/traces', createExport(earlier.traceIds))).body).toMatchObject({
     partialSuccess: { rejectedSpans: '1' },
   });
-  expect((await added.call('GET', deletionsPath)).body['deletions']).toHaveLength(2);
+  expect((await added.requestJson('GET', deletionsPath)).body['deletions']).toHaveLength(2);
 });
 
 test('a backup through the gateway gets the deletions of its cell', async () => {

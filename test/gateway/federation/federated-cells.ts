@@ -12,30 +12,30 @@ import { federatedRoutes } from '../../../src/gateway/federation/federated-route
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
-import { OneNode } from '../../api/one-node.ts';
+import { TestNode } from '../../api/test-node.ts';
 
 const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {}, fatal: () => {} };
 
 export class FederatedCells {
-  readonly nodes: readonly OneNode[];
+  readonly nodes: readonly TestNode[];
   /** Indexes of the cells whose requests fail. */
   readonly downCells = new Set<number>();
   /** Functions that rewrite a cell's response bodies, by cell index. */
   readonly responseTransforms = new Map<number, (body: Buffer) => Buffer>();
   readonly #server: FastifyInstance;
-  readonly #json: JsonCodec;
+  readonly #jsonCodec: JsonCodec;
 
-  private constructor(nodes: readonly OneNode[], server: FastifyInstance, json: JsonCodec) {
+  private constructor(nodes: readonly TestNode[], server: FastifyInstance, json: JsonCodec) {
     this.nodes = nodes;
     this.#server = server;
-    this.#json = json;
+    this.#jsonCodec = json;
   }
 
   static async start(count: number): Promise<FederatedCells> {
-    return this.fromNodes(await Promise.all(Array.from({ length: count }, () => OneNode.start())));
+    return this.fromNodes(await Promise.all(Array.from({ length: count }, () => TestNode.start())));
   }
 
-  static async fromNodes(nodes: readonly OneNode[]): Promise<FederatedCells> {
+  static async fromNodes(nodes: readonly TestNode[]): Promise<FederatedCells> {
     const executor = openRealExecutor();
     const json = new JsonCodec({ clock, executor, logger });
     const server = Fastify({ routerOptions: { maxParamLength: 1_000 } });
@@ -57,14 +57,14 @@ export class FederatedCells {
         // Like a real gateway, request an uncompressed response, so that its length is known.
         const identityHeaders = { ...headers, 'accept-encoding': 'identity' };
         const response = await fetch(node.url + path, { headers: identityHeaders, signal });
-        const responseHead = { status: response.status, headers: Object.fromEntries(response.headers) };
+        const statusAndHeaders = { status: response.status, headers: Object.fromEntries(response.headers) };
         const transform = cells.responseTransforms.get(index);
         if (transform !== undefined)
-          return { ...responseHead, body: Readable.from([transform(Buffer.from(await response.arrayBuffer()))]) };
+          return { ...statusAndHeaders, body: Readable.from([transform(Buffer.from(await response.arrayBuffer()))]) };
         const body = Readable.fromWeb(response.body ?? new ReadableStream());
-        // See `Member.send`.
+        // Like `Member.send`, keep a stream error from becoming an uncaught exception.
         body.on('error', () => undefined);
-        return { ...responseHead, body };
+        return { ...statusAndHeaders, body };
       },
     }));
     await server.register(federatedRoutes, {
@@ -84,7 +84,7 @@ export class FederatedCells {
 
   async stop(): Promise<void> {
     await this.#server.close();
-    await this.#json.close();
+    await this.#jsonCodec.close();
     await Promise.all(this.nodes.map((node) => node.stop()));
   }
 }

@@ -4,9 +4,9 @@ import { run } from '../../cli/run-quorate.ts';
 import {
   call,
   createTraceId,
-  failedIn,
-  type Fault,
-  noSuchPath,
+  matchCellFailure,
+  type FaultInjector,
+  unknownRouteResponse,
   type ProxiedCell,
   ProxiedCells,
 } from '../proxied-cells.ts';
@@ -35,7 +35,7 @@ async function storeIn(...cells: readonly ProxiedCell[]): Promise<string> {
 const listTickets = (traceId: string): Promise<string[][]> =>
   Promise.all(
     [a, b].map(async (cell) => {
-      const holds = (await cell.call('GET', path)).body['holds'] as { traceId: string; ticket: string }[];
+      const holds = (await cell.requestJson('GET', path)).body['holds'] as { traceId: string; ticket: string }[];
       return holds.filter((hold) => hold.traceId === traceId).map(({ ticket }) => ticket);
     }),
   );
@@ -80,17 +80,21 @@ test('the cell parameter selects one cell, and a release needs a ticket if the c
   expect(await listTickets(traceId)).toEqual([['one'], []]);
 });
 
-test.each<[string, Fault, number]>([
+test.each<[string, FaultInjector, number]>([
   ['is down', () => 'drop', 503],
-  ['predates holds', () => noSuchPath, 409],
+  ['predates holds', () => unknownRouteResponse, 409],
 ])('a cell that %s is named, and repeating the hold completes it', async (_, fault, status) => {
   const traceId = await storeIn(a, b);
   const hold = { traceId, ticket: 'x' };
   b.fault = fault;
-  expect(await call(url, 'POST', path, hold)).toMatchObject(failedIn(status, ['b'], { holds: [{ cells: ['a'] }] }));
-  expect(await call(url, 'POST', path, { ...hold, traceId: createTraceId() })).toMatchObject(failedIn(status, ['b']));
-  expect(await call(url, 'GET', path)).toMatchObject(failedIn(status, ['b']));
-  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(failedIn(status, ['b']));
+  expect(await call(url, 'POST', path, hold)).toMatchObject(
+    matchCellFailure(status, ['b'], { holds: [{ cells: ['a'] }] }),
+  );
+  expect(await call(url, 'POST', path, { ...hold, traceId: createTraceId() })).toMatchObject(
+    matchCellFailure(status, ['b']),
+  );
+  expect(await call(url, 'GET', path)).toMatchObject(matchCellFailure(status, ['b']));
+  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(status, ['b']));
   expect(await listTickets(traceId)).toEqual([['x'], []]);
   b.fault = null;
   expect((await call(url, 'POST', path, hold)).status).toBe(200);
@@ -101,7 +105,7 @@ test('a release that fails in one cell can be repeated', async () => {
   const traceId = await storeIn(a);
   await call(url, 'POST', path, { traceId, ticket: 'x' });
   b.fault = ({ method }) => (method === 'DELETE' ? 'drop' : null);
-  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(failedIn(503, ['b']));
+  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(503, ['b']));
   b.fault = null;
   expect((await call(url, 'DELETE', `${path}/${traceId}`)).status).toBe(200);
   expect(await listTickets(traceId)).toEqual([[], []]);
@@ -110,14 +114,14 @@ test('a release that fails in one cell can be repeated', async () => {
 test('a cell marked as gone is named, and holds are still placed, listed and released in the others', async () => {
   const gateway = await setup.startGateway({ a: 'write', b: 'gone' });
   const traceId = await storeIn(a, b);
-  expect(await call(gateway.url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(failedIn(409, ['b']));
+  expect(await call(gateway.url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(matchCellFailure(409, ['b']));
   const listed = await run(['trace', 'holds', '--url', gateway.url]);
   expect(listed).toEqual({
     code: 1,
     stdout: expect.stringContaining(traceId),
     stderr: expect.stringContaining('cell b'),
   });
-  expect(await call(gateway.url, 'DELETE', `${path}/${traceId}`)).toMatchObject(failedIn(409, ['b']));
+  expect(await call(gateway.url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(409, ['b']));
   expect(await listTickets(traceId)).toEqual([[], []]);
 });
 
@@ -126,14 +130,14 @@ test('a cell without an archive fails a hold only if it has spans of the trace o
   const writing = await setup.startGateway({ a: 'write', plain: 'write' });
   const draining = await setup.startGateway({ a: 'write', plain: 'read' });
   const hold = (gatewayUrl: string, traceId: string) => call(gatewayUrl, 'POST', path, { traceId, ticket: 'x' });
-  expect(await hold(writing.url, await storeIn(a))).toMatchObject(failedIn(409, ['plain']));
-  expect(await hold(draining.url, await storeIn(a, plain))).toMatchObject(failedIn(409, ['plain']));
+  expect(await hold(writing.url, await storeIn(a))).toMatchObject(matchCellFailure(409, ['plain']));
+  expect(await hold(draining.url, await storeIn(a, plain))).toMatchObject(matchCellFailure(409, ['plain']));
   expect((await hold(draining.url, await storeIn(a))).status).toBe(200);
 });
 
 test('a cell that has deleted the trace does not record a hold', async () => {
   const traceId = await storeIn(a, b);
-  expect((await a.call('POST', '/api/v1/deletions', { traceId })).status).toBe(200);
-  expect(await call(url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(failedIn(409, ['a']));
+  expect((await a.requestJson('POST', '/api/v1/deletions', { traceId })).status).toBe(200);
+  expect(await call(url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(matchCellFailure(409, ['a']));
   expect(await listTickets(traceId)).toEqual([[], ['x']]);
 });

@@ -3,7 +3,7 @@ import { Packr } from 'msgpackr';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { decodeCellCounts } from '../../../src/api/tempo/cell-counts.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { OneNode } from '../../api/one-node.ts';
+import { TestNode } from '../../api/test-node.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { FederatedCells } from './federated-cells.ts';
@@ -16,10 +16,10 @@ const { countedBytesMax } = limits;
 const nowMs = Date.now();
 const secondsAgo = (seconds: number): string => String(Math.floor(nowMs / 1_000) - seconds);
 let cells: FederatedCells;
-let reference: OneNode;
+let reference: TestNode;
 
 beforeAll(async () => {
-  [cells, reference] = await Promise.all([FederatedCells.start(3), OneNode.start()]);
+  [cells, reference] = await Promise.all([FederatedCells.start(3), TestNode.start()]);
   for (let trace = 0; trace < 40; trace += 1)
     for (const [depth, service] of ['shop', 'cart', 'bank'].entries()) {
       const body = JSON.stringify(createExport(trace, depth, service));

@@ -7,8 +7,8 @@ import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.
 import type { CountAccuracy, GroupsResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
-import { OneNode } from '../../api/one-node.ts';
-import { naiveSpans } from '../../query/naive-search.ts';
+import { TestNode } from '../../api/test-node.ts';
+import { parseNaiveSpans } from '../../query/naive-search.ts';
 import { computeExportFingerprint } from '../../api/export-fingerprint.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { generateTraceCondition } from '../../query/random-query.ts';
@@ -30,7 +30,7 @@ function createLog(): RandomLog {
   }
 }
 let cells: FederatedCells;
-let reference: OneNode;
+let reference: TestNode;
 const cellUrlByFingerprint = new Map<number, string>();
 /** Exports that are resent after the original spans have been counted. */
 const resentExports: Uint8Array[] = [];
@@ -50,7 +50,7 @@ async function send(
 }
 
 beforeAll(async () => {
-  [cells, reference] = await Promise.all([FederatedCells.start(3), OneNode.start()]);
+  [cells, reference] = await Promise.all([FederatedCells.start(3), TestNode.start()]);
   const uniqueExports: Uint8Array[] = [];
   for (const body of log.exports) {
     const fingerprint = computeExportFingerprint(body);
@@ -386,7 +386,7 @@ describe('a trace lookup', () => {
     for (const [span] of traces) {
       const path = `/api/v1/traces/${span?.traceId}`;
       const [federated, expected] = await Promise.all([cells.url, reference.url].map((url) => fetch(url + path)));
-      expect(naiveSpans((await federated?.text()) ?? '')).toEqual(naiveSpans((await expected?.text()) ?? ''));
+      expect(parseNaiveSpans((await federated?.text()) ?? '')).toEqual(parseNaiveSpans((await expected?.text()) ?? ''));
     }
   });
 
@@ -413,7 +413,7 @@ describe('a trace lookup', () => {
     for (let remaining = 3; remaining > 0; remaining -= 1) expect((await fetch(path)).status).toBe(503);
     cells.downCells.clear();
     const texts = await Promise.all(Array.from({ length: 3 }, async () => (await fetchWithRetry(path)).text()));
-    for (const text of texts) expect(naiveSpans(text)).toHaveLength(3 * spansPerCell);
+    for (const text of texts) expect(parseNaiveSpans(text)).toHaveLength(3 * spansPerCell);
   });
 
   test('returns 404 if no cell has the trace', async () => {

@@ -29,7 +29,7 @@ export const createAppEnvironment = (app: {
   ...{ DO_NOT_TRACK: '1', LANGSMITH_TRACING: 'false', AWS_EC2_METADATA_DISABLED: 'true' },
 });
 
-const aiSdk = `
+const aiSdkProgram = `
 import { createOpenAI } from '@ai-sdk/openai';
 import { OpenTelemetry } from '@ai-sdk/otel';
 import { trace } from '@opentelemetry/api';
@@ -63,7 +63,7 @@ await provider.shutdown();
 `;
 
 /** Sets up span export in a Python program, which must end with `provider.shutdown()`. */
-export const pythonProvider = `
+export const pythonTracingSetup = `
 import os
 from opentelemetry import trace
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
@@ -76,7 +76,7 @@ trace.set_tracer_provider(provider)
 url = os.environ["MODEL_URL"] + "/v1"
 `;
 
-const pydanticAi = `${pythonProvider}
+const pydanticAiProgram = `${pythonTracingSetup}
 from pydantic_ai import Agent
 from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
@@ -94,7 +94,7 @@ agent.run_sync("Where is order 4711?", conversation_id=os.environ["CONVERSATION"
 provider.shutdown()
 `;
 
-const langGraph = `${pythonProvider}
+const langGraphProgram = `${pythonTracingSetup}
 from langchain_core.messages import HumanMessage, SystemMessage
 from langchain_core.tools import tool
 from langchain_openai import ChatOpenAI
@@ -122,7 +122,7 @@ with using_session(os.environ["CONVERSATION"]):
 provider.shutdown()
 `;
 
-/** A virtual environment. Its name must change whenever its packages do. */
+/** A Python virtual environment. Installations are cached by name, so the name must change whenever the packages do. */
 export interface PythonPackages {
   readonly name: string;
   readonly packages: readonly string[];
@@ -141,16 +141,16 @@ const sharedPackages: PythonPackages = {
   ],
 };
 
-export const withPython =
+export const createPythonInstaller =
   (program: string, { name, packages } = sharedPackages): AgentApp['prepare'] =>
   async (skip) => {
-    const quoted = packages.map((specifier) => `'${specifier}'`).join(' ');
-    const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${quoted}`];
+    const quotedPackages = packages.map((specifier) => `'${specifier}'`).join(' ');
+    const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${quotedPackages}`];
     const cwd = await install({ name, command: 'sh', args, timeoutMs: 900_000 }, skip);
     return { command: [join(cwd, 'bin/python'), '-c', program], cwd };
   };
 
-export const withAiSdk =
+export const createAiSdkInstaller =
   (program: string): AgentApp['prepare'] =>
   async (skip) => {
     const sdkPackages = ['ai@7.1.5', '@ai-sdk/openai@4.0.133', '@ai-sdk/otel@1.0.185'];
@@ -162,7 +162,7 @@ export const withAiSdk =
   };
 
 export const agentApps: readonly AgentApp[] = [
-  { sdk: 'AI SDK', prepare: withAiSdk(aiSdk) },
-  { sdk: 'pydantic-ai', prepare: withPython(pydanticAi) },
-  { sdk: 'LangGraph with OpenInference', prepare: withPython(langGraph) },
+  { sdk: 'AI SDK', prepare: createAiSdkInstaller(aiSdkProgram) },
+  { sdk: 'pydantic-ai', prepare: createPythonInstaller(pydanticAiProgram) },
+  { sdk: 'LangGraph with OpenInference', prepare: createPythonInstaller(langGraphProgram) },
 ];

@@ -2,21 +2,21 @@
  * Agents in every SDK that docs/agents.md lists and that runs against an OpenAI-compatible model, with a marker word in all content.
  * Each answers two questions with one tool call. For the second, the tool throws and the model then rejects the request.
  */
-import { type AgentApp, withPython, pythonProvider, withAiSdk } from './agent-apps.ts';
+import { type AgentApp, createPythonInstaller, pythonTracingSetup, createAiSdkInstaller } from './agent-apps.ts';
 
-export const marker = 'zebrafinch';
+export const markerPrefix = 'zebrafinch';
 
 /** A different word for each kind of content, so that a failure shows which kind was stored. */
 export const markers = {
-  prompt: `${marker}prompt`,
-  instruction: `${marker}instruction`,
-  description: `${marker}description`,
-  argument: `${marker}argument`,
-  result: `${marker}result`,
-  document: `${marker}document`,
-  response: `${marker}response`,
-  toolError: `${marker}toolerror`,
-  modelError: `${marker}modelerror`,
+  prompt: `${markerPrefix}prompt`,
+  instruction: `${markerPrefix}instruction`,
+  description: `${markerPrefix}description`,
+  argument: `${markerPrefix}argument`,
+  result: `${markerPrefix}result`,
+  document: `${markerPrefix}document`,
+  response: `${markerPrefix}response`,
+  toolError: `${markerPrefix}toolerror`,
+  modelError: `${markerPrefix}modelerror`,
 } as const;
 export type ContentKind = keyof typeof markers;
 
@@ -25,16 +25,16 @@ export const failureWord = 'misplaced';
 
 export interface MarkedApp extends AgentApp {
   /** Content that the app never produces, or that its SDK does not put into spans. */
-  readonly unsent?: readonly ContentKind[];
+  readonly unsentContent?: readonly ContentKind[];
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** Valid in both JavaScript and Python. */
+/** A list literal that is valid in both JavaScript and Python. */
 const questions = JSON.stringify([`Where is my ${markers.prompt}?`, `Where is my ${failureWord} ${markers.prompt}?`]);
 const instruction = JSON.stringify(`You find ${markers.instruction} orders.`);
 const document = JSON.stringify(`A page on ${markers.document} delivery`);
 
-const aiSdk = (integration: string): string => `
+const renderAiSdkProgram = (integration: string): string => `
 import { createOpenAI } from '@ai-sdk/openai';
 import { LegacyOpenTelemetry, OpenTelemetry } from '@ai-sdk/otel';
 import { trace } from '@opentelemetry/api';
@@ -77,8 +77,8 @@ await rerank({ model: reranker, query: questions[0], documents: [${document}] })
 await provider.shutdown();
 `;
 
-/** `setup` defines `ask(question)`. It can use the function `find_order`. */
-const createPythonApp = (setup: string, epilogue = ''): string => `${pythonProvider}
+/** Returns the source of a Python app. `setup` must define `ask(question)`, and can use the function `find_order`. */
+const createPythonApp = (setup: string, epilogue = ''): string => `${pythonTracingSetup}
 import traceback
 conversation = os.environ["CONVERSATION"]
 
@@ -143,7 +143,7 @@ def ask(question):
     )
 `;
 
-const openInference = (library: string, instrumentor: string): string => `
+const renderOpenInferenceSetup = (library: string, instrumentor: string): string => `
 from openinference.instrumentation.${library} import ${instrumentor}
 ${instrumentor}().instrument(tracer_provider=provider)
 `;
@@ -171,7 +171,7 @@ from openinference.instrumentation import using_session
 
 # The default processor would upload traces to OpenAI.
 agents.set_trace_processors([])
-${openInference('openai_agents', 'OpenAIAgentsInstrumentor')}
+${renderOpenInferenceSetup('openai_agents', 'OpenAIAgentsInstrumentor')}
 model = agents.OpenAIChatCompletionsModel("opal-4", openai.AsyncOpenAI(base_url=url, api_key="none", max_retries=0))
 agent = agents.Agent(name="support", instructions=${instruction}, model=model, tools=[agents.function_tool(find_order)])
 
@@ -196,8 +196,8 @@ const crewAi = `
 from crewai import LLM, Agent, Crew, Task
 from crewai.tools import tool
 from openinference.instrumentation import using_session
-${openInference('crewai', 'CrewAIInstrumentor')}
-${openInference('openai', 'OpenAIInstrumentor')}
+${renderOpenInferenceSetup('crewai', 'CrewAIInstrumentor')}
+${renderOpenInferenceSetup('openai', 'OpenAIInstrumentor')}
 
 def ask(question):
     agent = Agent(
@@ -211,38 +211,49 @@ def ask(question):
 export const markedApps: readonly MarkedApp[] = [
   {
     sdk: 'AI SDK',
-    prepare: withAiSdk(aiSdk('new OpenTelemetry({ embedding: true, reranking: true })')),
+    prepare: createAiSdkInstaller(renderAiSdkProgram('new OpenTelemetry({ embedding: true, reranking: true })')),
   },
-  { sdk: 'AI SDK, legacy format', prepare: withAiSdk(aiSdk('new LegacyOpenTelemetry()')) },
+  { sdk: 'AI SDK, legacy format', prepare: createAiSdkInstaller(renderAiSdkProgram('new LegacyOpenTelemetry()')) },
   // The tool's error ends the run.
-  { sdk: 'pydantic-ai', prepare: withPython(createPythonApp(pydanticAi)), unsent: ['document', 'modelError'] },
+  {
+    sdk: 'pydantic-ai',
+    prepare: createPythonInstaller(createPythonApp(pydanticAi)),
+    unsentContent: ['document', 'modelError'],
+  },
   {
     sdk: 'LangGraph with OpenInference',
-    prepare: withPython(createPythonApp(openInference('langchain', 'LangChainInstrumentor') + langGraph)),
+    prepare: createPythonInstaller(
+      createPythonApp(renderOpenInferenceSetup('langchain', 'LangChainInstrumentor') + langGraph),
+    ),
   },
-  { sdk: 'LangGraph with OpenLLMetry', prepare: withPython(createPythonApp(openLlmetry + langGraph, openAiEmbedding)) },
+  {
+    sdk: 'LangGraph with OpenLLMetry',
+    prepare: createPythonInstaller(createPythonApp(openLlmetry + langGraph, openAiEmbedding)),
+  },
   {
     sdk: 'LangGraph with LangSmith',
-    prepare: withPython(createPythonApp(`os.environ["LANGSMITH_ENDPOINT"] = url${langGraph}`, langSmithFlush)),
+    prepare: createPythonInstaller(
+      createPythonApp(`os.environ["LANGSMITH_ENDPOINT"] = url${langGraph}`, langSmithFlush),
+    ),
     env: { LANGSMITH_TRACING: 'true', LANGSMITH_OTEL_ENABLED: 'true', LANGSMITH_OTEL_ONLY: 'true' },
   },
   {
     sdk: 'OpenAI Agents with OpenInference',
-    prepare: withPython(createPythonApp(openAiAgents)),
-    unsent: ['document', 'toolError'],
+    prepare: createPythonInstaller(createPythonApp(openAiAgents)),
+    unsentContent: ['document', 'toolError'],
   },
   {
     sdk: 'Strands',
-    unsent: ['document'],
-    prepare: withPython(createPythonApp(strands), {
+    unsentContent: ['document'],
+    prepare: createPythonInstaller(createPythonApp(strands), {
       name: 'python-strands-1',
       packages: ['strands-agents[openai,otel]==1.70.0'],
     }),
   },
   {
     sdk: 'CrewAI with OpenInference',
-    unsent: ['document'],
-    prepare: withPython(createPythonApp(crewAi), {
+    unsentContent: ['document'],
+    prepare: createPythonInstaller(createPythonApp(crewAi), {
       name: 'python-crewai-1',
       packages: [
         'crewai==1.15.44',

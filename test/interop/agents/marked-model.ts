@@ -24,7 +24,7 @@ export class MarkedModel {
   /** Requests that were not for the model, such as `CONNECT api.example:443`. */
   readonly rejected: string[] = [];
   readonly #server: Server;
-  #calls = 0;
+  #callCount = 0;
 
   private constructor() {
     this.#server = createServer((request, response) => void this.#handle(request, response));
@@ -50,7 +50,7 @@ export class MarkedModel {
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    if (request.url === '/v1/chat/completions') this.#chat((await json(request)) as ChatRequest, response);
+    if (request.url === '/v1/chat/completions') this.#handleChat((await json(request)) as ChatRequest, response);
     else if (request.url === '/v1/embeddings') sendJson(response, 200, embeddings);
     else {
       this.rejected.push(`${request.method} ${request.url}`);
@@ -58,7 +58,7 @@ export class MarkedModel {
     }
   }
 
-  #chat({ messages, stream = false }: ChatRequest, response: ServerResponse): void {
+  #handleChat({ messages, stream = false }: ChatRequest, response: ServerResponse): void {
     const isFailing = JSON.stringify(messages).includes(failureWord);
     const hasResult = messages.some(({ role }) => role === 'tool');
     if (isFailing && hasResult) {
@@ -67,21 +67,24 @@ export class MarkedModel {
       });
       return;
     }
-    this.#calls += 1;
+    this.#callCount += 1;
     const order = isFailing ? `${failureWord} ${markers.argument}` : markers.argument;
     const call = { name: 'find_order', arguments: JSON.stringify({ order }) };
     const message = hasResult
       ? { role: 'assistant', content: `It is in ${markers.response}.` }
-      : { role: 'assistant', tool_calls: [{ index: 0, id: `call_${this.#calls}`, type: 'function', function: call }] };
-    const head = { id: `chat-${this.#calls}`, created: 1_798_000_000, model: modelName };
+      : {
+          role: 'assistant',
+          tool_calls: [{ index: 0, id: `call_${this.#callCount}`, type: 'function', function: call }],
+        };
+    const commonFields = { id: `chat-${this.#callCount}`, created: 1_798_000_000, model: modelName };
     const choice = { index: 0, finish_reason: hasResult ? 'stop' : 'tool_calls' };
     if (!stream) {
-      sendJson(response, 200, { ...head, object: 'chat.completion', choices: [{ ...choice, message }], usage });
+      sendJson(response, 200, { ...commonFields, object: 'chat.completion', choices: [{ ...choice, message }], usage });
       return;
     }
     response.writeHead(200, { 'content-type': 'text/event-stream' });
     for (const chunk of [{ choices: [{ ...choice, delta: message }] }, { choices: [], usage }])
-      response.write(`data: ${JSON.stringify({ ...head, object: 'chat.completion.chunk', ...chunk })}\n\n`);
+      response.write(`data: ${JSON.stringify({ ...commonFields, object: 'chat.completion.chunk', ...chunk })}\n\n`);
     response.end('data: [DONE]\n\n');
   }
 }

@@ -14,7 +14,10 @@ interface ChatRequest {
 }
 
 export class MockModel {
-  /** Total usage that the model has reported. */
+  /**
+   * Total usage that the model has reported. `read`, `cached` and `written` count input, cached input and output
+   * tokens.
+   */
   readonly usage = { calls: 0, read: 0, cached: 0, written: 0 };
   /** Requests that were not for the model, such as `CONNECT api.example:443`. */
   readonly rejected: string[] = [];
@@ -55,9 +58,9 @@ export class MockModel {
 
   async #complete(request: IncomingMessage): Promise<object> {
     const { messages } = (await json(request)) as ChatRequest;
-    const last = messages.at(-1);
-    const isFirst = last?.role !== 'tool';
-    const usage = { read: isFirst ? 120 : 180, cached: isFirst ? 0 : 100, written: isFirst ? 20 : 9 };
+    const lastMessage = messages.at(-1);
+    const isFirstCall = lastMessage?.role !== 'tool';
+    const usage = { read: isFirstCall ? 120 : 180, cached: isFirstCall ? 0 : 100, written: isFirstCall ? 20 : 9 };
     this.usage.calls += 1;
     for (const field of ['read', 'cached', 'written'] as const) this.usage[field] += usage[field];
     const call = { name: 'find_order', arguments: '{"order": 4711}' };
@@ -66,8 +69,8 @@ export class MockModel {
       choices: [
         {
           index: 0,
-          finish_reason: isFirst ? 'tool_calls' : 'stop',
-          message: isFirst
+          finish_reason: isFirstCall ? 'tool_calls' : 'stop',
+          message: isFirstCall
             ? { role: 'assistant', content: null, tool_calls: [{ id: 'call_1', type: 'function', function: call }] }
             : { role: 'assistant', content: 'Your order is in Lübeck.' },
         },

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { install, type Skip } from '../install.ts';
 
-const run = promisify(execFile);
+const execFileAsync = promisify(execFile);
 const sourceDirectory = join(import.meta.dirname, 'checker');
 
 export type OperationKind = 'export' | 'lookup' | 'search' | 'delete';
@@ -25,7 +25,7 @@ export interface Operation {
   readonly outcome: Outcome;
   /** The span IDs that an export sent or a read returned. */
   readonly spans: readonly string[];
-  /** Logical times. Only their order matters. */
+  /** The logical times at which the operation was called and returned. Only their order matters. */
   readonly call: number;
   readonly return: number;
 }
@@ -43,22 +43,25 @@ export async function buildChecker(skip: Skip): Promise<Checker> {
   await install({ name: 'porcupine-1.3.1', command: 'go', args: ['mod', 'download'], files }, skip);
   const directory = createTestDirectory('porcupine');
   const program = join(directory, 'checker');
-  await run('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: sourceDirectory });
+  await execFileAsync('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: sourceDirectory });
   return async (history) => {
     const path = join(directory, 'history.json');
     writeFileSync(path, JSON.stringify(history));
-    const { stdout } = await run(program, [path], { maxBuffer: 2 ** 26 });
+    const { stdout } = await execFileAsync(program, [path], { maxBuffer: 2 ** 26 });
     return JSON.parse(stdout) as Record<string, Verdict>;
   };
 }
 
-/** Throws unless every trace is `Ok`, so a timeout is a failure. The error names a file with the failing traces. */
+/**
+ * Throws unless the verdict for every trace is `Ok`, so a checker timeout is a failure. The error names a file with the
+ * failing traces.
+ */
 export async function assertAccepted(check: Checker, history: readonly Operation[]): Promise<void> {
   const verdicts = await check(history);
-  const failing = history.filter(({ trace }) => verdicts[trace] !== 'Ok').toSorted((a, b) => a.call - b.call);
-  if (failing.length === 0) return;
+  const failingOperations = history.filter(({ trace }) => verdicts[trace] !== 'Ok').toSorted((a, b) => a.call - b.call);
+  if (failingOperations.length === 0) return;
   const path = join(mkdtempSync(join(tmpdir(), 'quorate-history-')), 'history.json');
-  writeFileSync(path, `[\n${failing.map((operation) => JSON.stringify(operation)).join(',\n')}\n]\n`);
-  const traces = [...new Set(failing.map(({ trace }) => `${trace} (${verdicts[trace]})`))];
+  writeFileSync(path, `[\n${failingOperations.map((operation) => JSON.stringify(operation)).join(',\n')}\n]\n`);
+  const traces = [...new Set(failingOperations.map(({ trace }) => `${trace} (${verdicts[trace]})`))];
   throw new Error(`Porcupine did not accept ${traces.length} traces, including ${traces[0]}: see ${path}`);
 }

@@ -7,14 +7,14 @@
 import { HttpClient, type BufferedResponse, type HttpRequest } from '../../support/http.ts';
 import type { Operation, OperationKind, Outcome } from './history.ts';
 
-/** Longer than the deadlines of a node, so that its own 503 responses are recorded. */
+/** Longer than a node's request deadlines, so that the node's 503 responses are recorded. */
 const timeoutMs = 10_000;
 const retryableStatuses = new Set([429, 503]);
 /** A search lists at most this many spans of a trace. */
 const maxSearchSpans = 20;
 
 type Consistency = 'linearizable' | 'stale';
-type Result = Pick<Operation, 'outcome' | 'spans'>;
+type OperationResult = Pick<Operation, 'outcome' | 'spans'>;
 
 interface LookupBody {
   readonly resourceSpans: readonly {
@@ -53,7 +53,7 @@ export class RecordingClient {
       endTimeUnixNano: String(this.#startNs + 1_000n),
       attributes: [{ key: 'test.key', value: { stringValue: `key-${trace}` } }],
     };
-    const request = postJson('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] });
+    const request = createJsonPost('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] });
     const spans = [spanId];
     return this.#record({ node, trace, kind: 'export' }, request, { outcome: 'unknown', spans }, (response) => {
       const { partialSuccess } = parseBody(response) as { partialSuccess?: { errorMessage?: string } };
@@ -64,11 +64,11 @@ export class RecordingClient {
   }
 
   delete(node: string, trace: string): Promise<Operation | null> {
-    const request = postJson('/api/v1/deletions', { traceId: trace });
-    const result = (outcome: Outcome): Result => ({ outcome, spans: [] });
-    return this.#record({ node, trace, kind: 'delete' }, request, result('unknown'), (response) => {
+    const request = createJsonPost('/api/v1/deletions', { traceId: trace });
+    const createResult = (outcome: Outcome): OperationResult => ({ outcome, spans: [] });
+    return this.#record({ node, trace, kind: 'delete' }, request, createResult('unknown'), (response) => {
       parseBody(response);
-      return result('ok');
+      return createResult('ok');
     });
   }
 
@@ -99,12 +99,15 @@ export class RecordingClient {
     for (const connection of this.#connections.values()) connection.close();
   }
 
-  /** `indeterminate` is recorded if the response is missing, retryable or unexpected. */
+  /**
+   * Sends a request and records the operation. `indeterminateResult` is recorded if the response is missing, retryable
+   * or unexpected.
+   */
   async #record(
     target: { readonly node: string; readonly trace: string; readonly kind: OperationKind },
     request: HttpRequest,
-    indeterminate: Result | null,
-    parse: (response: BufferedResponse) => Result | null,
+    indeterminateResult: OperationResult | null,
+    parse: (response: BufferedResponse) => OperationResult | null,
   ): Promise<Operation | null> {
     const connection = this.#connections.get(target.node);
     if (connection === undefined) throw new Error(`unknown node ${target.node}`);
@@ -115,23 +118,23 @@ export class RecordingClient {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED') return null;
     }
-    const append = (result: Result | null): Operation | null => {
+    const append = (result: OperationResult | null): Operation | null => {
       if (result === null) return null;
       const operation = { ...target, ...result, call, return: (this.#clock += 1) };
       this.history.push(operation);
       return operation;
     };
-    if (response === null || retryableStatuses.has(response.status)) return append(indeterminate);
+    if (response === null || retryableStatuses.has(response.status)) return append(indeterminateResult);
     try {
       return append(parse(response));
     } catch (error) {
-      append(indeterminate);
+      append(indeterminateResult);
       throw error;
     }
   }
 }
 
-function postJson(path: string, body: object): HttpRequest {
+function createJsonPost(path: string, body: object): HttpRequest {
   const headers = { 'content-type': 'application/json' };
   return { method: 'POST', path, headers, body: Buffer.from(JSON.stringify(body)), timeoutMs };
 }

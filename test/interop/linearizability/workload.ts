@@ -9,20 +9,23 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { Operation } from './history.ts';
 import type { RecordingClient } from './recording-client.ts';
 
-const activeTraces = 3;
+const activeTraceCount = 3;
 /** A search must be able to list every span: see `maxSearchSpans` in recording-client.ts. */
 const maxExportsPerTrace = 10;
 const maxDeletionsPerTrace = 2;
-/** Reads are paced by exports. Otherwise they would use up a trace before a slow disk has stored any of its spans. */
+/**
+ * Reads are paced by exports. Otherwise a trace would reach its read limit before a slow disk has stored any of its
+ * spans.
+ */
 const readsPerExport = 4;
 const maxReadsPerTrace = readsPerExport * (maxExportsPerTrace + 1);
 const maxThinkTimeMs = 30;
 const backoffMs = 100;
 
-interface Trace {
+interface WorkloadTrace {
   readonly id: string;
   /** The trace can be deleted after this many exports. Infinity for half of the traces. */
-  readonly deleteAfter: number;
+  readonly exportsBeforeDeletion: number;
   readonly spanIds: string[];
   deletions: number;
   reads: number;
@@ -31,7 +34,7 @@ interface Trace {
 export class Workload {
   readonly #client: RecordingClient;
   readonly #random: SeededRandom;
-  readonly #active: Trace[];
+  readonly #activeTraces: WorkloadTrace[];
   readonly #workers: Promise<void>[];
   #error: Error | null = null;
   #isStopped = false;
@@ -40,12 +43,12 @@ export class Workload {
   constructor(client: RecordingClient, nodes: readonly string[], random: SeededRandom) {
     this.#client = client;
     this.#random = random;
-    this.#active = Array.from({ length: activeTraces }, () => this.#createTrace());
+    this.#activeTraces = Array.from({ length: activeTraceCount }, () => this.#createTrace());
     this.#workers = nodes.flatMap((node) => [
-      this.#run((trace) => this.#export(node, trace)),
-      this.#run((trace) => this.#delete(node, trace)),
-      this.#run((trace) => this.#read('lookup', node, trace)),
-      this.#run((trace) => this.#read('search', node, trace)),
+      this.#runWorker((trace) => this.#export(node, trace)),
+      this.#runWorker((trace) => this.#delete(node, trace)),
+      this.#runWorker((trace) => this.#read('lookup', node, trace)),
+      this.#runWorker((trace) => this.#read('search', node, trace)),
     ]);
   }
 
@@ -60,8 +63,8 @@ export class Workload {
     await Promise.all(this.#workers);
   }
 
-  /** `send` returns null if it has no request for the trace. */
-  async #run(send: (trace: Trace) => Promise<Operation | null> | null): Promise<void> {
+  /** Sends requests until the workload stops. `send` returns null if it has no request for the trace. */
+  async #runWorker(send: (trace: WorkloadTrace) => Promise<Operation | null> | null): Promise<void> {
     try {
       while (!this.#isStopped) {
         const request = send(this.#pickTrace());
@@ -76,7 +79,7 @@ export class Workload {
     }
   }
 
-  #export(node: string, { id, spanIds }: Trace): Promise<Operation | null> | null {
+  #export(node: string, { id, spanIds }: WorkloadTrace): Promise<Operation | null> | null {
     if (spanIds.length === maxExportsPerTrace) return null;
     // Exporters retry, so some spans are sent twice.
     const isRetry = spanIds.length > 0 && this.#random.below(8) === 0;
@@ -85,28 +88,29 @@ export class Workload {
     return this.#client.export(node, id, spanId);
   }
 
-  #delete(node: string, trace: Trace): Promise<Operation | null> | null {
-    if (trace.spanIds.length < trace.deleteAfter || trace.deletions === maxDeletionsPerTrace) return null;
+  #delete(node: string, trace: WorkloadTrace): Promise<Operation | null> | null {
+    if (trace.spanIds.length < trace.exportsBeforeDeletion || trace.deletions === maxDeletionsPerTrace) return null;
     trace.deletions += 1;
     return this.#client.delete(node, trace.id);
   }
 
-  #read(kind: 'lookup' | 'search', node: string, trace: Trace): Promise<Operation | null> | null {
+  #read(kind: 'lookup' | 'search', node: string, trace: WorkloadTrace): Promise<Operation | null> | null {
     if (trace.reads === readsPerExport * (trace.spanIds.length + 1)) return null;
     trace.reads += 1;
     return this.#client[kind](node, trace.id);
   }
 
-  #pickTrace(): Trace {
-    const trace = this.#random.pick(this.#active);
+  #pickTrace(): WorkloadTrace {
+    const trace = this.#random.pick(this.#activeTraces);
     if (trace.reads < maxReadsPerTrace) return trace;
     const replacement = this.#createTrace();
-    this.#active[this.#active.indexOf(trace)] = replacement;
+    this.#activeTraces[this.#activeTraces.indexOf(trace)] = replacement;
     return replacement;
   }
 
-  #createTrace(): Trace {
-    const deleteAfter = this.#random.below(2) === 0 ? this.#random.between(1, maxExportsPerTrace - 3) : Infinity;
-    return { id: this.#random.bytes(16).toString('hex'), deleteAfter, spanIds: [], deletions: 0, reads: 0 };
+  #createTrace(): WorkloadTrace {
+    const exportsBeforeDeletion =
+      this.#random.below(2) === 0 ? this.#random.between(1, maxExportsPerTrace - 3) : Infinity;
+    return { id: this.#random.bytes(16).toString('hex'), exportsBeforeDeletion, spanIds: [], deletions: 0, reads: 0 };
   }
 }

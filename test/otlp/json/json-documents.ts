@@ -4,7 +4,7 @@ import { anyValue, type FieldSchema, type MessageSchema, tracesData } from '../.
 
 const maxAnyValueDepth = 3;
 
-const mostly = (common: fc.Arbitrary<string>, rare: fc.Arbitrary<string>, weight = 40): fc.Arbitrary<string> =>
+const mostlyCommon = (common: fc.Arbitrary<string>, rare: fc.Arbitrary<string>, weight = 40): fc.Arbitrary<string> =>
   fc.oneof({ weight, arbitrary: common }, { weight: 1, arbitrary: rare });
 
 /** Encodes a character as JSON `\u` escapes. */
@@ -23,8 +23,8 @@ const withRandomEscapes = (text: string): fc.Arbitrary<string> =>
     return `"${characters.join('')}"`;
   });
 const quote = (text: string): string => JSON.stringify(text);
-const quoted = (texts: fc.Arbitrary<string>): fc.Arbitrary<string> =>
-  texts.chain((text) => mostly(fc.constant(quote(text)), withRandomEscapes(text), 4));
+const quotedArbitrary = (texts: fc.Arbitrary<string>): fc.Arbitrary<string> =>
+  texts.chain((text) => mostlyCommon(fc.constant(quote(text)), withRandomEscapes(text), 4));
 
 const surrogates = fc.constantFrom(
   String.raw`"\ud800"`,
@@ -34,9 +34,9 @@ const surrogates = fc.constantFrom(
   String.raw`"\ud800\u0041\ud800\n\ud800é"`,
 );
 const strings = fc.oneof(
-  { weight: 8, arbitrary: quoted(fc.string({ unit: 'binary', maxLength: 12 })) },
+  { weight: 8, arbitrary: quotedArbitrary(fc.string({ unit: 'binary', maxLength: 12 })) },
   { weight: 1, arbitrary: surrogates },
-  { weight: 1, arbitrary: quoted(fc.string({ unit: 'grapheme', minLength: 100, maxLength: 300 })) },
+  { weight: 1, arbitrary: quotedArbitrary(fc.string({ unit: 'grapheme', minLength: 100, maxLength: 300 })) },
 );
 
 const numberLiterals = [
@@ -53,10 +53,10 @@ const edgeCaseNumbers = fc.constantFrom(...numberLiterals);
 const maybeQuoted = (numbers: fc.Arbitrary<string>): fc.Arbitrary<string> =>
   fc
     .tuple(numbers, fc.nat(2))
-    .chain(([number, choice]) => (choice === 0 ? fc.constant(number) : quoted(fc.constant(number))));
-const integers = (min: bigint, max: bigint): fc.Arbitrary<string> => fc.bigInt(min, max).map(String);
+    .chain(([number, choice]) => (choice === 0 ? fc.constant(number) : quotedArbitrary(fc.constant(number))));
+const integerArbitrary = (min: bigint, max: bigint): fc.Arbitrary<string> => fc.bigInt(min, max).map(String);
 
-const hex = (length: number): fc.Arbitrary<string> =>
+const hexArbitrary = (length: number): fc.Arbitrary<string> =>
   fc
     .tuple(
       fc.string({ unit: fc.constantFrom(...'0123456789abcdef'), minLength: length, maxLength: length }),
@@ -64,9 +64,9 @@ const hex = (length: number): fc.Arbitrary<string> =>
     )
     .map(([id, isUpper]) => (isUpper ? id.toUpperCase() : id));
 const ids = fc.oneof(
-  { weight: 20, arbitrary: hex(32) },
-  { weight: 20, arbitrary: hex(16) },
-  { weight: 2, arbitrary: fc.nat(40).chain(hex) },
+  { weight: 20, arbitrary: hexArbitrary(32) },
+  { weight: 20, arbitrary: hexArbitrary(16) },
+  { weight: 2, arbitrary: fc.nat(40).chain(hexArbitrary) },
   { weight: 1, arbitrary: fc.constantFrom('', 'g', '0g', 'AQIDBAUGBwgJCgsMDQ4PEA==') },
 );
 const base64 = fc.oneof(
@@ -77,19 +77,19 @@ const base64 = fc.oneof(
 
 const scalars: Readonly<Record<Exclude<FieldSchema['type'], 'message'>, fc.Arbitrary<string>>> = {
   string: strings,
-  id: quoted(ids),
-  bytes: quoted(base64),
+  id: quotedArbitrary(ids),
+  bytes: quotedArbitrary(base64),
   bool: fc.constantFrom('true', 'false'),
-  uint32: maybeQuoted(integers(0n, 2n ** 32n - 1n)),
-  fixed32: maybeQuoted(integers(0n, 2n ** 32n - 1n)),
-  enum: integers(-(2n ** 31n), 2n ** 31n - 1n),
-  int64: maybeQuoted(fc.oneof(integers(-200n, 200n), integers(-(2n ** 63n), 2n ** 63n - 1n))),
-  fixed64: maybeQuoted(fc.oneof(integers(0n, 200n), integers(0n, 2n ** 64n - 1n))),
+  uint32: maybeQuoted(integerArbitrary(0n, 2n ** 32n - 1n)),
+  fixed32: maybeQuoted(integerArbitrary(0n, 2n ** 32n - 1n)),
+  enum: integerArbitrary(-(2n ** 31n), 2n ** 31n - 1n),
+  int64: maybeQuoted(fc.oneof(integerArbitrary(-200n, 200n), integerArbitrary(-(2n ** 63n), 2n ** 63n - 1n))),
+  fixed64: maybeQuoted(fc.oneof(integerArbitrary(0n, 200n), integerArbitrary(0n, 2n ** 64n - 1n))),
   double: maybeQuoted(fc.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }).map(String), fc.constant('-0'))),
 };
 
-const whitespace = mostly(fc.constant(''), fc.constantFrom(' ', '\n', '\t \r\n'), 5);
-const list = (items: fc.Arbitrary<string>, maxLength: number): fc.Arbitrary<string> =>
+const whitespace = mostlyCommon(fc.constant(''), fc.constantFrom(' ', '\n', '\t \r\n'), 5);
+const listArbitrary = (items: fc.Arbitrary<string>, maxLength: number): fc.Arbitrary<string> =>
   fc.tuple(fc.array(items, { maxLength }), whitespace).map(([texts, gap]) => `[${gap}${texts.join(`,${gap}`)}${gap}]`);
 
 const anyJson = fc.oneof(
@@ -105,7 +105,7 @@ const anyJson = fc.oneof(
   ),
   maybeQuoted(edgeCaseNumbers),
 );
-const unknownKeys = quoted(
+const unknownKeys = quotedArbitrary(
   fc.constantFrom(
     '__proto__',
     'constructor',
@@ -132,7 +132,7 @@ function messageArbitrary(message: MessageSchema, depth: number): fc.Arbitrary<s
     .constantFrom(...fields)
     .chain((field) =>
       fc.tuple(
-        quoted(fc.constant(field.name)),
+        quotedArbitrary(fc.constant(field.name)),
         fc.oneof(
           { weight: 200, arbitrary: fieldArbitrary(message, field, depth) },
           { weight: 10, arbitrary: fc.constant('null') },
@@ -140,8 +140,8 @@ function messageArbitrary(message: MessageSchema, depth: number): fc.Arbitrary<s
         ),
       ),
     );
-  const unknowns = fc.tuple(unknownKeys, anyJson);
-  const member = fc.oneof({ weight: 12, arbitrary: members }, { weight: 1, arbitrary: unknowns });
+  const unknownMembers = fc.tuple(unknownKeys, anyJson);
+  const member = fc.oneof({ weight: 12, arbitrary: members }, { weight: 1, arbitrary: unknownMembers });
   const count = message.oneof ? fc.constantFrom(0, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2) : fc.nat(6);
   const text = fc
     .tuple(count, whitespace)
@@ -155,19 +155,21 @@ function messageArbitrary(message: MessageSchema, depth: number): fc.Arbitrary<s
 }
 
 function fieldArbitrary(message: MessageSchema, field: FieldSchema, depth: number): fc.Arbitrary<string> {
-  const { type, message: inner, repeated } = field;
+  const { type, message: nestedSchema, repeated } = field;
   // Nested generators are created lazily, because the schema is deep and recursive.
-  if (inner && type === 'message') {
-    const text = fc.constant(null).chain(() => messageArbitrary(inner, inner === anyValue ? depth + 1 : depth));
-    return repeated ? list(text, message === tracesData ? 2 : 3) : text;
+  if (nestedSchema && type === 'message') {
+    const text = fc
+      .constant(null)
+      .chain(() => messageArbitrary(nestedSchema, nestedSchema === anyValue ? depth + 1 : depth));
+    return repeated ? listArbitrary(text, message === tracesData ? 2 : 3) : text;
   }
   if (type === 'message') throw new Error(`${field.name} has no message`);
-  const values = mostly(
+  const values = mostlyCommon(
     scalars[type],
     type === 'string' || type === 'bool' ? anyJson : maybeQuoted(edgeCaseNumbers),
     60,
   );
-  return repeated ? list(values, 3) : values;
+  return repeated ? listArbitrary(values, 3) : values;
 }
 
 /** An export in OTLP JSON, which is usually valid. */
@@ -200,15 +202,15 @@ export const corruptDocumentArbitrary: fc.Arbitrary<Uint8Array> = fc
 
 function mutate(bytes: Buffer, { kind, position, byte }: Mutation): Buffer {
   const index = position % (bytes.length + 1);
-  const before = bytes.subarray(0, index);
-  const after = bytes.subarray(index + 1);
+  const prefix = bytes.subarray(0, index);
+  const suffix = bytes.subarray(index + 1);
   const replacements: Readonly<Record<Mutation['kind'], () => readonly Uint8Array[]>> = {
-    flip: () => [Buffer.from([(bytes[index] ?? 0) ^ (1 << (byte & 7))]), after],
-    set: () => [Buffer.from([byte]), after],
+    flip: () => [Buffer.from([(bytes[index] ?? 0) ^ (1 << (byte & 7))]), suffix],
+    set: () => [Buffer.from([byte]), suffix],
     insert: () => [Buffer.from([byte]), bytes.subarray(index)],
-    remove: () => [after],
+    remove: () => [suffix],
     cut: () => [],
     repeat: () => [bytes.subarray(index, index + (byte & 15)), bytes.subarray(index)],
   };
-  return Buffer.concat([before, ...replacements[kind]()]);
+  return Buffer.concat([prefix, ...replacements[kind]()]);
 }

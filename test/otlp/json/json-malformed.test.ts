@@ -7,7 +7,14 @@ import { decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { anyValue, type FieldSchema, type MessageSchema, tracesData } from '../../../src/otlp/schema.ts';
 import { bytesField, fixed64Field, varintField } from '../../support/protobuf-writer.ts';
-import { listAcceptedSpans, encodeSpanAttribute, encodeSpansAsExport, hex, spanFields, walk } from '../bytes.ts';
+import {
+  listAcceptedSpans,
+  encodeSpanAttribute,
+  encodeSpansAsExport,
+  toHex,
+  encodeSpanFields,
+  walkTestExport,
+} from '../bytes.ts';
 import { compareJsonDecoders } from './json-reference.ts';
 
 const ids = '"traceId":"0102030405060708090a0b0c0d0e0f10","spanId":"a1a2a3a4a5a6a7a8"';
@@ -26,18 +33,20 @@ describe('resource bounds', () => {
       ['[{"traceId":', '}]'],
     ] as const) {
       const value = open.repeat(depth) + '1' + close.repeat(depth);
-      expect(hex(decode(`{"x":${value},${buildExport('').slice(1)}`))).toBe(hex(encodeSpansAsExport(spanFields())));
-      expect(hex(decode(buildExport(`"x":${value}`)))).toBe(hex(encodeSpansAsExport(spanFields())));
+      expect(toHex(decode(`{"x":${value},${buildExport('').slice(1)}`))).toBe(
+        toHex(encodeSpansAsExport(encodeSpanFields())),
+      );
+      expect(toHex(decode(buildExport(`"x":${value}`)))).toBe(toHex(encodeSpansAsExport(encodeSpanFields())));
     }
   });
 
   test.each([10_000, 1_000_000])('rejects only the span whose value is nested %i levels deep', (depth) => {
     const value = `${'{"arrayValue":{"values":['.repeat(depth)}{}${']}}'.repeat(depth)}`;
     const request = decode(buildExport('', buildAttribute(value), '"name":"c"'));
-    expect(walk(request)).toMatchObject({ spanCount: 2, rejected: { count: 1 } });
+    expect(walkTestExport(request)).toMatchObject({ spanCount: 2, rejected: { count: 1 } });
     expect(listAcceptedSpans(request).map(({ span }) => span)).toEqual([
-      hex(spanFields()),
-      hex(spanFields(bytesField(5, 'c'))),
+      toHex(encodeSpanFields()),
+      toHex(encodeSpanFields(bytesField(5, 'c'))),
     ]);
   });
 
@@ -55,7 +64,7 @@ describe('resource bounds', () => {
       { length: 100_000 },
       (_, index) => `{"key":"k","value":{"intValue":"${index % 100}"}}`,
     );
-    const expected = spanFields(
+    const expected = encodeSpanFields(
       ...Array.from({ length: 100_000 }, (_, index) =>
         Buffer.from([0x4a, 7, 0x0a, 1, 0x6b, 0x12, 2, 0x18, index % 100]),
       ),
@@ -75,8 +84,8 @@ describe('resource bounds', () => {
 
   test('keeps only the last value of a key that is repeated many times', () => {
     const request = decode(buildExport(`${'"name":"a","kind":1,"traceState":"b",'.repeat(300_000)}"name":"last"`));
-    expect(hex(request)).toBe(
-      hex(encodeSpansAsExport(spanFields(bytesField(3, 'b'), bytesField(5, 'last'), varintField(6, 1)))),
+    expect(toHex(request)).toBe(
+      toHex(encodeSpansAsExport(encodeSpanFields(bytesField(3, 'b'), bytesField(5, 'last'), varintField(6, 1)))),
     );
     expect(request.buffer.byteLength).toBeLessThan(100_000);
   });
@@ -84,7 +93,7 @@ describe('resource bounds', () => {
   test('encodes lengths at the boundaries of varint sizes', () => {
     for (const length of [0, 1, 126, 127, 128, 129, 16_382, 16_383, 16_384, 2_097_151, 2_097_152]) {
       const text = 'x'.repeat(length);
-      const expected = encodeSpansAsExport(spanFields(encodeSpanAttribute(bytesField(1, text))));
+      const expected = encodeSpansAsExport(encodeSpanFields(encodeSpanAttribute(bytesField(1, text))));
       expect(Buffer.compare(decode(buildExport(buildAttribute(`{"stringValue":"${text}"}`))), expected)).toBe(0);
     }
   });
@@ -200,7 +209,7 @@ describe('wrong types and invalid syntax', () => {
   });
 
   test('ignores a byte order mark', () => {
-    expect(hex(decode(`\ufeff ${buildExport('')}`))).toBe(hex(encodeSpansAsExport(spanFields())));
+    expect(toHex(decode(`\ufeff ${buildExport('')}`))).toBe(toHex(encodeSpansAsExport(encodeSpanFields())));
   });
 
   test.each([[0xff], [0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf4, 0x90, 0x80, 0x80], [0xe2, 0x82]])(
@@ -227,7 +236,7 @@ describe('wrong types and invalid syntax', () => {
 });
 
 describe('duplicate and unusual keys', () => {
-  const expectedHex = (...fields: Uint8Array[]): string => hex(encodeSpansAsExport(spanFields(...fields)));
+  const expectedHex = (...fields: Uint8Array[]): string => toHex(encodeSpansAsExport(encodeSpanFields(...fields)));
 
   test.each([
     ['a duplicate key, keeping the last value', '"name":"a","name":"b"', [bytesField(5, 'b')]],
@@ -257,21 +266,21 @@ describe('duplicate and unusual keys', () => {
     ['names that resemble a known name', '"names":5,"nam":5,"name\\u0000":5,"Name":5', []],
     ['a very long key of escapes', `"${'\\u006e'.repeat(1000)}":1`, []],
   ])('handles %s', (_name, members, fields) => {
-    expect(hex(decode(buildExport(members)))).toBe(expectedHex(...fields));
+    expect(toHex(decode(buildExport(members)))).toBe(expectedHex(...fields));
     expect(compareJsonDecoders(Buffer.from(buildExport(members)))).toBe('accepted');
   });
 
   test('discards an error together with the value that a duplicate key replaces, at any level', () => {
     const bad = '"resourceSpans":[5]';
     const good = buildExport('').slice(1, -1);
-    expect(hex(decode(`{${bad},${good}}`))).toBe(expectedHex());
+    expect(toHex(decode(`{${bad},${good}}`))).toBe(expectedHex());
     expect(() => decode(`{${good},${bad}}`)).toThrow('resourceSpans[0]: must be an object');
   });
 
   test('accepts an AnyValue with a null or repeated kind, but not with two kinds', () => {
     const expectedValue = expectedHex(encodeSpanAttribute(varintField(3, 1)));
     for (const value of ['{"stringValue":"a","intValue":1,"stringValue":null}', '{"intValue":2,"intValue":1}'])
-      expect(hex(decode(buildExport(buildAttribute(value))))).toBe(expectedValue);
+      expect(toHex(decode(buildExport(buildAttribute(value))))).toBe(expectedValue);
     expect(getHint(buildExport(buildAttribute('{"intValue":1,"boolValue":false}')))).toContain(
       'attributes[0].value: must hold one value, not both boolValue and intValue',
     );
@@ -293,8 +302,8 @@ describe('strings and numbers', () => {
     ['\\"\\\\\\/\\b\\f\\n\\r\\t', '"\\/\b\f\n\r\t'],
     ['é\u007f\u2028', 'é\u007f\u2028'],
   ])('decodes the string "%s"', (text, value) => {
-    expect(hex(decode(buildExport(`"name":"${text}"`)))).toBe(
-      hex(encodeSpansAsExport(spanFields(bytesField(5, value)))),
+    expect(toHex(decode(buildExport(`"name":"${text}"`)))).toBe(
+      toHex(encodeSpansAsExport(encodeSpanFields(bytesField(5, value)))),
     );
   });
 
@@ -322,8 +331,8 @@ describe('strings and numbers', () => {
     const document = buildExport(`"startTimeUnixNano":${text}`);
     if (value === null) expect(getHint(document)).toContain('startTimeUnixNano: must be an integer from 0');
     else
-      expect(hex(decode(document))).toBe(
-        hex(encodeSpansAsExport(spanFields(...(value ? [fixed64Field(7, value)] : [])))),
+      expect(toHex(decode(document))).toBe(
+        toHex(encodeSpansAsExport(encodeSpanFields(...(value ? [fixed64Field(7, value)] : [])))),
       );
   });
 

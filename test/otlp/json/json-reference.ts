@@ -23,7 +23,7 @@ export function compareJsonDecoders(text: Uint8Array): Agreement {
   const actual = tryDecode(() => decodeJsonExport(text).request);
   let expected: Buffer | null;
   try {
-    expected = tryDecode(() => referenceFromJson(text));
+    expected = tryDecode(() => decodeJsonWithReference(text));
   } catch (error) {
     // JSON.parse with a reviver is recursive, so it overflows the stack on input that the production decoder handles.
     if (error instanceof RangeError) return 'not compared';
@@ -51,7 +51,7 @@ function tryDecode(decode: () => Uint8Array): Buffer | null {
  * Returns an encoded ExportTraceServiceRequest. Throws a JsonError for invalid input, and a RangeError if the nesting
  * is too deep for JSON.parse.
  */
-export function referenceFromJson(text: Uint8Array): Uint8Array {
+export function decodeJsonWithReference(text: Uint8Array): Uint8Array {
   let document: unknown;
   try {
     document = JSON.parse(
@@ -62,7 +62,7 @@ export function referenceFromJson(text: Uint8Array): Uint8Array {
     if (error instanceof RangeError) throw error;
     throw new JsonError('not JSON in UTF-8');
   }
-  return encode(tracesData, document, 0);
+  return encodeMessage(tracesData, document, 0);
 }
 
 /** Converts protobuf field names in keys, such as `trace_id`, to their JSON names. */
@@ -71,8 +71,8 @@ function camelCaseKeys(text: string): string {
     if (colon === undefined) return match;
     try {
       const name = JSON.parse(`"${key}"`) as string;
-      const isSnake = /^[a-z]+(?:_[a-z]+)+$/.test(name);
-      return isSnake
+      const isSnakeCase = /^[a-z]+(?:_[a-z]+)+$/.test(name);
+      return isSnakeCase
         ? `"${name.replaceAll(/_./g, (underscoreAndLetter) => underscoreAndLetter.slice(1).toUpperCase())}"${colon}`
         : match;
     } catch {
@@ -96,14 +96,14 @@ function keepLiteral(_key: string, value: unknown, { source }: { readonly source
 }
 
 /** Encodes a message. `depth` is the number of enclosing AnyValues. */
-function encode(message: MessageSchema, value: unknown, depth: number): Buffer {
+function encodeMessage(message: MessageSchema, value: unknown, depth: number): Buffer {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof NumberLiteral)
     throw new JsonError('must be an object');
   if (message === anyValue && depth > limits.anyValueDepthMax) return Buffer.alloc(0);
   const object = value as Readonly<Record<string, unknown>>;
-  const present = message.fields.filter(({ name }) => (object[name] ?? null) !== null);
-  if (message.oneof && present.length > 1) throw new JsonError('must hold one value');
-  return Buffer.concat(present.map((field) => encodeField(message, field, object[field.name], depth)));
+  const presentFields = message.fields.filter(({ name }) => (object[name] ?? null) !== null);
+  if (message.oneof && presentFields.length > 1) throw new JsonError('must hold one value');
+  return Buffer.concat(presentFields.map((field) => encodeField(message, field, object[field.name], depth)));
 }
 
 function encodeField(message: MessageSchema, field: FieldSchema, content: unknown, depth: number): Buffer {
@@ -113,9 +113,9 @@ function encodeField(message: MessageSchema, field: FieldSchema, content: unknow
 }
 
 /** Encodes a nested message. An invalid value, attribute or span becomes empty instead of failing the request. */
-function encodeInner(message: MessageSchema, content: unknown, depth: number): Buffer {
+function encodeNestedMessage(message: MessageSchema, content: unknown, depth: number): Buffer {
   try {
-    return encode(message, content, depth);
+    return encodeMessage(message, content, depth);
   } catch (error) {
     if (error instanceof JsonError && [anyValue, keyValue, span].includes(message)) return Buffer.alloc(0);
     throw error;
@@ -133,15 +133,19 @@ const enums = {
 
 function encodeValue(
   message: MessageSchema,
-  { number, name, type, message: inner }: FieldSchema,
+  { number, name, type, message: nestedSchema }: FieldSchema,
   content: unknown,
   depth: number,
   keepDefault: boolean,
 ): Buffer {
-  if (inner) return bytesField(number, encodeInner(inner, content, inner === anyValue ? depth + 1 : depth));
+  if (nestedSchema)
+    return bytesField(
+      number,
+      encodeNestedMessage(nestedSchema, content, nestedSchema === anyValue ? depth + 1 : depth),
+    );
   const omitIfDefault = (isDefault: boolean, field: Buffer): Buffer =>
     isDefault && !keepDefault ? Buffer.alloc(0) : field;
-  const varint = (value: bigint): Buffer =>
+  const encodeVarintField = (value: bigint): Buffer =>
     omitIfDefault(value === 0n, Buffer.concat([encodeVarintTag(number), encodeVarint64(value)]));
   switch (type) {
     case 'string': {
@@ -150,10 +154,10 @@ function encodeValue(
       return omitIfDefault(text === '', bytesField(number, text));
     }
     case 'id': {
-      const isOwnId = message === span && name !== 'parentSpanId';
+      const isTraceOrSpanId = message === span && name !== 'parentSpanId';
       if (typeof content !== 'string') throw new JsonError('must be a string');
       const isHex = /^(?:[0-9a-fA-F]{2})*$/.test(content);
-      if (!isHex && !isOwnId) throw new JsonError('must be hex');
+      if (!isHex && !isTraceOrSpanId) throw new JsonError('must be hex');
       return omitIfDefault(!isHex || content === '', bytesField(number, Buffer.from(isHex ? content : '', 'hex')));
     }
     case 'bytes':
@@ -162,20 +166,21 @@ function encodeValue(
       return omitIfDefault(content.replaceAll('=', '') === '', bytesField(number, Buffer.from(content, 'base64')));
     case 'bool':
       if (typeof content !== 'boolean') throw new JsonError('must be a boolean');
-      return varint(content ? 1n : 0n);
+      return encodeVarintField(content ? 1n : 0n);
     case 'uint32':
-      return varint(orZero(() => readInteger(content, 0n, 2n ** 32n - 1n)));
+      return encodeVarintField(readOrZero(() => readInteger(content, 0n, 2n ** 32n - 1n)));
     case 'enum':
-      if (typeof content === 'string') return varint(BigInt(Object.hasOwn(enums, content) ? (enums[content] ?? 0) : 0));
-      return varint(orZero(() => readInteger(content, -(2n ** 31n), 2n ** 31n - 1n)));
+      if (typeof content === 'string')
+        return encodeVarintField(BigInt(Object.hasOwn(enums, content) ? (enums[content] ?? 0) : 0));
+      return encodeVarintField(readOrZero(() => readInteger(content, -(2n ** 31n), 2n ** 31n - 1n)));
     case 'int64':
       try {
-        return varint(readInteger(content, -(2n ** 63n), 2n ** 63n - 1n));
+        return encodeVarintField(readInteger(content, -(2n ** 63n), 2n ** 63n - 1n));
       } catch {
         return doubleField(4, readDouble(content));
       }
     case 'fixed32': {
-      const value = Number(orZero(() => readInteger(content, 0n, 2n ** 32n - 1n)));
+      const value = Number(readOrZero(() => readInteger(content, 0n, 2n ** 32n - 1n)));
       return omitIfDefault(value === 0, fixed32Field(number, value));
     }
     case 'fixed64': {
@@ -192,7 +197,7 @@ function encodeValue(
   throw new Error('a message, not a scalar');
 }
 
-function orZero(read: () => bigint): bigint {
+function readOrZero(read: () => bigint): bigint {
   try {
     return read();
   } catch {

@@ -4,7 +4,14 @@ import { describe, expect, test } from 'vitest';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
 import { streamTracesJson, tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { bytesField, doubleField, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { listAcceptedSpans, encodeSpanAttribute, encodeSpansAsExport, hex, spanFields, walk } from '../bytes.ts';
+import {
+  listAcceptedSpans,
+  encodeSpanAttribute,
+  encodeSpansAsExport,
+  toHex,
+  encodeSpanFields,
+  walkTestExport,
+} from '../bytes.ts';
 import { encodeReference, exportArbitrary } from '../reference.ts';
 
 type Json = Record<string, unknown>;
@@ -13,14 +20,14 @@ const fromJson = (document: unknown): Uint8Array => decodeRequest(Buffer.from(JS
 const ids = { traceId: '0102030405060708090a0b0c0d0e0f10', spanId: 'a1a2a3a4a5a6a7a8' };
 const exportWith = (span: Json): Json => ({ resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...span }] }] }] });
 /** Returns the hex encoding of an export with a single span. */
-const spanJsonToHex = (span: Json): string => hex(fromJson(exportWith(span)));
-const spanFieldsToHex = (...fields: Uint8Array[]): string => hex(encodeSpansAsExport(spanFields(...fields)));
+const spanJsonToHex = (span: Json): string => toHex(fromJson(exportWith(span)));
+const spanFieldsToHex = (...fields: Uint8Array[]): string => toHex(encodeSpansAsExport(encodeSpanFields(...fields)));
 const withValue = (value: unknown): Json => exportWith({ attributes: [{ key: 'key', value }] });
-const valueJsonToHex = (value: unknown): string => hex(fromJson(withValue(value)));
+const valueJsonToHex = (value: unknown): string => toHex(fromJson(withValue(value)));
 const anyValueToHex = (anyValue: Uint8Array): string => spanFieldsToHex(encodeSpanAttribute(anyValue));
 /** Converts an export with one attribute to JSON, and returns the attribute's value. */
 function anyValueToJson(anyValue: Uint8Array): unknown {
-  const json = JSON.parse(tracesToJson(encodeSpansAsExport(spanFields(encodeSpanAttribute(anyValue))))) as {
+  const json = JSON.parse(tracesToJson(encodeSpansAsExport(encodeSpanFields(encodeSpanAttribute(anyValue))))) as {
     resourceSpans: { scopeSpans: { spans: { attributes: { value: unknown }[] }[] }[] }[];
   };
   return json.resourceSpans[0]?.scopeSpans[0]?.spans[0]?.attributes[0]?.value;
@@ -33,7 +40,7 @@ describe('JSON to protobuf', () => {
         const bytes = encodeReference('TracesData', traces);
         const roundTripped = decodeRequest(Buffer.from(tracesToJson(bytes)));
         expect(tracesToJson(roundTripped)).toBe(tracesToJson(bytes));
-        expect(hex(roundTripped)).toBe(hex(bytes));
+        expect(toHex(roundTripped)).toBe(toHex(bytes));
       }),
       { numRuns: 300 },
     );
@@ -43,7 +50,7 @@ describe('JSON to protobuf', () => {
     const span = { ...ids, name: 'n', kind: 2, startTimeUnixNano: '5', status: { message: 'm', code: 1 }, flags: 3 };
     const reversed = Object.fromEntries(Object.entries(span).toReversed());
     const wrap = (inner: Json): Json => ({ resourceSpans: [{ schemaUrl: 'u', scopeSpans: [{ spans: [inner] }] }] });
-    expect(hex(fromJson(wrap(reversed)))).toBe(hex(fromJson(wrap(span))));
+    expect(toHex(fromJson(wrap(reversed)))).toBe(toHex(fromJson(wrap(span))));
   });
 
   test('accepts hex IDs in either case', () => {
@@ -64,8 +71,10 @@ describe('JSON to protobuf', () => {
   ])('accepts %s, the name of scopeSpans before OTLP 0.15', (oldSpans, oldScope) => {
     const spans = [ids];
     const resourceSpans = [{ [oldSpans]: [{ [oldScope]: { name: 'lib' }, spans }] }];
-    const scope = hex(messageField(1, [bytesField(1, 'lib')]));
-    expect(listAcceptedSpans(fromJson({ resourceSpans }))).toEqual([{ resource: '', scope, span: hex(spanFields()) }]);
+    const scope = toHex(messageField(1, [bytesField(1, 'lib')]));
+    expect(listAcceptedSpans(fromJson({ resourceSpans }))).toEqual([
+      { resource: '', scope, span: toHex(encodeSpanFields()) },
+    ]);
     // Generated encoders also write empty arrays.
     const withEmptyOldField = { resourceSpans: [{ scopeSpans: [{ spans }], [oldSpans]: [] }] };
     const withEmptyNewField = { resourceSpans: [{ scopeSpans: [], [oldSpans]: [{ spans }] }] };
@@ -84,7 +93,7 @@ describe('JSON to protobuf', () => {
   test('accepts protobuf field names, which the C++ SDK wrote until 2023', () => {
     const span = { trace_id: ids.traceId, span_id: ids.spanId, start_time_unix_nano: 5, kind: 'SPAN_KIND_SERVER' };
     const document = { resource_spans: [{ scope_spans: [{ spans: [span] }] }] };
-    expect(hex(fromJson(document))).toBe(spanJsonToHex({ startTimeUnixNano: 5, kind: 2 }));
+    expect(toHex(fromJson(document))).toBe(spanJsonToHex({ startTimeUnixNano: 5, kind: 2 }));
   });
 
   test.each([
@@ -124,13 +133,13 @@ describe('JSON to protobuf', () => {
     const bytes = (literal: string): Uint8Array =>
       decodeRequest(Buffer.from(JSON.stringify(withValue({ intValue: 'here' })).replace('"here"', literal)));
     expect(tracesToJson(bytes(text))).toContain(`{"intValue":"${value}"}`);
-    if (!text.includes('e')) expect(hex(bytes(`"${text}"`))).toBe(hex(bytes(text)));
+    if (!text.includes('e')) expect(toHex(bytes(`"${text}"`))).toBe(toHex(bytes(text)));
   });
 
   test('decodes a null double, which stands for NaN or infinity, as an empty value with a hint', () => {
     const decode = (value: Json): DecodedExport => decodeJsonExport(Buffer.from(JSON.stringify(withValue(value))));
     const { request, hint } = decode({ doubleValue: null });
-    expect(hex(request)).toBe(anyValueToHex(Buffer.alloc(0)));
+    expect(toHex(request)).toBe(anyValueToHex(Buffer.alloc(0)));
     expect(hint).toMatch(/^resourceSpans.*\.attributes\[0\]\.value\.doubleValue: null is not a number/);
     expect(decode({ doubleValue: null, stringValue: 'x' }).hint).toBeNull();
     expect(decode({ stringValue: null }).hint).toBeNull();
@@ -163,18 +172,21 @@ describe('invalid spans pass through the decoder, and the walker rejects them in
     [{ attributes: [{ value: nested(500) }] }, 'span 0: attribute values must not be nested deeper than 32'],
   ])('rejects a span with %j', (invalidFields, reason) => {
     const document = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...invalidFields }, ids] }] }] };
-    expect(walk(fromJson(document))).toMatchObject({ spanCount: 1, rejected: { count: 1, firstMessage: reason } });
+    expect(walkTestExport(fromJson(document))).toMatchObject({
+      spanCount: 1,
+      rejected: { count: 1, firstMessage: reason },
+    });
   });
 
   test('rejects a span whose nesting would overflow the stack', () => {
     const value = `${'{"arrayValue":{"values":['.repeat(20_000)}{}${']}}'.repeat(20_000)}`;
     const text = JSON.stringify(withValue('here')).replace('"here"', value);
-    expect(walk(decodeRequest(Buffer.from(text))).rejected.count).toBe(1);
+    expect(walkTestExport(decodeRequest(Buffer.from(text))).rejected.count).toBe(1);
   });
 
   test('accepts values nested exactly to the limit', () => {
     const request = fromJson(withValue(nested(32)));
-    expect(walk(request).spanCount).toBe(1);
+    expect(walkTestExport(request).spanCount).toBe(1);
     expect(tracesToJson(request)).toContain(JSON.stringify(nested(32)).replace(':1}', ':"1"}'));
   });
 });
@@ -197,7 +209,7 @@ describe('an invalid value affects at most its span', () => {
     [{ attributes: { key: 'value' } }, 'attributes: must be an array'],
   ])('rejects only the span with %j', (span, message) => {
     const { request, hint } = decode(span);
-    expect(walk(request)).toMatchObject({ spanCount: 1, rejected: { count: 1 } });
+    expect(walkTestExport(request)).toMatchObject({ spanCount: 1, rejected: { count: 1 } });
     expect(hint).toContain(`${spanPath}.${message}`);
     expect(hint).toMatch(/, so the span is rejected$/);
   });
@@ -231,8 +243,8 @@ describe('an invalid value affects at most its span', () => {
     [{ attributes: [null] }, { attributes: [{}] }, 'attributes[0]: must be an object'],
   ])('stores %j as %j', (span, stored, message) => {
     const { request, hint } = decode(span);
-    expect(hex(request)).toBe(hex(decode(stored).request));
-    expect(walk(request).spanCount).toBe(2);
+    expect(toHex(request)).toBe(toHex(decode(stored).request));
+    expect(walkTestExport(request).spanCount).toBe(2);
     if (message === null) expect(hint).toBeNull();
     else expect(hint).toContain(`${spanPath}.${message}`);
   });
@@ -245,7 +257,7 @@ describe('an invalid value affects at most its span', () => {
         JSON.stringify({ resourceSpans: [{ resource: { attributes }, scopeSpans: [{ scope, spans: [ids] }] }] }),
       ),
     );
-    expect(walk(request).spanCount).toBe(1);
+    expect(walkTestExport(request).spanCount).toBe(1);
   });
 });
 
@@ -286,7 +298,7 @@ describe('invalid documents', () => {
       fc.property(fc.json({ maxDepth: 6 }), (text) => {
         for (const document of [text, `{"resourceSpans":[{"scopeSpans":[{"spans":[${text}]}]}]}`]) {
           try {
-            walk(decodeRequest(Buffer.from(document)));
+            walkTestExport(decodeRequest(Buffer.from(document)));
           } catch (error) {
             expect(error).toBeInstanceOf(JsonError);
           }
@@ -318,7 +330,7 @@ describe('protobuf to JSON', () => {
   });
 
   test('streams a long trace in many chunks', () => {
-    const traces = encodeSpansAsExport(...Array.from({ length: 50 }, () => spanFields()));
+    const traces = encodeSpansAsExport(...Array.from({ length: 50 }, () => encodeSpanFields()));
     const chunks = [...streamTracesJson(traces)];
     // One chunk per span, plus the closing brackets.
     expect(chunks).toHaveLength(51);
@@ -328,7 +340,7 @@ describe('protobuf to JSON', () => {
   });
 
   test('merges a repeated message, and lets a later default value clear a scalar', () => {
-    const repeatedFields = spanFields(
+    const repeatedFields = encodeSpanFields(
       messageField(15, [bytesField(2, 'm')]),
       messageField(15, [varintField(3, 2)]),
       varintField(6, 2),

@@ -13,7 +13,7 @@ import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, doubleField, type Encoded, messageField, varintField } from '../../support/protobuf-writer.ts';
-import { spanFields, spanIdA, traceIdA, walk } from '../bytes.ts';
+import { encodeSpanFields, spanIdA, traceIdA, walkTestExport } from '../bytes.ts';
 import { encodeReference, exportArbitrary, referenceAccepts } from '../reference.ts';
 
 const marker = 'zebrafinch';
@@ -50,9 +50,11 @@ function redact(
 ): Record<keyof ExportParts, Buffer> {
   const original = messageField(1, [
     messageField(1, resource),
-    messageField(2, [messageField(1, scope), bytesField(2, spanFields(...span))]),
+    messageField(2, [messageField(1, scope), bytesField(2, encodeSpanFields(...span))]),
   ]);
-  const { request, walked } = runSync(new Redactor(rules).redact({ request: original, walked: walk(original) }));
+  const { request, walked } = runSync(
+    new Redactor(rules).redact({ request: original, walked: walkTestExport(original) }),
+  );
   expect(walked.spanCount).toBe(1);
   return {
     span: Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0])),
@@ -164,7 +166,7 @@ describe('a GenAI span', () => {
     ['a flattened argument', attribute('gen_ai.tool.call.arguments.pin', integer(4_711))],
     ['digits under an unknown name', attribute('acme.phone', '5550100')],
   ])('has numeric content removed: %s', (_, field) => {
-    expect(redact({ span: [chat, field] }).span).toEqual(spanFields(chat));
+    expect(redact({ span: [chat, field] }).span).toEqual(encodeSpanFields(chat));
   });
 
   test('keeps its metadata byte for byte', () => {
@@ -189,7 +191,7 @@ describe('a GenAI span', () => {
       link(),
       messageField(15, [varintField(3, 2)]),
     ];
-    expect(redact({ span: [unknownText, ...span] }).span).toEqual(spanFields(...span));
+    expect(redact({ span: [unknownText, ...span] }).span).toEqual(encodeSpanFields(...span));
   });
 
   test.each([
@@ -199,7 +201,7 @@ describe('a GenAI span', () => {
     'invoke_agent Senior Data Research Analyst',
     'Rückruf',
   ])('keeps the name %s', (name) => {
-    expect(redact({ span: [spanName(name), chat] }).span).toEqual(spanFields(spanName(name), chat));
+    expect(redact({ span: [spanName(name), chat] }).span).toEqual(encodeSpanFields(spanName(name), chat));
     expect(mayReplaceSpanName(prompts, name)).toBe(false);
   });
 
@@ -223,7 +225,7 @@ describe('a GenAI span', () => {
       attribute('user.id', 'ada'),
     ];
     expect(redact({ span }, rules).span).toEqual(
-      spanFields(
+      encodeSpanFields(
         chat,
         attribute('acme.card', '*'.repeat(16)),
         attribute('customer', hashValue(hashKey, Buffer.from(marker))),
@@ -249,12 +251,12 @@ describe('a span that is not GenAI', () => {
     (name) => {
       const scope = [bytesField(1, name), keyValue(3, 'x', 'y')];
       const stored = redact({ span, scope, resource: [keyValue(1, 'openinference.project.name', 'desk')] });
-      expect([stored.span, stored.scope]).toEqual([spanFields(...span), messageField(1, scope)]);
+      expect([stored.span, stored.scope]).toEqual([encodeSpanFields(...span), messageField(1, scope)]);
     },
   );
 
   test('loses only the ambiguous attribute, and is otherwise unchanged', () => {
-    expect(redact({ span: [attribute('final_result', 'x'), ...span] }).span).toEqual(spanFields(...span));
+    expect(redact({ span: [attribute('final_result', 'x'), ...span] }).span).toEqual(encodeSpanFields(...span));
   });
 });
 
@@ -269,11 +271,11 @@ test('keeps random GenAI spans valid, and is idempotent', () => {
   fc.assert(
     fc.property(exportArbitrary, (traces) => {
       const request = encodeReference('TracesData', traces);
-      const { spanCount, spans } = walk(request);
+      const { spanCount, spans } = walkTestExport(request);
       for (let row = 0; row < spanCount; row += 1) {
         const { span } = redact({ span: [Buffer.from(request.subarray(spans.start[row], spans.end[row])), chat] });
         expect(referenceAccepts('Span', span)).toBe(true);
-        expect(redact({ span: [span] }).span).toEqual(spanFields(span));
+        expect(redact({ span: [span] }).span).toEqual(encodeSpanFields(span));
       }
     }),
     { numRuns: isDeep ? 2_000 : 50 },
@@ -295,7 +297,7 @@ describe('predicates for data that redaction may have removed', () => {
     ['password', 'x', true],
   ])('the predicate agrees with the redactor for %s', (key, value, isRemoved) => {
     expect(mayRemoveAttribute(rules, key, value)).toBe(isRemoved);
-    expect(redact({ span: [chat, attribute(key, value)] }, rules).span.equals(spanFields(chat))).toBe(isRemoved);
+    expect(redact({ span: [chat, attribute(key, value)] }, rules).span.equals(encodeSpanFields(chat))).toBe(isRemoved);
   });
 
   test('reports that hashing alone removes nothing', () => {

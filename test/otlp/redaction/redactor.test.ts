@@ -6,7 +6,7 @@ import { maskCardNumbers } from '../../../src/otlp/redaction/card-numbers.ts';
 import { type ExportWithSpans, type RedactionRules, Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
-import { encodeSpansAsExport, spanFields, walk } from '../bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields, walkTestExport } from '../bytes.ts';
 import { encodeReference, exportArbitrary, decodeReference } from '../reference.ts';
 
 const hashKey = Buffer.from('a key that all nodes share');
@@ -17,7 +17,7 @@ const allRules: RedactionRules = {
 
 function redact(request: Uint8Array, rules = allRules): ExportWithSpans & Pick<Redactor, 'counts'> {
   const redactor = new Redactor(rules);
-  const job = redactor.redact({ request, walked: walk(request) });
+  const job = redactor.redact({ request, walked: walkTestExport(request) });
   for (;;) {
     const step = job.next();
     if (step.done === true) return { ...step.value, counts: redactor.counts };
@@ -135,7 +135,7 @@ const exports = fc.tuple(exportArbitrary, fc.infiniteStream(fc.nat(40))).map(([t
 test('matches the reference implementation on random exports', () => {
   fc.assert(
     fc.property(exports, (request) => {
-      const original = decodeSpans({ request, walked: walk(request) });
+      const original = decodeSpans({ request, walked: walkTestExport(request) });
       const expected = original.map(({ traceId, spanId, ...parts }) => ({
         ...(naiveRedact(parts) as Json),
         traceId,
@@ -173,7 +173,7 @@ describe('card numbers', () => {
 
 test('does not copy an export without sensitive data', () => {
   const request = encodeSpansAsExport(
-    spanFields(bytesField(5, 'GET /'), bytesField(9, messageField(1, [bytesField(1, 'x')]))),
+    encodeSpanFields(bytesField(5, 'GET /'), bytesField(9, messageField(1, [bytesField(1, 'x')]))),
   );
   expect(redact(request).request).toBe(request);
 });
@@ -181,15 +181,17 @@ test('does not copy an export without sensitive data', () => {
 test('drops an unknown field that contains a card number', () => {
   const keptFields = [bytesField(5, 'pay'), bytesField(99, 'something new')];
   const { request, walked } = redact(
-    encodeSpansAsExport(spanFields(...keptFields, bytesField(100, 'card 4111111111111111'))),
+    encodeSpansAsExport(encodeSpanFields(...keptFields, bytesField(100, 'card 4111111111111111'))),
   );
-  expect(Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0]))).toEqual(spanFields(...keptFields));
+  expect(Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0]))).toEqual(
+    encodeSpanFields(...keptFields),
+  );
 });
 
 test('counts removed, hashed and masked values', () => {
   const attribute = (key: string, text: string): Uint8Array =>
     messageField(9, [bytesField(1, key), messageField(2, [bytesField(1, text)])]);
-  const span = spanFields(
+  const span = encodeSpanFields(
     attribute('user.id', '7'),
     attribute('user.email', 'a@b.example'),
     attribute('tenant', 'acme'),
@@ -200,10 +202,10 @@ test('counts removed, hashed and masked values', () => {
 
 test('redacts large exports in many steps, even with few spans or resources', () => {
   const countSteps = (request: Uint8Array): number =>
-    [...new Redactor(allRules).redact({ request, walked: walk(request) })].length;
+    [...new Redactor(allRules).redact({ request, walked: walkTestExport(request) })].length;
   const large = bytesField(5, 'x'.repeat(100_000));
-  expect(countSteps(encodeSpansAsExport(...Array.from({ length: 10 }, () => spanFields(large))))).toBe(10);
-  const scope = messageField(2, [bytesField(3, 'x'.repeat(100_000)), bytesField(2, spanFields())]);
+  expect(countSteps(encodeSpansAsExport(...Array.from({ length: 10 }, () => encodeSpanFields(large))))).toBe(10);
+  const scope = messageField(2, [bytesField(3, 'x'.repeat(100_000)), bytesField(2, encodeSpanFields())]);
   expect(
     countSteps(
       messageField(
@@ -219,7 +221,7 @@ test('matches the key of a map even if the keys inside it are very long', () => 
     messageField(1, [bytesField(1, name), messageField(2, [messageField(6, [value])])]);
   const leaf = messageField(1, [bytesField(1, 'z'), messageField(2, [bytesField(1, 'secret')])]);
   const span = (name: string): Uint8Array =>
-    spanFields(
+    encodeSpanFields(
       messageField(9, [bytesField(1, name), messageField(2, [messageField(6, [mapEntry('y'.repeat(900), leaf)])])]),
     );
   expect(redact(encodeSpansAsExport(span('user'))).counts.removed).toBe(1);

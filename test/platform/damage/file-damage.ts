@@ -17,24 +17,24 @@ export interface FileDamage {
   readonly extent: number;
 }
 
-/** For each file of the store at `path`, generates one deletion and `perFile` other random corruptions. */
-export function generateDamages(path: string, perFile: number, random: SeededRandom): FileDamage[] {
+/** For each file of the store at `path`, generates one deletion and `damagesPerFile` other random corruptions. */
+export function generateDamages(path: string, damagesPerFile: number, random: SeededRandom): FileDamage[] {
   return readdirSync(path).flatMap((file): FileDamage[] => {
     const kind = classifyFile(file);
     if (kind === null) return [];
     const bytes = readFileSync(join(path, file));
-    const generated: FileDamage[] = [{ file, kind, method: 'delete', offset: 0, extent: 0 }];
+    const damages: FileDamage[] = [{ file, kind, method: 'delete', offset: 0, extent: 0 }];
     const boundaries = findBoundaries(kind, bytes);
-    while (bytes.length > 0 && generated.length <= perFile) {
+    while (bytes.length > 0 && damages.length <= damagesPerFile) {
       const method = random.pick(['cut', 'zero', 'flip', 'flip'] as const);
       // Half of the offsets are within a few bytes of a boundary.
       const nearBoundary = random.pick(boundaries) + random.between(-2, 8);
       const offset =
         random.below(2) === 0 ? random.below(bytes.length) : Math.max(0, Math.min(bytes.length - 1, nearBoundary));
       const extent = method === 'zero' ? random.pick([1, 16, 512, 4096, 40_000]) : random.below(8);
-      generated.push({ file, kind, method, offset, extent });
+      damages.push({ file, kind, method, offset, extent });
     }
-    return generated;
+    return damages;
   });
 }
 
@@ -64,7 +64,7 @@ const footerBytes = 48;
 /** Returns the offsets at which records or other structures start. */
 function findBoundaries(kind: FileKind, bytes: Buffer): number[] {
   if (kind === 'wal' || kind === 'manifest') return [...findRecordOffsets(bytes)];
-  // In a table: the first entry, the filter and index before the footer, the footer, and its magic number.
+  // In a table, these are the first entry, the filter and index before the footer, the footer, and its magic number.
   return [0, ...[400, 200, 100, footerBytes, 8].map((distance) => Math.max(0, bytes.length - distance))];
 }
 

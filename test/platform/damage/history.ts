@@ -11,13 +11,13 @@ export interface Write {
 }
 
 /** Batches, oldest first. */
-export type History = readonly (readonly Write[])[];
+export type WriteHistory = readonly (readonly Write[])[];
 
-export type Contents = ReadonlyMap<ByteKey, ByteKey>;
+export type StoreContents = ReadonlyMap<ByteKey, ByteKey>;
 
 /** Returns the store's contents after replaying the batches for which `isRetained` is true. */
 export function replayHistory(
-  history: History,
+  history: WriteHistory,
   isRetained: (batch: number) => boolean = () => true,
 ): Map<ByteKey, ByteKey> {
   const contents = new Map<ByteKey, ByteKey>();
@@ -31,18 +31,18 @@ export function replayHistory(
   return contents;
 }
 
-/** Wraps `keyValue`, and appends each batch to `history`. */
-export function recordBatches(keyValue: KeyValueStore, history: (readonly Write[])[]): KeyValueStore {
+/** Wraps `kvStore`, and appends each batch to `history`. */
+export function recordBatches(kvStore: KeyValueStore, history: (readonly Write[])[]): KeyValueStore {
   return {
-    get: (key) => keyValue.get(key),
-    getMany: (keys) => keyValue.getMany(keys),
-    range: (options) => keyValue.range(options),
-    keys: (options) => keyValue.keys(options),
-    compact: (range) => keyValue.compact(range),
-    close: () => keyValue.close(),
+    get: (key) => kvStore.get(key),
+    getMany: (keys) => kvStore.getMany(keys),
+    range: (options) => kvStore.range(options),
+    keys: (options) => kvStore.keys(options),
+    compact: (range) => kvStore.compact(range),
+    close: () => kvStore.close(),
     batch: (operations, options) => {
       history.push(operations.map(toWrite));
-      return keyValue.batch(operations, options);
+      return kvStore.batch(operations, options);
     },
   };
 }

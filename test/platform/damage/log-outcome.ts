@@ -8,7 +8,7 @@ import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { decodeEntry, hashPayload } from '../../../src/store/log/entry.ts';
 import { parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { fromByteKey } from '../../sim/platform/ordered-bytes.ts';
-import type { History } from './history.ts';
+import type { WriteHistory } from './history.ts';
 
 export type LogOutcome =
   | {
@@ -17,29 +17,29 @@ export type LogOutcome =
       readonly reason: string | null;
       /** The hash of the last entry, as verified on opening. */
       readonly lastHash: EntryHash;
-      readonly entries: readonly ReadEntry[];
+      readonly entries: readonly EntryReadResult[];
     }
   | { readonly kind: 'refused'; readonly message: string }
   | { readonly kind: 'died' };
 
 /** An entry's hashes, or the error that reading it caused. */
-export type ReadEntry =
+export type EntryReadResult =
   | { readonly hash: EntryHash; readonly payloadDigest: string }
   | { readonly damaged: string }
   | { readonly unreadable: string };
 
 export async function openLog(open: () => Promise<KeyValueStore>, verifyBytes: number): Promise<LogOutcome> {
-  let keyValue: KeyValueStore | undefined;
+  let kvStore: KeyValueStore | undefined;
   let log: BlockLog;
   try {
-    keyValue = await open();
-    log = await BlockLog.open({ keyValue, verifyBytes, maxCacheBytes: 0 });
+    kvStore = await open();
+    log = await BlockLog.open({ keyValue: kvStore, verifyBytes, maxCacheBytes: 0 });
   } catch (error) {
-    await keyValue?.close();
+    await kvStore?.close();
     if (!(error instanceof DiskError)) throw error;
     return { kind: 'refused', message: error.message };
   }
-  const entries: ReadEntry[] = [];
+  const entries: EntryReadResult[] = [];
   for (let index = 1; index <= log.last.index; index += 1) entries.push(await readEntry(log, index));
   const outcome: LogOutcome = {
     kind: 'opened',
@@ -52,7 +52,7 @@ export async function openLog(open: () => Promise<KeyValueStore>, verifyBytes: n
   return outcome;
 }
 
-async function readEntry(log: BlockLog, index: number): Promise<ReadEntry> {
+async function readEntry(log: BlockLog, index: number): Promise<EntryReadResult> {
   try {
     const { hash, payload } = await log.read(asIndex(index));
     return { hash, payloadDigest: hashPayload(payload) };
@@ -64,7 +64,7 @@ async function readEntry(log: BlockLog, index: number): Promise<ReadEntry> {
 }
 
 /** Returns every entry that was ever written to the log, by hash. */
-export function collectWrittenEntries(history: History): Map<EntryHash, Entry> {
+export function collectWrittenEntries(history: WriteHistory): Map<EntryHash, Entry> {
   const values = history
     .flat()
     .flatMap(({ key, value }) => (value === undefined || parseEntryKey(fromByteKey(key)) === null ? [] : [value]));
@@ -79,19 +79,19 @@ export interface WrongEntry {
 
 /** Follows the hash chain back from the end, and returns the first entry that does not match, or null. */
 export function findWrongEntry(
-  written: ReadonlyMap<EntryHash, Entry>,
-  { lastHash, entries }: { readonly lastHash: EntryHash; readonly entries: readonly ReadEntry[] },
+  writtenEntries: ReadonlyMap<EntryHash, Entry>,
+  { lastHash, entries }: { readonly lastHash: EntryHash; readonly entries: readonly EntryReadResult[] },
 ): WrongEntry | null {
-  let expected = lastHash;
+  let expectedHash = lastHash;
   for (let index = entries.length; index > 0; index -= 1) {
-    const entry = written.get(expected);
-    const read = entries[index - 1];
-    if (read === undefined || entry?.index !== index) return { index, wasReplaced: false };
-    if ('hash' in read && (read.hash !== entry.hash || read.payloadDigest !== entry.payloadHash)) {
-      const original = written.get(read.hash);
-      return { index, wasReplaced: original?.index === index && original.payloadHash === read.payloadDigest };
+    const entry = writtenEntries.get(expectedHash);
+    const readResult = entries[index - 1];
+    if (readResult === undefined || entry?.index !== index) return { index, wasReplaced: false };
+    if ('hash' in readResult && (readResult.hash !== entry.hash || readResult.payloadDigest !== entry.payloadHash)) {
+      const original = writtenEntries.get(readResult.hash);
+      return { index, wasReplaced: original?.index === index && original.payloadHash === readResult.payloadDigest };
     }
-    expected = entry.previousHash;
+    expectedHash = entry.previousHash;
   }
   return null;
 }

@@ -2,8 +2,8 @@
  * `explainOutcome` finds the faults behind the results of a damaged store, and rejects outcomes that no fault explains.
  */
 import { describe, expect, it } from 'vitest';
-import { replayHistory, type Contents, type History } from './history.ts';
-import { explainOutcome, type ReadResults, type Fault, type Outcome } from './outcome.ts';
+import { replayHistory, type StoreContents, type WriteHistory } from './history.ts';
+import { explainOutcome, type ReadResults, type Fault, type StoreOutcome } from './outcome.ts';
 import { findImpossibleFault, possibleFaults } from './possible-faults.ts';
 import { listWrittenKeys, reproduceFaults } from './reproduce.ts';
 
@@ -13,23 +13,23 @@ const parseBatch = (text: string) =>
     const [key = '', value] = write.split('=');
     return { key, value };
   });
-const history: History = ['a=a1 b=b1', 'c=c1', 'a=a2 b=b2', 'c', 'd=d1 e=e1'].map(parseBatch);
+const history: WriteHistory = ['a=a1 b=b1', 'c=c1', 'a=a2 b=b2', 'c', 'd=d1 e=e1'].map(parseBatch);
 
 /** Creates the outcome of a store whose views all contain `text`, such as `a=1 b=2`. */
-function createOutcome(text: string, changes: Partial<ReadResults> = {}): Outcome {
-  const contents: Contents = replayHistory([text === '' ? [] : parseBatch(text)]);
+function createOutcome(text: string, changes: Partial<ReadResults> = {}): StoreOutcome {
+  const contents: StoreContents = replayHistory([text === '' ? [] : parseBatch(text)]);
   const pairs = [...contents].sort(([a], [b]) => (a < b ? -1 : 1));
   const get = new Map(listWrittenKeys(history).map((key) => [key, contents.get(key)]));
   return { kind: 'opened', results: { get, forward: pairs, reverse: pairs.toReversed(), ...changes } };
 }
-const overrideGet = (text: string, key: string, result: string | undefined | { failed: 'damaged' }): Outcome => {
+const overrideGet = (text: string, key: string, result: string | undefined | { failed: 'damaged' }): StoreOutcome => {
   const intact = createOutcome(text);
   if (intact.kind !== 'opened') throw new Error('it was made to open');
   return createOutcome(text, { get: new Map([...intact.results.get, [key, result]]) });
 };
 const written = 'a=a2 b=b2 d=d1 e=e1';
 
-const cases: readonly [description: string, outcome: Outcome, faults: readonly Fault[]][] = [
+const cases: readonly [description: string, outcome: StoreOutcome, faults: readonly Fault[]][] = [
   ['no damage', createOutcome(written), []],
   ['the newest batches are lost', createOutcome('a=a2 b=b2 c=c1'), [{ fault: 'cutLog', count: 2 }]],
   [

@@ -1,25 +1,25 @@
 /**
- * Explains the results of a damaged store in terms of the simulated disk's faults (rule I2). Given the write history
- * and the results read back, these pure functions return the faults that turn one into the other, or null if there are
- * none.
+ * Explains the read results of a damaged store in terms of the simulated disk's faults (rule I2 in docs/protocol.md).
+ * Given the write history and the read results, these pure functions return the faults that would produce those
+ * results, or null if no faults can.
  */
 import type { DiskErrorCode } from '../../../src/platform/disk-error.ts';
 import { storeViews, type StoreView } from '../../sim/platform/key-value-state.ts';
 import type { ByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { replayHistory, type Contents, type History } from './history.ts';
+import { replayHistory, type StoreContents, type WriteHistory } from './history.ts';
 
 /** The result of `get` for every key that was ever written, and of a full scan in each direction. */
 export interface ReadResults {
-  readonly get: ReadonlyMap<ByteKey, ByteKey | undefined | Failure>;
-  readonly forward: readonly Pair[] | Failure;
-  readonly reverse: readonly Pair[] | Failure;
+  readonly get: ReadonlyMap<ByteKey, ByteKey | undefined | ReadFailure>;
+  readonly forward: readonly KeyValuePair[] | ReadFailure;
+  readonly reverse: readonly KeyValuePair[] | ReadFailure;
 }
-export type Pair = readonly [key: ByteKey, value: ByteKey];
-export interface Failure {
+export type KeyValuePair = readonly [key: ByteKey, value: ByteKey];
+export interface ReadFailure {
   readonly failed: DiskErrorCode;
 }
 
-export type Outcome =
+export type StoreOutcome =
   | { readonly kind: 'opened'; readonly results: ReadResults }
   | { readonly kind: 'refused'; readonly code: DiskErrorCode; readonly message: string }
   /** LevelDB aborted the process. */
@@ -40,43 +40,48 @@ export type Fault =
   | { readonly fault: 'failReads'; readonly view: StoreView; readonly key: ByteKey | null };
 export type FaultName = Fault['fault'];
 
-export function explainOutcome(history: History, outcome: Outcome): Fault[] | null {
+export function explainOutcome(history: WriteHistory, outcome: StoreOutcome): Fault[] | null {
   if (outcome.kind === 'opened') return explainResults(history, outcome.results);
   if (outcome.kind === 'died') return [{ fault: 'crash' }];
   return outcome.code === 'damaged' || outcome.code === 'io' ? [{ fault: 'refuse', code: outcome.code }] : null;
 }
 
-export function isFailure(result: unknown): result is Failure {
+export function isFailure(result: unknown): result is ReadFailure {
   return typeof result === 'object' && result !== null && 'failed' in result;
 }
 
-function explainResults(history: History, results: ReadResults): Fault[] {
+function explainResults(history: WriteHistory, results: ReadResults): Fault[] {
   const views = {
     get: new Map([...results.get].filter((result): result is [ByteKey, ByteKey] => typeof result[1] === 'string')),
     forward: isFailure(results.forward) ? null : new Map(results.forward),
     reverse: isFailure(results.reverse) ? null : new Map(results.reverse),
   };
-  const actual = findNewestValues(history, [views.forward, views.reverse, views.get]);
+  const actualContents = findNewestValues(history, [views.forward, views.reverse, views.get]);
   const completedScan = views.forward ?? views.reverse;
   /** Keys whose state is unknown, because `get` and both scans failed. */
-  const unknown = new Set(
+  const unknownKeys = new Set(
     [...results.get]
-      .filter(([key, result]) => isFailure(result) && completedScan === null && !actual.has(key))
+      .filter(([key, result]) => isFailure(result) && completedScan === null && !actualContents.has(key))
       .map(([key]) => key),
   );
 
-  const losses = findLostWrites(history, actual, unknown);
-  const faults: Fault[] = [...losses.faults, ...findChangedValues(history, actual, losses.surviving)];
+  const losses = findLostWrites(history, actualContents, unknownKeys);
+  const faults: Fault[] = [...losses.faults, ...findChangedValues(history, actualContents, losses.surviving)];
   for (const view of storeViews) {
-    const visible = views[view];
-    if (visible === null) {
+    const visibleContents = views[view];
+    if (visibleContents === null) {
       faults.push({ fault: 'failReads', view, key: null });
       continue;
     }
-    for (const key of new Set([...actual.keys(), ...visible.keys()])) {
+    for (const key of new Set([...actualContents.keys(), ...visibleContents.keys()])) {
       const hasFailed = view === 'get' && isFailure(results.get.get(key));
-      if (hasFailed || (view === 'get' && !results.get.has(key)) || visible.get(key) === actual.get(key)) continue;
-      faults.push({ fault: 'hide', view, key, value: visible.get(key) });
+      if (
+        hasFailed ||
+        (view === 'get' && !results.get.has(key)) ||
+        visibleContents.get(key) === actualContents.get(key)
+      )
+        continue;
+      faults.push({ fault: 'hide', view, key, value: visibleContents.get(key) });
     }
   }
   for (const [key, result] of results.get) if (isFailure(result)) faults.push({ fault: 'failReads', view: 'get', key });
@@ -84,58 +89,61 @@ function explainResults(history: History, results: ReadResults): Fault[] {
 }
 
 /** Returns the newest value of each key in any view. A view can miss a write, but never returns a lost one. */
-function findNewestValues(history: History, viewContents: readonly (Contents | null)[]): Map<ByteKey, ByteKey> {
-  const actual = new Map<ByteKey, ByteKey>();
+function findNewestValues(
+  history: WriteHistory,
+  viewContents: readonly (StoreContents | null)[],
+): Map<ByteKey, ByteKey> {
+  const actualContents = new Map<ByteKey, ByteKey>();
   for (const [key, value] of viewContents.flatMap((contents) => [...(contents ?? [])])) {
-    const newest = actual.get(key);
+    const newest = actualContents.get(key);
     const getAge = (candidate: ByteKey): number => countMissedWrites(history, key, candidate) ?? Infinity;
-    if (newest === undefined || getAge(value) < getAge(newest)) actual.set(key, value);
+    if (newest === undefined || getAge(value) < getAge(newest)) actualContents.set(key, value);
   }
-  return actual;
+  return actualContents;
 }
 
 /**
- * Explains `actual` by lost batches if possible, and otherwise by lost individual writes. `surviving` is the store's
- * contents after those losses.
+ * Explains `actualContents` by lost batches if possible, and otherwise by lost individual writes. `surviving` is the
+ * store's contents after those losses.
  */
 function findLostWrites(
-  history: History,
-  actual: Contents,
-  unknown: ReadonlySet<ByteKey>,
-): { readonly faults: Fault[]; readonly surviving: Contents } {
-  const intended = replayHistory(history);
+  history: WriteHistory,
+  actualContents: StoreContents,
+  unknownKeys: ReadonlySet<ByteKey>,
+): { readonly faults: Fault[]; readonly surviving: StoreContents } {
+  const intendedContents = replayHistory(history);
   const versions = collectVersions(history);
   /** Only keys that are absent or have one of their written values reveal which writes were lost. */
   const conclusiveKeys = [...versions].filter(([key, keyVersions]) => {
-    const value = actual.get(key);
-    return !unknown.has(key) && (value === undefined || keyVersions.some((version) => version.value === value));
+    const value = actualContents.get(key);
+    return !unknownKeys.has(key) && (value === undefined || keyVersions.some((version) => version.value === value));
   });
 
-  const lost = findLostBatches(conclusiveKeys, actual);
-  const surviving = replayHistory(history, (batch) => !lost.has(batch));
-  if (conclusiveKeys.every(([key]) => surviving.get(key) === actual.get(key)))
-    return { faults: toBatchFaults(history, lost), surviving };
+  const lostBatches = findLostBatches(conclusiveKeys, actualContents);
+  const surviving = replayHistory(history, (batch) => !lostBatches.has(batch));
+  if (conclusiveKeys.every(([key]) => surviving.get(key) === actualContents.get(key)))
+    return { faults: toBatchFaults(history, lostBatches), surviving };
 
   const faults: Fault[] = [];
-  const remaining = new Map(intended);
+  const remainingContents = new Map(intendedContents);
   for (const [key] of conclusiveKeys) {
-    const value = actual.get(key);
-    if (value === intended.get(key)) continue;
+    const value = actualContents.get(key);
+    if (value === intendedContents.get(key)) continue;
     faults.push({ fault: 'forget', key, count: countMissedWrites(history, key, value) ?? Infinity });
-    if (value === undefined) remaining.delete(key);
-    else remaining.set(key, value);
+    if (value === undefined) remainingContents.delete(key);
+    else remainingContents.set(key, value);
   }
-  return { faults, surviving: remaining };
+  return { faults, surviving: remainingContents };
 }
 
-interface Version {
+interface KeyVersion {
   readonly batch: number;
   readonly value: ByteKey | undefined;
 }
 
 /** Returns the value of each key after each batch that wrote it, oldest first. */
-function collectVersions(history: History): Map<ByteKey, Version[]> {
-  const versions = new Map<ByteKey, Version[]>();
+function collectVersions(history: WriteHistory): Map<ByteKey, KeyVersion[]> {
+  const versions = new Map<ByteKey, KeyVersion[]>();
   for (const [batch, writes] of history.entries()) {
     for (const [key, { value }] of new Map(writes.map((write) => [write.key, write]))) {
       versions.set(key, [...(versions.get(key) ?? []), { batch, value }]);
@@ -146,38 +154,39 @@ function collectVersions(history: History): Map<ByteKey, Version[]> {
 
 /**
  * Finds the minimal set of lost batches by fixed-point iteration: if the newest surviving batch that wrote a key
- * disagrees with `actual`, that batch is lost. Every step is forced, so if any set of whole batches explains `actual`,
- * this one does.
+ * disagrees with `actualContents`, that batch is lost. Every step is forced, so if any set of whole batches explains
+ * the contents, this one does.
  */
 function findLostBatches(
-  conclusiveKeys: readonly (readonly [ByteKey, readonly Version[]])[],
-  actual: Contents,
+  conclusiveKeys: readonly (readonly [ByteKey, readonly KeyVersion[]])[],
+  actualContents: StoreContents,
 ): Set<number> {
-  const lost = new Set<number>();
-  for (let previousSize = -1; previousSize !== lost.size;) {
-    previousSize = lost.size;
+  const lostBatches = new Set<number>();
+  for (let previousSize = -1; previousSize !== lostBatches.size;) {
+    previousSize = lostBatches.size;
     for (const [key, versions] of conclusiveKeys) {
-      const newest = versions.findLast(({ batch }) => !lost.has(batch));
-      if (newest !== undefined && newest.value !== actual.get(key)) lost.add(newest.batch);
+      const newest = versions.findLast(({ batch }) => !lostBatches.has(batch));
+      if (newest !== undefined && newest.value !== actualContents.get(key)) lostBatches.add(newest.batch);
     }
   }
-  return lost;
+  return lostBatches;
 }
 
-function toBatchFaults(history: History, lost: ReadonlySet<number>): Fault[] {
-  if (lost.size === 0) return [];
-  if (lost.size === history.length) return [{ fault: 'lose' }];
-  if (Math.min(...lost) === history.length - lost.size) return [{ fault: 'cutLog', count: lost.size }];
-  return [...lost].sort((a, b) => b - a).map((batch) => ({ fault: 'vanish', batch }));
+function toBatchFaults(history: WriteHistory, lostBatches: ReadonlySet<number>): Fault[] {
+  if (lostBatches.size === 0) return [];
+  if (lostBatches.size === history.length) return [{ fault: 'lose' }];
+  if (Math.min(...lostBatches) === history.length - lostBatches.size)
+    return [{ fault: 'cutLog', count: lostBatches.size }];
+  return [...lostBatches].sort((a, b) => b - a).map((batch) => ({ fault: 'vanish', batch }));
 }
 
 /** Finds the values that were never written to their key. */
-function findChangedValues(history: History, actual: Contents, surviving: Contents): Fault[] {
+function findChangedValues(history: WriteHistory, actualContents: StoreContents, surviving: StoreContents): Fault[] {
   const writtenValues = new Set(
     history.flatMap((writes) => writes.flatMap(({ value }) => (value === undefined ? [] : [value]))),
   );
   const versions = collectVersions(history);
-  return [...actual].flatMap(([key, value]): Fault[] => {
+  return [...actualContents].flatMap(([key, value]): Fault[] => {
     if (surviving.get(key) === value) return [];
     if (!versions.has(key) || writtenValues.has(value)) return [{ fault: 'misplace', key, value }];
     const isBitFlip = versions.get(key)?.some((version) => countDifferingBits(version.value, value) === 1) === true;
@@ -189,11 +198,11 @@ function findChangedValues(history: History, actual: Contents, surviving: Conten
  * Returns how many of the newest writes to `key` must be lost for it to have `value`, or null if it never had that
  * value.
  */
-function countMissedWrites(history: History, key: ByteKey, value: ByteKey | undefined): number | null {
-  const written = history.flatMap((writes) => writes.filter((write) => write.key === key));
-  if (value === undefined) return written.length;
-  const index = written.findLastIndex((write) => write.value === value);
-  return index < 0 ? null : written.length - 1 - index;
+function countMissedWrites(history: WriteHistory, key: ByteKey, value: ByteKey | undefined): number | null {
+  const keyWrites = history.flatMap((writes) => writes.filter((write) => write.key === key));
+  if (value === undefined) return keyWrites.length;
+  const index = keyWrites.findLastIndex((write) => write.value === value);
+  return index < 0 ? null : keyWrites.length - 1 - index;
 }
 
 /** Returns the Hamming distance, or Infinity if the lengths differ. Stops early once it reaches 2. */

@@ -52,8 +52,8 @@ export const possibleFaults: Readonly<Record<FileKind, readonly FaultName[]>> = 
  */
 export function findImpossibleFault(
   faults: readonly Fault[] | null,
-  allowed: readonly FaultName[],
+  allowedFaults: readonly FaultName[],
 ): FaultName | 'unexplained' | null {
   if (faults === null) return 'unexplained';
-  return faults.find(({ fault }) => !allowed.includes(fault))?.fault ?? null;
+  return faults.find(({ fault }) => !allowedFaults.includes(fault))?.fault ?? null;
 }

@@ -2,11 +2,11 @@
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
-import type { ReadResults, Failure, Outcome, Pair } from './outcome.ts';
+import type { ReadResults, ReadFailure, StoreOutcome, KeyValuePair } from './outcome.ts';
 
 const fullRange = { gte: new Uint8Array(0), lt: Uint8Array.of(0xff, 0xff) };
 
-export async function readStore(open: () => Promise<KeyValueStore>, keys: readonly ByteKey[]): Promise<Outcome> {
+export async function readStore(open: () => Promise<KeyValueStore>, keys: readonly ByteKey[]): Promise<StoreOutcome> {
   let store: KeyValueStore;
   try {
     store = await open();
@@ -20,13 +20,13 @@ export async function readStore(open: () => Promise<KeyValueStore>, keys: readon
 }
 
 async function readAllViews(store: KeyValueStore, keys: readonly ByteKey[]): Promise<ReadResults> {
-  const scan = (reverse: boolean): Promise<Pair[] | Failure> =>
+  const scan = (reverse: boolean): Promise<KeyValuePair[] | ReadFailure> =>
     catchDiskError(
       store
         .range({ ...fullRange, reverse })
-        .then((pairs) => pairs.map(([key, value]): Pair => [toByteKey(key), toByteKey(value)])),
+        .then((pairs) => pairs.map(([key, value]): KeyValuePair => [toByteKey(key), toByteKey(value)])),
     );
-  const get = new Map<ByteKey, ByteKey | undefined | Failure>();
+  const get = new Map<ByteKey, ByteKey | undefined | ReadFailure>();
   for (const key of keys) {
     const value = store.get(fromByteKey(key)).then((stored) => (stored === undefined ? undefined : toByteKey(stored)));
     get.set(key, await catchDiskError(value));
@@ -34,8 +34,8 @@ async function readAllViews(store: KeyValueStore, keys: readonly ByteKey[]): Pro
   return { get, forward: await scan(false), reverse: await scan(true) };
 }
 
-/** Converts a DiskError into a Failure. Any other error is a bug, and is rethrown. */
-async function catchDiskError<Result>(promise: Promise<Result>): Promise<Result | Failure> {
+/** Converts a DiskError into a ReadFailure. Any other error is a bug, and is rethrown. */
+async function catchDiskError<Result>(promise: Promise<Result>): Promise<Result | ReadFailure> {
   try {
     return await promise;
   } catch (error) {

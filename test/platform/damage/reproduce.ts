@@ -8,15 +8,15 @@ import { bootSimPlatform } from '../../sim/platform/platform.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
 import { readStore } from './read-store.ts';
-import type { History } from './history.ts';
-import { isFailure, type Fault, type Outcome } from './outcome.ts';
+import type { WriteHistory } from './history.ts';
+import { isFailure, type Fault, type StoreOutcome } from './outcome.ts';
 
 const storeName = 'store';
 /** Bounds that enclose every key in use. */
 const [firstKey, lastKey] = ['', '\xff\xff'];
 
 /** Writes `history` to a simulated store, injects `faults`, and reads the store back. */
-export async function reproduceFaults(history: History, faults: readonly Fault[]): Promise<Outcome> {
+export async function reproduceFaults(history: WriteHistory, faults: readonly Fault[]): Promise<StoreOutcome> {
   const scheduler = new SimScheduler();
   const random = new SimRandom('reproduce');
   const disk = new SimDiskState(random.fork('platter'));
@@ -39,11 +39,11 @@ export async function reproduceFaults(history: History, faults: readonly Fault[]
  * Compares two outcomes, ignoring scan order: the position of a stray key depends on the table's blocks and on the scan
  * direction.
  */
-export function isSameOutcome(real: Outcome, simulated: Outcome): boolean {
+export function isSameOutcome(real: StoreOutcome, simulated: StoreOutcome): boolean {
   return isDeepStrictEqual(toComparable(real), toComparable(simulated));
 }
 
-function toComparable(outcome: Outcome): unknown {
+function toComparable(outcome: StoreOutcome): unknown {
   if (outcome.kind !== 'opened') return outcome.kind === 'refused' ? outcome.code : outcome.kind;
   const { get, forward, reverse } = outcome.results;
   const normalizeScan = (scan: typeof forward): unknown => (isFailure(scan) ? 'failed' : new Map(scan));
@@ -52,7 +52,7 @@ function toComparable(outcome: Outcome): unknown {
 }
 
 /** Lists every key that was ever written. */
-export function listWrittenKeys(history: History): ByteKey[] {
+export function listWrittenKeys(history: WriteHistory): ByteKey[] {
   return [...new Set(history.flatMap((writes) => writes.map(({ key }) => key)))];
 }
 

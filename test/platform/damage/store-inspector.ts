@@ -4,7 +4,7 @@ import type { LevelOptions } from '../../../src/platform/real/key-value.ts';
 import type { ByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 import type { LogOutcome } from './log-outcome.ts';
-import type { Outcome } from './outcome.ts';
+import type { StoreOutcome } from './outcome.ts';
 
 export interface InspectionRequest {
   readonly path: string;
@@ -19,8 +19,8 @@ const script = new URL('inspector-worker.ts', import.meta.url);
 export class StoreInspector {
   #child: ChildProcess | null = null;
 
-  inspectStore(path: string, options: LevelOptions, keys: readonly ByteKey[]): Promise<Outcome> {
-    return this.#send<Outcome>({ path, options, target: { kind: 'store', keys } });
+  inspectStore(path: string, options: LevelOptions, keys: readonly ByteKey[]): Promise<StoreOutcome> {
+    return this.#send<StoreOutcome>({ path, options, target: { kind: 'store', keys } });
   }
 
   inspectLog(path: string, options: LevelOptions, verifyBytes: number): Promise<LogOutcome> {

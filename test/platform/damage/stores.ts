@@ -24,7 +24,7 @@ const maxBatches = 60;
 
 /** Small enough that a few batches produce many tables. */
 const writeBufferBytes = 64 * 1024;
-/** Never fills up, so everything stays in the write-ahead log. */
+/** Large enough never to fill up, so that all data stays in the write-ahead log. */
 const largeWriteBufferBytes = 4 * 1024 * 1024;
 const walOnly = { writeBufferBytes: largeWriteBufferBytes };
 const logOptions: LevelOptions = { compression: false, writeBufferBytes, dataDir: 'the data directory' };
@@ -115,16 +115,16 @@ async function buildIndex(
   const path = join(root, name);
   const store: RealStore = { name, path, options: indexOptions, history: [], kind: 'index' };
   for (let session = 0; session < shape.sessions; session += 1) {
-    const keyValue: KeyValueStore = recordBatches(await openLevel(path, store.options), store.history);
+    const kvStore: KeyValueStore = recordBatches(await openLevel(path, store.options), store.history);
     for (let batch = 0; batch < shape.batches; batch += 1) {
       const operations = Array.from({ length: random.between(2, 6) }, (): KeyValueOperation => {
         const key = entryKey(1 + random.below(40));
         const value = Buffer.concat([random.bytes(random.between(12, 300)), Buffer.alloc(random.below(300), 7)]);
         return random.below(6) === 0 ? { type: 'del', key } : { type: 'put', key, value: new Uint8Array(value) };
       });
-      await keyValue.batch(operations, { sync: random.below(4) === 0 });
+      await kvStore.batch(operations, { sync: random.below(4) === 0 });
     }
-    await keyValue.close();
+    await kvStore.close();
   }
   return store;
 }

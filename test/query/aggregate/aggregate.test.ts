@@ -24,15 +24,15 @@ import { minuteMs } from '../../../src/common/units.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import {
   type AnyValue,
-  naiveAddress,
-  naiveAttributes,
-  naiveDuration,
-  naiveMatches,
+  getCalledAddress,
+  listSpanAttributes,
+  getSpanDurationNs,
+  matchesSpanCondition,
   naiveSearch,
-  naiveService,
+  getSpanService,
   type NaiveSpan,
 } from '../naive-search.ts';
-import { createTestView, platform, createStoredWindows } from '../stored-windows.ts';
+import { createTestView, frozenClockPlatform, createStoredWindows } from '../stored-windows.ts';
 import {
   type AttributeValueList,
   listAttributeNames,
@@ -85,22 +85,24 @@ function listBuckets({ durations }: Pick<SpanHistogram, 'durations'>): number[][
 const naiveBuckets = (predicate: (span: NaiveSpan) => boolean): number[][] =>
   naiveSteps(predicate).map((spans) =>
     spans
-      .map((span) => (naiveDuration(span) <= 1n ? 0 : (naiveDuration(span) - 1n).toString(2).length))
+      .map((span) => (getSpanDurationNs(span) <= 1n ? 0 : (getSpanDurationNs(span) - 1n).toString(2).length))
       .toSorted((a, b) => a - b),
   );
 
 /** Returns the exact duration quantile. */
 function naiveQuantile(spans: readonly NaiveSpan[], share: number): number | undefined {
-  const durations = spans.map((span) => Number(naiveDuration(span))).toSorted((a, b) => a - b);
+  const durations = spans.map((span) => Number(getSpanDurationNs(span))).toSorted((a, b) => a - b);
   return durations.find((ns) => durations.filter((otherNs) => otherNs <= ns).length >= share * durations.length);
 }
 
 describe('call rates', () => {
   test('counts calls, errors and durations per service', async () => {
     const series = await getCallSeries(byService);
-    expect(series.map(({ name }) => name).toSorted()).toEqual([...new Set(spansInRange.map(naiveService))].toSorted());
+    expect(series.map(({ name }) => name).toSorted()).toEqual(
+      [...new Set(spansInRange.map(getSpanService))].toSorted(),
+    );
     for (const callSeries of series) {
-      const isCounted = (span: NaiveSpan): boolean => naiveService(span) === callSeries.name && isCall(span);
+      const isCounted = (span: NaiveSpan): boolean => getSpanService(span) === callSeries.name && isCall(span);
       expect(callSeries.calls).toEqual(naiveCounts(isCounted));
       expect(callSeries.errors).toEqual(naiveCounts((span) => isCounted(span) && isError(span)));
       expect(listBuckets(callSeries)).toEqual(naiveBuckets(isCounted));
@@ -112,25 +114,25 @@ describe('call rates', () => {
     expect(series.length).toBeGreaterThan(5);
     for (const callSeries of series) {
       const isCounted = (span: NaiveSpan): boolean =>
-        naiveService(span) === 'checkout' &&
+        getSpanService(span) === 'checkout' &&
         span.name === callSeries.name &&
         spanKinds[span.kind ?? 0] === callSeries.kind;
       expect(callSeries.calls).toEqual(naiveCounts(isCounted));
       expect(callSeries.errors).toEqual(naiveCounts((span) => isCounted(span) && isError(span)));
     }
-    const total = naiveCounts((span) => naiveService(span) === 'checkout');
+    const total = naiveCounts((span) => getSpanService(span) === 'checkout');
     expect(steps.count).toBe(total.length);
     expect(total).toEqual(total.map((_, step) => series.reduce((sum, { calls }) => sum + (calls[step] ?? 0), 0)));
   });
 
   test('counts calls per operation and called address', async () => {
-    for (const service of new Set(spansInRange.map(naiveService)))
+    for (const service of new Set(spansInRange.map(getSpanService)))
       for (const callSeries of await getCallSeries(byCall(service))) {
         const isCounted = (span: NaiveSpan): boolean =>
-          naiveService(span) === service &&
+          getSpanService(span) === service &&
           span.name === callSeries.name &&
           spanKinds[span.kind ?? 0] === callSeries.kind &&
-          getDistinguishingAddress(callSeries.name, naiveAddress(span)) === callSeries.to;
+          getDistinguishingAddress(callSeries.name, getCalledAddress(span)) === callSeries.to;
         expect(callSeries.calls).toEqual(naiveCounts(isCounted));
       }
     const labels = {
@@ -152,7 +154,7 @@ describe('call rates', () => {
 
   test('reports the exact maximum duration, and overestimates quantiles by at most 6.25%', async () => {
     for (const { name, fineDurations } of await getCallSeries(byService))
-      for (const [step, spans] of naiveSteps((span) => naiveService(span) === name && isCall(span)).entries()) {
+      for (const [step, spans] of naiveSteps((span) => getSpanService(span) === name && isCall(span)).entries()) {
         const durations = fineDurations[step] ?? null;
         const longest = naiveQuantile(spans, 1);
         if (durations === null || longest === undefined) {
@@ -195,7 +197,7 @@ describe('call rates', () => {
 function createPredicate(text: string): (span: NaiveSpan) => boolean {
   const { traces } = parseQuery(text);
   const [first] = traces.kind === 'and' ? traces.of : [traces];
-  return (span) => first?.kind === 'some' && naiveMatches(span, first.spans);
+  return (span) => first?.kind === 'some' && matchesSpanCondition(span, first.spans);
 }
 
 describe('span histogram', () => {
@@ -263,7 +265,7 @@ describe('span histogram', () => {
 
   test('streams partial results of a slow aggregation, newest steps first', async () => {
     let nowMs = 0;
-    const slowPlatform = { ...platform, clock: { monotonicMs: () => (nowMs += 0.6 * limits.searchWorkMs) } };
+    const slowPlatform = { ...frozenClockPlatform, clock: { monotonicMs: () => (nowMs += 0.6 * limits.searchWorkMs) } };
     const partialResults: SpanHistogram[] = [];
     const { traces } = parseQuery('user.tier=gold');
     const result = await computeSpanHistogram(createTestView(windows, slowPlatform), traces, steps, (partial) =>
@@ -360,7 +362,7 @@ describe('sampling', () => {
     const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / 20) };
     const query = parseQuery('thread>=0').traces;
     const { counts, uncountedWindows } = await computeSpanHistogram(
-      createTestView(blocks.windows, { ...platform, clock }),
+      createTestView(blocks.windows, { ...frozenClockPlatform, clock }),
       query,
       alignedSteps,
     );
@@ -375,7 +377,7 @@ describe('sampling', () => {
   });
 
   test('does not sample for a rare value in a large store, because few blocks can contain it', async () => {
-    const ids = spans.flatMap((span) => naiveAttributes(span).filter(({ key }) => key === 'order.id'));
+    const ids = spans.flatMap((span) => listSpanAttributes(span).filter(({ key }) => key === 'order.id'));
     const text = `order.id=${ids[ids.length >> 1]?.value?.stringValue}`;
     const { counts, counted } = await computeSpanHistogram(
       createTestView(largeWindows),
@@ -392,7 +394,7 @@ describe('sampling', () => {
 describe('attribute listings', () => {
   const view = createTestView(windows);
   const listKeys = (spans: readonly NaiveSpan[]): string[] =>
-    [...new Set(spans.flatMap((span) => naiveAttributes(span).map(({ key = '' }) => key)))].toSorted();
+    [...new Set(spans.flatMap((span) => listSpanAttributes(span).map(({ key = '' }) => key)))].toSorted();
 
   test('lists all names with their value types', async () => {
     const names = await listAttributeNames(view, allTime, null);
@@ -405,7 +407,7 @@ describe('attribute listings', () => {
   test('lists the names of one service', async () => {
     const names = await listAttributeNames(view, allTime, 'ads');
     expect(names.attributes.map(({ name }) => name)).toEqual(
-      listKeys(allSpans.filter((span) => naiveService(span) === 'ads')),
+      listKeys(allSpans.filter((span) => getSpanService(span) === 'ads')),
     );
   });
 
@@ -423,8 +425,8 @@ describe('attribute listings', () => {
     for (const { span, timeMs } of exports.flatMap(({ spans, timeMs: blockTimeMs }) =>
       spans.map((storedSpan) => ({ span: storedSpan, timeMs: blockTimeMs })),
     )) {
-      if (service !== null && naiveService(span) !== service) continue;
-      const attributes = naiveAttributes(span).filter((attribute) => attribute.key === key);
+      if (service !== null && getSpanService(span) !== service) continue;
+      const attributes = listSpanAttributes(span).filter((attribute) => attribute.key === key);
       for (const value of new Set(attributes.map((attribute) => formatValue(attribute.value))))
         if (value.startsWith(prefix)) expectedByKey.set(value, [...(expectedByKey.get(value) ?? []), timeMs]);
     }
@@ -449,7 +451,11 @@ describe('attribute listings', () => {
       (span) => getStartNs(span) >= startRange.fromNs && getStartNs(span) <= startRange.toNs,
     );
     // A restricted view reads the names from the spans.
-    const restricted = createTestView(windows, platform, Visibility.forServices(new Set(allSpans.map(naiveService))));
+    const restricted = createTestView(
+      windows,
+      frozenClockPlatform,
+      Visibility.forServices(new Set(allSpans.map(getSpanService))),
+    );
     const names = await listAttributeNames(restricted, startRange, null);
     const { values } = await listAttributeValues(view, startRange, {
       key: 'user.tier',
@@ -458,7 +464,7 @@ describe('attribute listings', () => {
       limit: 1_000,
     });
     expect(names.attributes.map(({ name }) => name)).toEqual(listKeys(expectedSpans));
-    const tiers = expectedSpans.flatMap((span) => naiveAttributes(span).filter(({ key }) => key === 'user.tier'));
+    const tiers = expectedSpans.flatMap((span) => listSpanAttributes(span).filter(({ key }) => key === 'user.tier'));
     expect(tiers.length).toBeGreaterThan(0);
     expect(sumAll(values.map(({ count }) => count))).toBe(tiers.length);
   });
@@ -468,7 +474,7 @@ describe('attribute listings', () => {
 });
 
 describe('calls without an address', () => {
-  const serviceBySpan = new Map(allSpans.map((span) => [`${span.traceId} ${getSpanId(span)}`, naiveService(span)]));
+  const serviceBySpan = new Map(allSpans.map((span) => [`${span.traceId} ${getSpanId(span)}`, getSpanService(span)]));
 
   test('finds the calls between two services, and the calls to databases', async () => {
     const range = { fromNs: 0n, toNs: starts.at(-1) as bigint };
@@ -476,7 +482,7 @@ describe('calls without an address', () => {
     expect(sample).toEqual({ spans: allSpans.length, of: allSpans.length });
     // The calls of these spans are already counted in rollups.
     const spansWithAddress = new Set(
-      allSpans.filter((span) => naiveAddress(span) !== '').map((span) => `${span.traceId} ${getSpanId(span)}`),
+      allSpans.filter((span) => getCalledAddress(span) !== '').map((span) => `${span.traceId} ${getSpanId(span)}`),
     );
     expect(spansWithAddress.size).toBeGreaterThan(0);
     const expectedByKey = new Map<string, number>();
@@ -487,8 +493,8 @@ describe('calls without an address', () => {
       const system = span.attributes?.find(({ key }) => key === 'db.system')?.value?.stringValue;
       const parent = `${span.traceId} ${span.parentSpanId}`;
       const caller = spansWithAddress.has(parent) ? undefined : serviceBySpan.get(parent);
-      if (system !== undefined) count(naiveService(span), system);
-      if (caller !== undefined && caller !== naiveService(span)) count(caller, naiveService(span));
+      if (system !== undefined) count(getSpanService(span), system);
+      if (caller !== undefined && caller !== getSpanService(span)) count(caller, getSpanService(span));
     }
     expect(new Map(edges.map(({ from, to, calls }) => [`${from} ${to}`, calls]))).toEqual(expectedByKey);
     for (const { calls, durations } of edges)

@@ -12,8 +12,8 @@ import {
   type BaselinesResult,
 } from '../../../src/query/aggregate/baselines.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
-import { naiveDuration, naiveMatches, naiveService, type NaiveSpan } from '../naive-search.ts';
-import { createTestView, platform, createStoredWindows } from '../stored-windows.ts';
+import { getSpanDurationNs, matchesSpanCondition, getSpanService, type NaiveSpan } from '../naive-search.ts';
+import { createTestView, frozenClockPlatform, createStoredWindows } from '../stored-windows.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import type { Services } from '../../../src/otlp/services.ts';
@@ -37,7 +37,7 @@ const spansInRange = exports
   .filter((span) => getStartMinute(span) >= minutes.first && getStartMinute(span) < minutes.end);
 
 async function getBaselines(q: string, services: Services = null, stored = windows): Promise<BaselinesResult> {
-  const view = createTestView(stored, platform, Visibility.forServices(services));
+  const view = createTestView(stored, frozenClockPlatform, Visibility.forServices(services));
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const result = await computeBaselines(view, time, parseQuery(q).traces);
   expect(result.summarisedFrom).toBeNull();
@@ -47,15 +47,15 @@ async function getBaselines(q: string, services: Services = null, stored = windo
 const belongsTo =
   ({ service, name, kind }: Pick<OperationBaseline, 'service' | 'name' | 'kind'>) =>
   (span: NaiveSpan): boolean =>
-    naiveService(span) === service && span.name === name && spanKinds[span.kind ?? 0] === kind;
+    getSpanService(span) === service && span.name === name && spanKinds[span.kind ?? 0] === kind;
 const getLongestNs = (spans: readonly NaiveSpan[]): number =>
-  Math.max(...spans.map((span) => Number(naiveDuration(span))));
+  Math.max(...spans.map((span) => Number(getSpanDurationNs(span))));
 
 test.each(['', 'root', 'service:checkout', 'service:checkout kind:client', 'error'])(
   'computes a baseline for each operation with spans that match %j',
   async (q) => {
     const { traces } = parseQuery(q);
-    const spans = spansInRange.filter((span) => traces.kind !== 'some' || naiveMatches(span, traces.spans));
+    const spans = spansInRange.filter((span) => traces.kind !== 'some' || matchesSpanCondition(span, traces.spans));
     const { operations, all, more } = await getBaselines(q);
     expect(more).toBeUndefined();
     expect(operations.reduce((sum, { calls }) => sum + calls, 0)).toBe(spans.length);
@@ -65,11 +65,13 @@ test.each(['', 'root', 'service:checkout', 'service:checkout kind:client', 'erro
       expect(baseline.calls).toBe(operationSpans.length);
       // The count of shorter calls is never an overestimate. Its error is at most one bucket, which is 1/16 wide.
       for (const span of operationSpans.slice(0, 5)) {
-        const ns = Number(naiveDuration(span));
+        const ns = Number(getSpanDurationNs(span));
         const shorter = countShorterThan(baseline.fineDurations, ns);
-        expect(shorter).toBeLessThanOrEqual(operationSpans.filter((otherSpan) => naiveDuration(otherSpan) < ns).length);
+        expect(shorter).toBeLessThanOrEqual(
+          operationSpans.filter((otherSpan) => getSpanDurationNs(otherSpan) < ns).length,
+        );
         expect(shorter).toBeGreaterThanOrEqual(
-          operationSpans.filter((otherSpan) => 1.0625 * Number(naiveDuration(otherSpan)) < ns).length,
+          operationSpans.filter((otherSpan) => 1.0625 * Number(getSpanDurationNs(otherSpan)) < ns).length,
         );
       }
     }
@@ -79,21 +81,21 @@ test.each(['', 'root', 'service:checkout', 'service:checkout kind:client', 'erro
 test('omits other services for a client that is restricted to one service', async () => {
   const { operations, all } = await getBaselines('', new Set(['cart']));
   expect(new Set(operations.map(({ service }) => service))).toEqual(new Set(['cart']));
-  const spans = spansInRange.filter((span) => naiveService(span) === 'cart');
+  const spans = spansInRange.filter((span) => getSpanService(span) === 'cart');
   expect(Array.from(all.counts).reduce((sum, count) => sum + count, 0)).toBe(spans.length);
 });
 
 test("classifies at most 5% of an operation's calls as slow, and only the longest ones", async () => {
   const { operations } = await getBaselines('');
   const condition = buildSlowCallCondition(operations);
-  const slow = new Set(spansInRange.filter((span) => naiveMatches(span, condition)));
+  const slow = new Set(spansInRange.filter((span) => matchesSpanCondition(span, condition)));
   expect(slow.size).toBeGreaterThan(0);
   for (const baseline of operations) {
     const operationSpans = spansInRange.filter(belongsTo(baseline));
     const slowSpans = operationSpans.filter((span) => slow.has(span));
     expect(slowSpans.length).toBeLessThanOrEqual(operationSpans.length / 20);
     const normalSpans = operationSpans.filter((span) => !slow.has(span));
-    for (const span of slowSpans) expect(Number(naiveDuration(span))).toBeGreaterThan(getLongestNs(normalSpans));
+    for (const span of slowSpans) expect(Number(getSpanDurationNs(span))).toBeGreaterThan(getLongestNs(normalSpans));
   }
 });
 

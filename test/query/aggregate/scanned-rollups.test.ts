@@ -10,7 +10,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import { randomExport } from '../../store/blocks/random-spans.ts';
-import { formatLabelBits, getRowKey, computeReferenceRows } from '../../store/blocks/reference-rollups.ts';
+import { formatLabelBits, getRollupKey, computeReferenceRollups } from '../../store/blocks/reference-rollups.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -29,15 +29,15 @@ function scanRollups(request: Uint8Array): ScannedRollups {
 test('matches the reference for random exports with versions, called addresses and fields in any order', () => {
   const random = new SeededRandom(11);
   for (let remaining = isDeep ? 1_000 : 40; remaining > 0; remaining -= 1) {
-    const options = { nowMs: 1_750_000_000_000, services: 3, versions: 3, operations: 4, addresses: 40 };
+    const options = { nowMs: 1_750_000_000_000, services: 3, versionCount: 3, operations: 4, addresses: 40 };
     const request = randomExport(random, 60, options);
     const { labels, rows } = scanRollups(request);
     const actual = Array.from(rows, ({ series, minute, buckets, counts }) => {
       const { kind, status, isRoot, ...names } = labels[series] as RollupLabels;
-      const name = getRowKey({ ...names, minute, bits: formatLabelBits(kind, status, isRoot) });
+      const name = getRollupKey({ ...names, minute, bits: formatLabelBits(kind, status, isRoot) });
       return [name, Array.from(buckets, (bucket, index) => [bucket, counts[index]])] as const;
     });
-    const expected = [...computeReferenceRows([request])].map(
+    const expected = [...computeReferenceRollups([request])].map(
       ([name, { buckets }]) => [name, [...buckets].toSorted(([a], [b]) => a - b)] as const,
     );
     expect(new Map(actual)).toEqual(new Map(expected));

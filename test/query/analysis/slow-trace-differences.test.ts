@@ -28,7 +28,7 @@ import { BankRound, roundMinutes, roundStartMs } from '../../service/changes/ban
 import { type Differences, pickBestDifference } from '../../../ui/views/traces/differences.ts';
 import { type PerOperationResult, compareByOperation } from '../../../ui/views/traces/per-operation-differences.ts';
 import { isDeep } from '../../support/depth.ts';
-import { naiveRollups } from '../naive-rollups.ts';
+import { computeNaiveRollups } from '../naive-rollups.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { createTestView } from '../stored-windows.ts';
 
@@ -131,7 +131,7 @@ function createRemote(traces: readonly BankTrace[]): RemoteTraces {
 /** Compares the slow traces that match `q` with the other matching traces, as a node does. */
 async function findDifferences(traces: readonly BankTrace[], q: string): Promise<Differences> {
   const query = parseQuery(q).traces;
-  const rollups = naiveRollups(
+  const rollups = computeNaiveRollups(
     traces.map(({ root, startNs, durationNs }) => ({
       ...{ traceId: '', name: root.name, kind: root.kind, scope: {} },
       startTimeUnixNano: String(startNs),

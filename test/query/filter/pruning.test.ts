@@ -13,7 +13,7 @@ import { valueTypes } from '../../../src/store/blocks/canonical-value.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { StringColumn } from '../../../src/store/varint.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
-import { spanFields } from '../../otlp/bytes.ts';
+import { encodeSpanFields } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 
@@ -41,7 +41,7 @@ test('distinguishes attribute names that are equal only after decoding', () => {
 });
 
 test("keeps a service's overflow series as a candidate for any operation, but not for another service", () => {
-  const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
+  const spans = Array.from({ length: 1_100 }, (_, number) => encodeSpanFields(bytesField(5, `operation ${number}`)));
   const resource = messageField(1, [encodeAttribute(1, 'service.name', 'cart')]);
   const spanMessages = spans.map((span) => bytesField(2, span));
   const request = messageField(1, [resource, messageField(2, spanMessages)]);

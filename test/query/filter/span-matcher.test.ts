@@ -13,13 +13,13 @@ import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { toCandidateCondition } from '../../../src/query/traceql/translate.ts';
 import { generateExport } from '../../fuzz/generate-export.ts';
 import { encodeStoredSpan } from '../../fuzz/stored-spans.ts';
-import { encodeSpansAsExport, spanFields } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { bytesField, doubleField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
-import { naiveMatches, naiveSpans } from '../naive-search.ts';
+import { matchesSpanCondition, parseNaiveSpans } from '../naive-search.ts';
 import { generateSpanCondition } from '../random-query.ts';
 
 /** Returns whether each span of the export matches, in order. */
@@ -48,7 +48,7 @@ const hasAttribute = (key: string, value: ValueTest): SpanCondition => ({ kind: 
 const exists: ValueTest = { kind: 'exists' };
 
 describe('conditions on a failed payment span', () => {
-  const span = spanFields(
+  const span = encodeSpanFields(
     bytesField(4, Buffer.alloc(8, 7)),
     bytesField(5, 'POST /charge'),
     varintField(6, 2),
@@ -112,7 +112,7 @@ describe('conditions on a failed payment span', () => {
 describe('attribute values', () => {
   const isMatch = (anyValue: Uint8Array, value: ValueTest): boolean | undefined =>
     matchSpans(
-      encodeSpansAsExport(spanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))),
+      encodeSpansAsExport(encodeSpanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))),
       hasAttribute('k', value),
     )[0];
   const int = (value: bigint): Uint8Array => {
@@ -128,7 +128,7 @@ describe('attribute values', () => {
       values.map((value) => bytesField(1, value)),
     );
   const hasText = (anyValue: Uint8Array, text: string): boolean | undefined =>
-    matchSpans(encodeSpansAsExport(spanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))), {
+    matchSpans(encodeSpansAsExport(encodeSpanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))), {
       kind: 'text',
       text,
     })[0];
@@ -143,7 +143,7 @@ describe('attribute values', () => {
   });
 
   test('does not find text in a field that a later occurrence overrides', () => {
-    const span = spanFields(bytesField(5, 'GET /before'), bytesField(5, 'GET /after'));
+    const span = encodeSpanFields(bytesField(5, 'GET /before'), bytesField(5, 'GET /after'));
     const findText = (text: string): boolean[] => matchSpans(encodeSpansAsExport(span), { kind: 'text', text });
     expect([findText('before'), findText('after')]).toEqual([[false], [true]]);
   });
@@ -222,7 +222,7 @@ describe('attribute values', () => {
 
 describe('regular expressions', () => {
   const operation = (pattern: string): SpanCondition => ({ kind: 'operation', test: { kind: 'pattern', pattern } });
-  const exportWithName = (name: string): Uint8Array => encodeSpansAsExport(spanFields(bytesField(5, name)));
+  const exportWithName = (name: string): Uint8Array => encodeSpansAsExport(encodeSpanFields(bytesField(5, name)));
 
   test('tests a simple pattern against the whole string, and one with repetitions against the first 16 KiB', () => {
     const text = `${'x'.repeat(limits.patternTextBytesMax - 1)}yz`;
@@ -261,9 +261,9 @@ describe('regular expressions', () => {
       fields.read(span, 0, span.length);
       return matches(span, fields);
     };
-    const long = spanFields(bytesField(3, 'x'.repeat(1_000)), bytesField(5, 'GET /cart'));
+    const long = encodeSpanFields(bytesField(3, 'x'.repeat(1_000)), bytesField(5, 'GET /cart'));
     // The copy ensures that the bytes are not a view of a larger buffer.
-    expect([long, Uint8Array.from(spanFields())].map(isMatch)).toEqual([false, true]);
+    expect([long, Uint8Array.from(encodeSpanFields())].map(isMatch)).toEqual([false, true]);
   });
 
   test('rejects an invalid pattern with the syntax error', () => {
@@ -283,10 +283,10 @@ test('agrees with the reference implementation on random conditions and spans', 
       fc.pre(isAccepted(request));
       const walked = walkExportSync(request, limits);
       const spans = Array.from({ length: walked.spanCount }, (_, row) =>
-        naiveSpans(tracesToJson(encodeStoredSpan(request, walked, row))),
+        parseNaiveSpans(tracesToJson(encodeStoredSpan(request, walked, row))),
       ).flat();
       const condition = generateSpanCondition(random, random.pick(spans), 3);
-      const expected = spans.map((span) => naiveMatches(span, condition));
+      const expected = spans.map((span) => matchesSpanCondition(span, condition));
       for (const isMatch of expected) seen[isMatch ? 'matched' : 'unmatched'] += 1;
       const context = (): string => JSON.stringify(condition, (_, value: unknown) => replaceBigInt(value));
       expect(matchSpans(request, condition), context()).toEqual(expected);
@@ -313,12 +313,17 @@ const replaceBigInt = (value: unknown): unknown => (typeof value === 'bigint' ? 
 test('uses the linked trace ID as the required substring of a link search', () => {
   const [traceId, spanId, otherSpanId] = ['ab'.repeat(16), 'cd'.repeat(8), 'ef'.repeat(8)];
   const spanWithLink = (id: string): Uint8Array =>
-    spanFields(messageField(13, [bytesField(1, Buffer.from(traceId, 'hex')), bytesField(2, Buffer.from(id, 'hex'))]));
+    encodeSpanFields(
+      messageField(13, [bytesField(1, Buffer.from(traceId, 'hex')), bytesField(2, Buffer.from(id, 'hex'))]),
+    );
   const { spans } = parseTraceql(`{ link:traceID = "${traceId}" && link:spanID = "${spanId}" }`);
   const candidate = toCandidateCondition(spans);
   if (candidate.kind !== 'some') throw new Error('expected a span condition');
   expect(compileSpanCondition(candidate.spans).requiredSubstring?.toString('hex')).toBe(traceId);
   expect(
-    matchSpans(encodeSpansAsExport(spanWithLink(spanId), spanWithLink(otherSpanId), spanFields()), candidate.spans),
+    matchSpans(
+      encodeSpansAsExport(spanWithLink(spanId), spanWithLink(otherSpanId), encodeSpanFields()),
+      candidate.spans,
+    ),
   ).toEqual([true, false, false]);
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import type { ComparisonOperator, TraceCondition } from '../../../src/query/language/query.ts';
 import { TraceMatcher } from '../../../src/query/filter/trace-matcher.ts';
-import { spanFields } from '../../otlp/bytes.ts';
+import { encodeSpanFields } from '../../otlp/bytes.ts';
 import { fixed64Field } from '../../support/protobuf-writer.ts';
 
 const allTime = { fromNs: 0n, toNs: 1n << 63n };
@@ -18,7 +18,7 @@ function isMatch(condition: TraceCondition): boolean {
     [100n, 120n],
     [130n, 150n],
   ] as const) {
-    const span = spanFields(fixed64Field(7, startNs), fixed64Field(8, endNs));
+    const span = encodeSpanFields(fixed64Field(7, startNs), fixed64Field(8, endNs));
     fields.read(span, 0, span.length);
     matcher.add(scope, span, fields);
   }

@@ -22,10 +22,10 @@ import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { getEntryStats } from '../../../src/store/log/entry.ts';
-import { Machine } from '../../store/machine.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { naiveSearch, naiveService, type NaiveSpan, naiveSummary } from '../naive-search.ts';
+import { naiveSearch, getSpanService, type NaiveSpan, computeNaiveSummary } from '../naive-search.ts';
 import { RandomLog } from '../random-log.ts';
 import { generateTraceCondition } from '../random-query.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
@@ -39,14 +39,20 @@ interface PageScope {
 
 /** A node that has applied a prefix of the log. */
 class Searcher {
-  readonly #machine: Machine;
+  readonly #machine: SimulatedMachine;
   readonly #log: RandomLog;
   readonly #random: SeededRandom;
   readonly #isLegacy: boolean;
   readonly #summarizer = new Summarizer();
   #index: TraceIndex;
 
-  private constructor(machine: Machine, log: RandomLog, random: SeededRandom, isLegacy: boolean, index: TraceIndex) {
+  private constructor(
+    machine: SimulatedMachine,
+    log: RandomLog,
+    random: SeededRandom,
+    isLegacy: boolean,
+    index: TraceIndex,
+  ) {
     this.#machine = machine;
     this.#log = log;
     this.#random = random;
@@ -56,7 +62,7 @@ class Searcher {
 
   /** If `isLegacy` is set, some blocks have no summary, as if an older version had written them. */
   static async start(log: RandomLog, random: SeededRandom, isLegacy: boolean): Promise<Searcher> {
-    const machine = new Machine(random.uint32());
+    const machine = new SimulatedMachine(random.uint32());
     const { disk, executor, clock, codec } = machine.platform;
     const index = await machine.wait(
       TraceIndex.open({
@@ -227,7 +233,7 @@ function generateTimeRange(random: SeededRandom, spans: readonly NaiveSpan[]): T
 }
 
 const pickServices = (random: SeededRandom, spans: readonly NaiveSpan[]): ReadonlySet<string> =>
-  new Set(Array.from({ length: random.below(3) }, () => naiveService(random.pick(spans))));
+  new Set(Array.from({ length: random.below(3) }, () => getSpanService(random.pick(spans))));
 
 const queriesPerLog = 20;
 
@@ -254,7 +260,9 @@ test('returns the same traces in the same order as a full scan, with pages from 
             services,
           };
           const visible = stored
-            .map((trace) => trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))))
+            .map((trace) =>
+              trace.filter((span) => Visibility.forServices(services).allowsService(getSpanService(span))),
+            )
             .filter((trace) => trace.length > 0);
           const count = await expectSearchResults(searchers, testQuery, visible, random);
           seen[count > 0 ? 'matched' : 'empty'] += 1;
@@ -302,7 +310,7 @@ async function expectSample(
 }
 
 function expectSummary({ root, services, ...actual }: RankedSummary, trace: readonly NaiveSpan[]): void {
-  const { roots, services: expected, ...rest } = naiveSummary(trace);
+  const { roots, services: expected, ...rest } = computeNaiveSummary(trace);
   expect(actual).toMatchObject(rest);
   expect(roots).toContainEqual(root);
   // Services with the same start time may be in any order.

@@ -9,13 +9,13 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
-import { encodeSpansAsExport, spanFields } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields } from '../../otlp/bytes.ts';
 import { bytesField } from '../../support/protobuf-writer.ts';
 import type { ScanWindow } from '../../../src/query/read-view.ts';
 import { createTestView } from '../stored-windows.ts';
 
 test('does not list the overflow series of a block with too many operations', async () => {
-  const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
+  const spans = Array.from({ length: 1_100 }, (_, number) => encodeSpanFields(bytesField(5, `operation ${number}`)));
   const request = encodeSpansAsExport(...spans);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   builder.add(request, walkExportSync(request, limits));

@@ -5,10 +5,10 @@ import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, emptyLog } from '../../../src/raft/types.ts';
 import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
-import { Machine } from '../../store/machine.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
 
 test('reports a corrupt block to its waiter as lost, never as replicated', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const localLog: Pick<LocalLog, 'base' | 'end' | 'tryRead'> = {
     base: emptyLog.index,
     end: { ...emptyLog, index: asIndex(1) },

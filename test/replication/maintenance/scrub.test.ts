@@ -9,10 +9,10 @@ import type { BaseRecord } from '../../../src/store/log/base-record.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { Scrub } from '../../../src/replication/maintenance/scrub.ts';
-import { Machine } from '../../store/machine.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { type ClusterNode, scrubRestMs, StoreCluster } from '../../service/store-cluster.ts';
+import { type ClusterNode, scrubIntervalMs, StoreCluster } from '../../service/store-cluster.ts';
 
 const traces = Array.from({ length: 12 }, (_, i) => i + 1);
 /** Long enough for one pass over this small log, and for the repair. */
@@ -58,7 +58,7 @@ test('repairs a corrupt entry from the cache, even with all peers down', async (
   const before = victim.readEntryFromDisk(oldIndex);
   for (const node of cluster.nodes) if (node !== victim) node.crash();
   victim.corruptEntry(oldIndex);
-  await cluster.runFor(passMs + scrubRestMs);
+  await cluster.runFor(passMs + scrubIntervalMs);
   expect(victim.readEntryFromDisk(oldIndex)).toBe(before);
   expect(victim.store?.cluster.logRepairs).toEqual({ damaged: 0, repaired: 1 });
   expect(other.store).toBeNull();
@@ -72,7 +72,7 @@ test('finds nothing in a healthy log, and starts another pass after a delay', as
   expect(status).toMatchObject({ findings: 0 });
   expect(status?.lastPassMs).not.toBeNull();
   expect(status?.entries).toBeLessThanOrEqual(node.store?.cluster.replicaStatus?.applied ?? 0);
-  await cluster.runFor(scrubRestMs + passMs);
+  await cluster.runFor(scrubIntervalMs + passMs);
   expect(node.store?.cluster.scrubStatus?.entries).toBeGreaterThan(status?.entries ?? Infinity);
 });
 
@@ -93,7 +93,7 @@ test('rebuilds the index if a trace does not map to its block', async () => {
 });
 
 test('skips entries that are trimmed during a pass, without reporting corruption', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const entries: Entry[] = [];
   const getEnd = (): LogPosition => entries.map(getPosition).at(-1) ?? emptyLog;
   while (entries.length < 12) entries.push(makeEntryAfter(getEnd(), { payload: new Uint8Array(0) }));

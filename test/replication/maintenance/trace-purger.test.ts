@@ -32,7 +32,7 @@ import { encodeTombstoneRecord, type TombstoneRecord } from '../../../src/store/
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
 import { encodeTestExport, type TestSpan, makeTraceId } from '../../store/export-fixtures.ts';
-import { Machine } from '../../store/machine.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 
@@ -153,7 +153,7 @@ test.each([
 
 /** Creates a purger over in-memory entries. */
 function createPurger(
-  machine: Machine,
+  machine: SimulatedMachine,
   stored: Map<LogIndex, Entry>,
   { corruptIndex, onIndexed = () => undefined }: { readonly corruptIndex?: LogIndex; readonly onIndexed?: () => void },
   log: { base: { readonly position: LogPosition } | null; deletedTo: number } = { base: null, deletedTo: 0 },
@@ -212,7 +212,7 @@ function createPurger(
 }
 
 test('applies a deletion that arrives while the block is being purged for another one', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const [first] = buildEntries(machine.platform, 1) as [Entry];
   const stored = new Map([[first.index, first]]);
   const { purger, addTombstone, tombstones } = createPurger(machine, stored, {
@@ -227,7 +227,7 @@ test('applies a deletion that arrives while the block is being purged for anothe
 });
 
 test('does not report a deletion loaded from disk as purged until the index has caught up to it', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const [first] = buildEntries(machine.platform, 1) as [Entry];
   const stored = new Map([[first.index, first]]);
   const { purger, addTombstone, unpurgedBlocks, index } = createPurger(machine, stored, {});
@@ -249,7 +249,7 @@ test('does not report a deletion loaded from disk as purged until the index has 
 });
 
 test('a corrupt block does not prevent purging the others, but keeps the purge incomplete', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const stored = new Map(buildEntries(machine.platform, 3).map((entry) => [entry.index, entry]));
   const { purger, addTombstone, unpurgedBlocks } = createPurger(machine, stored, { corruptIndex: asIndex(2) });
   addTombstone(3);
@@ -261,7 +261,7 @@ test('a corrupt block does not prevent purging the others, but keeps the purge i
 });
 
 test('a block that expires during a purge is pending until it and its window are deleted and compacted', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const built = buildEntries(machine.platform, 3);
   const log = { base: null as { position: LogPosition } | null, deletedTo: 0 };
   const expire = (): void => void (log.base = { position: getPosition(built[1] as Entry) });

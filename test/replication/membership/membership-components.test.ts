@@ -10,10 +10,10 @@ import { Membership } from '../../../src/replication/membership/membership.ts';
 import { Peers } from '../../../src/replication/membership/peers.ts';
 import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
 import { noUnreplicatedSpans } from '../../../src/replication/transport/transport.ts';
-import { Machine } from '../../store/machine.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeHello } from '../transport/samples.ts';
 
-const machine = new Machine(1);
+const machine = new SimulatedMachine(1);
 const { clock, random } = machine.platform;
 
 const createAddresses = (configured: readonly string[]): MemberAddresses =>

@@ -4,12 +4,12 @@ import { asHash, asIndex, asNodeId, asTerm } from '../../../src/raft/types.ts';
 import type { ReplicaStatus } from '../../../src/replication/replica/replica.ts';
 import { explainNoLeader } from '../../../src/replication/membership/no-leader.ts';
 import { makeChain } from '../../store/entry-fixtures.ts';
-import { freshState, IsolatedNode, voters } from '../../service/isolated-node.ts';
+import { initialHardState, IsolatedNode, voters } from '../../service/isolated-node.ts';
 
 test('a node that lost its durable tail reports the missing entry', async () => {
   const node = new IsolatedNode();
   const promised = { index: asIndex(5), term: asTerm(1), hash: asHash('5'.repeat(32)) };
-  await node.prepareDisk({ ...freshState, term: asTerm(1), promised }, { voters, entries: makeChain(2) });
+  await node.prepareDisk({ ...initialHardState, term: asTerm(1), promised }, { voters, entries: makeChain(2) });
   const store = await node.open(['n1', 'n2', 'n3']);
   expect(store.cluster.status.waiting).toBe(
     'no leader: the disk of this node lost log entries that it had confirmed, up to entry 5 of term 1. ' +

@@ -13,18 +13,18 @@ import type {
   Transport,
   TransportHandlers,
 } from '../../../src/replication/transport/transport.ts';
-import type { Drive } from '../../platform/harness.ts';
+import type { TestDriver } from '../../platform/harness.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { chainPayloads, makeHello, n1, n2, n3, makeReport } from './samples.ts';
 
 export interface TransportSubject {
-  readonly drive: Drive;
+  readonly drive: TestDriver;
   readonly clock: Clock;
   /**
    * Creates an unstarted transport for one boot of `node`, in a network where n1, n2 and n3 have each other's
    * addresses.
    */
-  make(node: NodeId): Transport;
+  createTransport(node: NodeId): Transport;
 }
 
 /** A node that records its transport events and received messages. */
@@ -64,15 +64,15 @@ export class TestPeer implements TransportHandlers {
   }
 }
 
-/** Polls until `check` returns true, in real or virtual time depending on the clock. */
+/** Polls until `isDone` returns true, in real or virtual time depending on the clock. */
 export async function waitUntil(
   clock: Clock,
-  check: () => boolean,
+  isDone: () => boolean,
   timeoutMs = clock === realClock ? hangTimeoutMs : 20_000,
 ): Promise<void> {
-  const endMs = clock.monotonicMs() + timeoutMs;
-  while (!check()) {
-    if (clock.monotonicMs() > endMs) throw new Error(`timed out waiting for: ${check.toString()}`);
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  while (!isDone()) {
+    if (clock.monotonicMs() > deadlineMs) throw new Error(`timed out waiting for: ${isDone.toString()}`);
     await new Promise<void>((resolve) => clock.after(3, resolve));
   }
 }
@@ -106,9 +106,9 @@ export function testTransportContract(name: string, open: () => TransportSubject
         const subject = open();
         const peers: TestPeer[] = [];
         const createPeer = (node: NodeId, overrides?: Partial<Hello>): TestPeer => {
-          const created = new TestPeer(subject.make(node), makeHello(node, overrides));
-          peers.push(created);
-          return created;
+          const newPeer = new TestPeer(subject.createTransport(node), makeHello(node, overrides));
+          peers.push(newPeer);
+          return newPeer;
         };
         await subject.drive(async () => {
           await body({ ...subject, createPeer });
@@ -122,15 +122,15 @@ export function testTransportContract(name: string, open: () => TransportSubject
       left: Partial<Hello> = {},
       right: Partial<Hello> = {},
     ): Promise<[TestPeer, TestPeer]> => {
-      const both: [TestPeer, TestPeer] = [createPeer(n1, left), createPeer(n2, right)];
-      for (const peer of both) await peer.start();
-      await waitUntil(clock, () => both[0].up.has(n2) && both[1].up.has(n1));
+      const pair: [TestPeer, TestPeer] = [createPeer(n1, left), createPeer(n2, right)];
+      for (const peer of pair) await peer.start();
+      await waitUntil(clock, () => pair[0].up.has(n2) && pair[1].up.has(n1));
       // A successful send shows that the bulk connection is up.
-      await waitUntil(clock, () => both[0].transport.send(n2, 'bulk', makeBootstrapMessage('probe')));
-      await waitUntil(clock, () => both[1].transport.send(n1, 'bulk', makeBootstrapMessage('probe')));
-      await waitUntil(clock, () => both.every((peer) => peer.received.length === 1));
-      for (const peer of both) peer.received.length = 0;
-      return both;
+      await waitUntil(clock, () => pair[0].transport.send(n2, 'bulk', makeBootstrapMessage('probe')));
+      await waitUntil(clock, () => pair[1].transport.send(n1, 'bulk', makeBootstrapMessage('probe')));
+      await waitUntil(clock, () => pair.every((peer) => peer.received.length === 1));
+      for (const peer of pair) peer.received.length = 0;
+      return pair;
     };
 
     scenario('peers exchange hellos', async (fixture) => {
@@ -156,15 +156,15 @@ export function testTransportContract(name: string, open: () => TransportSubject
       const entries = chainPayloads([encodeFormatLevel(2)], undefined, 'format-level');
       const [previousIndex, previousTerm, commit] = [asIndex(0), asTerm(0), asIndex(0)];
       const append = { type: 'append', session: 1, previousIndex, previousTerm, entries, commit } as const;
-      const newer: PeerMessage[] = [
+      const newerMessages: PeerMessage[] = [
         ...entries.map((entry) => ({ kind: 'fetched', entry }) as const),
         { kind: 'raft', message: { ...envelope, ...append } },
       ];
-      for (const message of newer) expect(left.transport.send(n2, 'control', message)).toBe(false);
+      for (const message of newerMessages) expect(left.transport.send(n2, 'control', message)).toBe(false);
       expect(left.transport.send(n2, 'control', makeBootstrapMessage('a'))).toBe(true);
       await waitUntil(fixture.clock, () => right.received.length === 1);
-      // The newer node can read everything, so nothing is dropped in this direction.
-      for (const message of newer.slice(0, 1)) expect(right.transport.send(n1, 'control', message)).toBe(true);
+      // The newer node supports every format level, so no message is dropped in this direction.
+      for (const message of newerMessages.slice(0, 1)) expect(right.transport.send(n1, 'control', message)).toBe(true);
       await waitUntil(fixture.clock, () => left.received.length === 1);
     });
 
@@ -219,12 +219,12 @@ export function testTransportContract(name: string, open: () => TransportSubject
       await right.transport.close();
       await waitUntil(fixture.clock, () => !left.up.has(n2));
       expect(left.transport.send(n2, 'control', makeBootstrapMessage('a'))).toBe(false);
-      const restarted = fixture.createPeer(n2, { boot: makeHello('second-boot').boot });
-      await restarted.start();
-      await waitUntil(fixture.clock, () => left.up.has(n2) && restarted.up.has(n1));
-      expect(left.events).toEqual([`up n2 ${right.hello.boot}`, 'down n2', `up n2 ${restarted.hello.boot}`]);
+      const restartedPeer = fixture.createPeer(n2, { boot: makeHello('second-boot').boot });
+      await restartedPeer.start();
+      await waitUntil(fixture.clock, () => left.up.has(n2) && restartedPeer.up.has(n1));
+      expect(left.events).toEqual([`up n2 ${right.hello.boot}`, 'down n2', `up n2 ${restartedPeer.hello.boot}`]);
       expect(left.transport.send(n2, 'control', makeBootstrapMessage('b'))).toBe(true);
-      await waitUntil(fixture.clock, () => restarted.received.length === 1);
+      await waitUntil(fixture.clock, () => restartedPeer.received.length === 1);
     });
 
     scenario('propagates a changed hello to connected peers', async (fixture) => {
@@ -319,13 +319,13 @@ export function testTransportContract(name: string, open: () => TransportSubject
 
     scenario('a closed transport sends nothing and calls no handlers', async (fixture) => {
       const [left, right] = await connectPair(fixture);
-      const before = left.events.length;
+      const eventCountBefore = left.events.length;
       await left.transport.close();
       right.transport.send(n1, 'control', makeBootstrapMessage('late'));
       await waitUntil(fixture.clock, () => !right.up.has(n1));
       await sleep(fixture.clock, 30);
       expect(left.transport.send(n2, 'control', makeBootstrapMessage('a'))).toBe(false);
-      expect([left.events.length, left.received.length]).toEqual([before, 0]);
+      expect([left.events.length, left.received.length]).toEqual([eventCountBefore, 0]);
     });
   });
 }

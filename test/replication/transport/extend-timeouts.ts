@@ -1,4 +1,7 @@
-/** On a busy machine, the transport would time out a healthy loopback connection. Its timeouts are tested in simulated time. */
+/**
+ * Extends the transport's timeouts, because on a busy machine it would time out a healthy loopback connection. The
+ * timeouts themselves are tested in simulated time.
+ */
 import { onTestFinished } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { idleTimeoutsMs } from '../../../src/replication/transport/connection.ts';

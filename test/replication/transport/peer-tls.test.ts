@@ -22,7 +22,7 @@ import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { makeBootstrapMessage, TestPeer, testTransportContract, waitUntil } from './contract.ts';
 import { makeHello, n1, n2, n3 } from './samples.ts';
 import { extendTransportTimeouts } from './extend-timeouts.ts';
-import { openReal } from './tcp-subjects.ts';
+import { createRealSubject } from './tcp-subjects.ts';
 
 const authority = await TestAuthority.create();
 const foreignAuthority = await TestAuthority.create();
@@ -101,7 +101,7 @@ beforeEach(({ task }) => {
   if (task.name !== handshakeTimeoutTest) extendTransportTimeouts();
 });
 
-testTransportContract('TLS on the loopback', () => openReal(networks));
+testTransportContract('TLS on the loopback', () => createRealSubject(networks));
 
 test('nodes with their own certificates can communicate', async () => {
   // A certificate needs no host name, because nodes can move.

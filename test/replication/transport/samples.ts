@@ -99,18 +99,18 @@ export function chainPayloads(
   return entries;
 }
 
-const number = fc.oneof(fc.maxSafeNat(), fc.nat(300));
-const term = number.map(asTerm);
-const index = number.map(asIndex);
-const text = fc.oneof(fc.string({ maxLength: 256 }), fc.string({ minLength: 31, maxLength: 33 }));
+const anyNumber = fc.oneof(fc.maxSafeNat(), fc.nat(300));
+const term = anyNumber.map(asTerm);
+const index = anyNumber.map(asIndex);
+const anyString = fc.oneof(fc.string({ maxLength: 256 }), fc.string({ minLength: 31, maxLength: 33 }));
 const replica = fc.constantFrom('n1#aa', 'n2#bb', 'n3#0123456789abcdef').map(asReplicaId);
-const envelope = { from: fc.constant(asReplicaId('n1#aa')), to: replica, term, boot: text.map(asBootId) };
+const envelope = { from: fc.constant(asReplicaId('n1#aa')), to: replica, term, boot: anyString.map(asBootId) };
 const payload = fc.uint8Array({ maxLength: 300 });
 
 const append = fc
   .record({
     ...envelope,
-    session: number,
+    session: anyNumber,
     previousIndex: fc.nat(1e12),
     commit: index,
     payloads: fc.array(payload, { maxLength: 5 }),
@@ -125,7 +125,7 @@ const append = fc
 
 const base = fc.record({
   position: fc.record({ index, term, hash: fc.constantFrom('0', 'e').map((digit) => asHash(digit.repeat(32))) }),
-  timeMs: number,
+  timeMs: anyNumber,
   configuration: fc.record({
     voters: fc.array(replica, { maxLength: 7 }),
     outgoing: fc.array(replica, { maxLength: 7 }),
@@ -136,8 +136,8 @@ const base = fc.record({
   formatLevel: fc.constantFrom(1, 2),
 });
 const metadata = fc.record({
-  modeEpoch: number,
-  early: fc.dictionary(fc.stringMatching(/^[0-9a-f]{16}$/), fc.record({ start: number, number, index }), {
+  modeEpoch: anyNumber,
+  early: fc.dictionary(fc.stringMatching(/^[0-9a-f]{16}$/), fc.record({ start: anyNumber, number: anyNumber, index }), {
     maxKeys: 3,
     noNullPrototype: true,
   }),
@@ -149,11 +149,11 @@ const baseWithMetadata = fc.oneof(
 const snapshot = fc.record({
   ...envelope,
   type: fc.constant('snapshot' as const),
-  session: number,
+  session: anyNumber,
   base: baseWithMetadata,
 });
 
-const raft = fc.oneof(
+const anyRaftMessage = fc.oneof(
   fc.record({ ...envelope, type: fc.constant('pre-vote' as const), lastTerm: term, lastIndex: index }),
   fc.record({
     ...envelope,
@@ -170,84 +170,99 @@ const raft = fc.oneof(
   fc.record({
     ...envelope,
     type: fc.constant('append-reply' as const),
-    session: number,
+    session: anyNumber,
     result: fc.oneof(
       fc.record({ accepted: fc.constant(true as const), match: index }),
       fc.record({ accepted: fc.constant(false as const), rejected: index, hintIndex: index, hintTerm: term }),
     ),
   }),
-  fc.record({ ...envelope, type: fc.constant('heartbeat' as const), session: number, round: number, commit: index }),
-  fc.record({ ...envelope, type: fc.constant('heartbeat-reply' as const), session: number, round: number }),
-  fc.record({ ...envelope, type: fc.constant('read-index' as const), requestId: text }),
-  fc.record({ ...envelope, type: fc.constant('read-index-reply' as const), requestId: text, index: fc.option(index) }),
+  fc.record({
+    ...envelope,
+    type: fc.constant('heartbeat' as const),
+    session: anyNumber,
+    round: anyNumber,
+    commit: index,
+  }),
+  fc.record({ ...envelope, type: fc.constant('heartbeat-reply' as const), session: anyNumber, round: anyNumber }),
+  fc.record({ ...envelope, type: fc.constant('read-index' as const), requestId: anyString }),
+  fc.record({
+    ...envelope,
+    type: fc.constant('read-index-reply' as const),
+    requestId: anyString,
+    index: fc.option(index),
+  }),
 );
 
 /** Any peer message. Raft messages are always from n1#aa. */
 export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
-  { weight: 9, arbitrary: raft.map((message): PeerMessage => ({ kind: 'raft', message })) },
+  { weight: 9, arbitrary: anyRaftMessage.map((message): PeerMessage => ({ kind: 'raft', message })) },
   fc.record({ kind: fc.constant('forward' as const), term, payload }),
   fc.record({
     kind: fc.constant('early' as const),
     term,
     payload,
-    after: fc.option(fc.record({ start: number, number })),
+    after: fc.option(fc.record({ start: anyNumber, number: anyNumber })),
   }),
   fc.record({
     kind: fc.constant('change-mode' as const),
-    requestId: text,
-    change: fc.record({ mode: fc.constantFrom(...modes), expected: fc.option(number) }),
+    requestId: anyString,
+    change: fc.record({ mode: fc.constantFrom(...modes), expected: fc.option(anyNumber) }),
   }),
   fc.record({
     kind: fc.constant('mode-changed' as const),
-    requestId: text,
+    requestId: anyString,
     result: fc.oneof(
-      fc.record({ outcome: fc.constant('begun' as const), epoch: number }),
-      fc.record({ outcome: fc.constant('refused' as const), code: fc.constant('conflict' as const), sentence: text }),
+      fc.record({ outcome: fc.constant('begun' as const), epoch: anyNumber }),
+      fc.record({
+        outcome: fc.constant('refused' as const),
+        code: fc.constant('conflict' as const),
+        sentence: anyString,
+      }),
     ),
   }),
   fc.record({
     kind: fc.constant('change-archive' as const),
-    requestId: text,
+    requestId: anyString,
     change: fc.record({ what: fc.constantFrom('skip' as const, 'stop' as const), expected: index }),
   }),
   fc.record({
     kind: fc.constant('archive-changed' as const),
-    requestId: text,
+    requestId: anyString,
     result: fc.record({ outcome: fc.constant('begun' as const), index }),
   }),
   fc.record({ kind: fc.constant('write-archive' as const), first: index, last: index, seenTo: index }),
   fc.record({ kind: fc.constant('archive-written' as const), first: index, last: index, payload }),
-  fc.record({ kind: fc.constant('erase-traces' as const), requestId: text, payload }),
+  fc.record({ kind: fc.constant('erase-traces' as const), requestId: anyString, payload }),
   fc.record({
     kind: fc.constant('traces-erased' as const),
-    requestId: text,
+    requestId: anyString,
     result: fc.constantFrom({ outcome: 'begun' as const }, { outcome: 'busy' as const }),
   }),
   fc.constantFrom({ kind: 'settle' as const }, { kind: 'all-may-stop' as const }),
-  fc.record({ kind: fc.constant('ask-to-stop' as const), requestId: text }),
+  fc.record({ kind: fc.constant('ask-to-stop' as const), requestId: anyString }),
   fc.record({
     kind: fc.constant('stop-answered' as const),
-    requestId: text,
-    answer: fc.record({ term: fc.option(term), reason: text }),
+    requestId: anyString,
+    answer: fc.record({ term: fc.option(term), reason: anyString }),
   }),
   fc.record({
     kind: fc.constant('found' as const),
     founding: fc.record({
-      clusterId: text,
+      clusterId: anyString,
       voters: fc.array(replica, { maxLength: 7 }),
-      formatLevel: number,
-      modeEpoch: number,
+      formatLevel: anyNumber,
+      modeEpoch: anyNumber,
     }),
     admits: fc.option(replica),
   }),
   fc.record({
     kind: fc.constant('change-members' as const),
-    requestId: text,
+    requestId: anyString,
     change: fc.record(
       {
         kind: fc.constantFrom('add' as const, 'remove' as const),
-        node: text.map(asNodeId),
-        replaces: fc.option(text.map(asNodeId)),
+        node: anyString.map(asNodeId),
+        replaces: fc.option(anyString.map(asNodeId)),
         expected: fc.option(index),
         force: fc.boolean(),
       },
@@ -256,11 +271,15 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
   fc.record({
     kind: fc.constant('members-changed' as const),
-    requestId: text,
+    requestId: anyString,
     result: fc.oneof(
       fc.record({ outcome: fc.constant('begun' as const), index }),
-      fc.record({ outcome: fc.constant('waits' as const), sentence: text }),
-      fc.record({ outcome: fc.constant('refused' as const), code: fc.constant('conflict' as const), sentence: text }),
+      fc.record({ outcome: fc.constant('waits' as const), sentence: anyString }),
+      fc.record({
+        outcome: fc.constant('refused' as const),
+        code: fc.constant('conflict' as const),
+        sentence: anyString,
+      }),
     ),
   }),
   fc.record({
@@ -275,43 +294,43 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   })),
   fc.record({
     kind: fc.constant('hand-over' as const),
-    id: text,
+    id: anyString,
     to: fc.option(fc.constantFrom(n1, n2)),
   }),
   fc.record({
     kind: fc.constant('not-handed-over' as const),
-    id: text,
+    id: anyString,
     code: fc.constantFrom(...transferErrorCodes),
-    reason: text,
+    reason: anyString,
   }),
   fc.record({
     kind: fc.constant('report' as const),
     applied: index,
     ready: fc.boolean(),
     recovering: fc.boolean(),
-    hardStateCounter: number,
-    writeMicros: fc.option(number),
+    hardStateCounter: anyNumber,
+    writeMicros: fc.option(anyNumber),
     space: fc.constantFrom(...spaceLevels),
     handOver: fc.option(
-      fc.record({ term, to: fc.constantFrom(n1, n2), why: fc.constantFrom(...transferReasons), agoMs: number }),
+      fc.record({ term, to: fc.constantFrom(n1, n2), why: fc.constantFrom(...transferReasons), agoMs: anyNumber }),
     ),
-    clockMs: number,
-    modeEpoch: number,
+    clockMs: anyNumber,
+    modeEpoch: anyNumber,
     acksEarly: fc.boolean(),
-    uncopied: fc.record({ blocks: number, spans: number, bytes: number, ageMs: number }),
+    uncopied: fc.record({ blocks: anyNumber, spans: anyNumber, bytes: anyNumber, ageMs: anyNumber }),
     mayStop: fc.boolean(),
     committed: index,
-    clean: fc.record({ cleanTo: index, sinceMs: fc.option(number) }),
+    clean: fc.record({ cleanTo: index, sinceMs: fc.option(anyNumber) }),
     vitals: fc.option(
       fc.record({
         first: index,
         last: index,
-        freeBytes: number,
-        totalBytes: number,
-        leadsSinceMs: fc.option(number),
-        acks: fc.record({ overMs: number, counts: fc.array(number, { maxLength: 64 }) }),
+        freeBytes: anyNumber,
+        totalBytes: anyNumber,
+        leadsSinceMs: fc.option(anyNumber),
+        acks: fc.record({ overMs: anyNumber, counts: fc.array(anyNumber, { maxLength: 64 }) }),
         write: fc.option(
-          fc.record({ index, committedMicros: number, onDiskMicros: fc.constantFrom({}, { n1: 800, n2: 1_900 }) }),
+          fc.record({ index, committedMicros: anyNumber, onDiskMicros: fc.constantFrom({}, { n1: 800, n2: 1_900 }) }),
         ),
       }),
     ),

@@ -6,7 +6,7 @@ import { realRandom } from '../../../src/platform/real/random.ts';
 import type { NodeId } from '../../../src/raft/types.ts';
 import { TcpTransport } from '../../../src/replication/transport/tcp.ts';
 import type { Hello, TransportHandlers } from '../../../src/replication/transport/transport.ts';
-import { driveReal, type Drive } from '../../platform/harness.ts';
+import { realDriver, type TestDriver } from '../../platform/harness.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimPipeNetwork } from '../../sim/platform/pipe.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
@@ -34,23 +34,23 @@ export interface RealSubject extends TransportSubject {
   readonly network: PipeNetwork;
   readonly addresses: ReadonlyMap<NodeId, Address>;
   readonly log: string[];
-  make(node: NodeId): TcpTransport;
+  createTransport(node: NodeId): TcpTransport;
 }
 
-/** @param networks The network of each node. By default, all share one without TLS. */
-export function openReal(networks: ReadonlyMap<NodeId, PipeNetwork> = new Map()): RealSubject {
+/** @param networks The network of each node. By default, all nodes share one network without TLS. */
+export function createRealSubject(networks: ReadonlyMap<NodeId, PipeNetwork> = new Map()): RealSubject {
   const network = new RealPipeNetwork();
   const placeholderAddress = { host: '127.0.0.1', port: 1 };
   const addresses = new Map<NodeId, Address>([n1, n2, n3].map((node) => [node, placeholderAddress]));
   const log: string[] = [];
   const transports: TcpTransport[] = [];
   return {
-    drive: driveReal,
+    drive: realDriver,
     clock: realClock,
     network,
     addresses,
     log,
-    make: (self) => {
+    createTransport: (self) => {
       const transport = new RegisteringTransport(
         {
           self,
@@ -62,7 +62,7 @@ export function openReal(networks: ReadonlyMap<NodeId, PipeNetwork> = new Map())
         },
         (address) => {
           addresses.set(self, address);
-          for (const existing of transports) existing.setPeers(toRoutes(addresses));
+          for (const existingTransport of transports) existingTransport.setPeers(toRoutes(addresses));
         },
       );
       transports.push(transport);
@@ -81,18 +81,18 @@ export interface SimSubject extends TransportSubject {
   /** The most recent process of each node. */
   readonly processes: Map<NodeId, SimProcess>;
   readonly log: string[];
-  make(node: NodeId, peers?: ReadonlyMap<NodeId, Address>, join?: Address): TcpTransport;
+  createTransport(node: NodeId, peers?: ReadonlyMap<NodeId, Address>, join?: Address): TcpTransport;
 }
 
-export function openSim(seed: number | string = 1): SimSubject {
+export function createSimSubject(seed: number | string = 1): SimSubject {
   const scheduler = new SimScheduler();
   const random = new SimRandom(seed);
   const pipes = new SimPipeNetwork(scheduler, random.fork('pipes'));
   const addresses = new Map<NodeId, Address>([n1, n2, n3].map((node) => [node, { host: node, port: 4319 }]));
   const processes = new Map<NodeId, SimProcess>();
   const log: string[] = [];
-  let boots = 0;
-  const drive: Drive = (body) => scheduler.complete(body());
+  let bootCount = 0;
+  const drive: TestDriver = (body) => scheduler.complete(body());
   return {
     drive,
     clock: new SimClock(new SimProcess(scheduler)),
@@ -100,7 +100,7 @@ export function openSim(seed: number | string = 1): SimSubject {
     pipes,
     processes,
     log,
-    make: (self, peers = addresses, join) => {
+    createTransport: (self, peers = addresses, join) => {
       const process = new SimProcess(scheduler);
       processes.set(self, process);
       const transport = new TcpTransport({
@@ -109,7 +109,7 @@ export function openSim(seed: number | string = 1): SimSubject {
         ...(join === undefined ? {} : { join }),
         network: pipes.view(self, process),
         clock: new SimClock(process),
-        random: random.fork(`${self} ${boots++}`),
+        random: random.fork(`${self} ${bootCount++}`),
         log: (line) => log.push(`${self}: ${line}`),
       });
       transport.setPeers(toRoutes(peers));

@@ -23,18 +23,18 @@ import {
 import { TcpTransport } from '../../../src/replication/transport/tcp.ts';
 import { chainPayloads, makeHello, n1, n2, n3 } from './samples.ts';
 import { extendTransportTimeouts } from './extend-timeouts.ts';
-import { openReal, openSim, type SimSubject } from './tcp-subjects.ts';
+import { createRealSubject, createSimSubject, type SimSubject } from './tcp-subjects.ts';
 
 testTransportContract('TCP on the loopback', () => {
   extendTransportTimeouts();
-  return openReal();
+  return createRealSubject();
 });
-testTransportContract('TCP on simulated pipes', openSim);
+testTransportContract('TCP on simulated pipes', createSimSubject);
 
 const createPeer = (
-  subject: { make: SimSubject['make'] },
+  subject: { make: SimSubject['createTransport'] },
   node: string,
-  peers?: Parameters<SimSubject['make']>[1],
+  peers?: Parameters<SimSubject['createTransport']>[1],
 ): TestPeer => new TestPeer(subject.make(asNodeId(node), peers), makeHello(node));
 
 async function connectPair(subject: SimSubject): Promise<[TestPeer, TestPeer]> {
@@ -50,7 +50,7 @@ async function connectPair(subject: SimSubject): Promise<[TestPeer, TestPeer]> {
 describe('admission', () => {
   const scenario = (title: string, body: (subject: SimSubject) => Promise<void>): void =>
     it(title, () => {
-      const subject = openSim();
+      const subject = createSimSubject();
       return subject.drive(() => body(subject));
     });
 
@@ -73,7 +73,7 @@ describe('admission', () => {
       listener.hello = { ...listener.hello, members: { [n1]: 'n1:4319' } };
       await listener.start();
       const newcomer = new TestPeer(
-        subject.make(asNodeId('n9'), new Map(), { host: 'n1', port: 4319 }),
+        subject.createTransport(asNodeId('n9'), new Map(), { host: 'n1', port: 4319 }),
         makeHello('n9'),
       );
       await newcomer.start();
@@ -176,7 +176,7 @@ it.each([
   ['this machine cannot resolve the name m2', 'check DNS and /etc/hosts of this machine'],
   ['connect ECONNREFUSED 10.0.0.2:4319', 'check that n2 runs, and the network'],
 ])('logs once why a peer is unreachable, with advice: %s', async (reason, advice) => {
-  const subject = openSim();
+  const subject = createSimSubject();
   const log: string[] = [];
   const network: PipeNetwork = {
     listen: async (address) => ({ address, close: async () => undefined }),
@@ -246,8 +246,8 @@ describe('malformed input', () => {
     ['a message of an unknown kind', [...hello, ...encodeFrame(packFields({ kind: 'coup' }))], /unknown kind \(coup\)/],
   ];
   it.each(attacks)('closes the connection on %s, and keeps running', async (_, pieces, message) => {
-    const subject = openReal();
-    const listener = new TestPeer(subject.make(n1), makeHello('n1'));
+    const subject = createRealSubject();
+    const listener = new TestPeer(subject.createTransport(n1), makeHello('n1'));
     await listener.start();
     const address = subject.addresses.get(n1) ?? { host: '', port: 0 };
     const pipe = await subject.network.connect(address, { timeoutMs: limits.connectTimeoutMs });
@@ -257,7 +257,7 @@ describe('malformed input', () => {
     await waitUntil(subject.clock, () => closed);
     expect(subject.log.at(-1)).toMatch(message);
     expect(listener.received).toEqual([]);
-    const peer = new TestPeer(subject.make(n2), makeHello('n2'));
+    const peer = new TestPeer(subject.createTransport(n2), makeHello('n2'));
     await peer.start();
     await waitUntil(subject.clock, () => listener.up.has(n2) && peer.up.has(n1));
     await listener.transport.close();
@@ -265,7 +265,7 @@ describe('malformed input', () => {
   });
 
   it('limits connections that send no hello, and evicts the oldest', async () => {
-    const subject = openSim();
+    const subject = createSimSubject();
     await subject.drive(async () => {
       const listener = createPeer(subject, 'n1');
       await listener.start();
@@ -287,7 +287,7 @@ describe('malformed input', () => {
 describe('network faults', () => {
   const scenario = (title: string, body: (subject: SimSubject) => Promise<void>): void =>
     it.each([1, 2, 3, 4, 5])(`${title} (seed %i)`, (seed) => {
-      const subject = openSim(seed);
+      const subject = createSimSubject(seed);
       return subject.drive(() => body(subject));
     });
 
@@ -316,7 +316,7 @@ describe('network faults', () => {
     subject.processes.get(n2)?.kill();
     subject.pipes.crash('n2', subject.processes.get(n2) ?? throwNoProcess(), 'power');
     await waitUntil(subject.clock, () => !left.up.has(n2), limits.controlSilenceMs + 2 * limits.pingMs);
-    const restarted = new TestPeer(subject.make(n2), makeHello('n2', { boot: makeHello('later').boot }));
+    const restarted = new TestPeer(subject.createTransport(n2), makeHello('n2', { boot: makeHello('later').boot }));
     await restarted.start();
     await waitUntil(subject.clock, () => left.up.get(n2)?.boot === restarted.hello.boot && restarted.up.has(n1));
     expect(right.events).toEqual([`up n1 ${left.hello.boot}`]);
@@ -326,7 +326,7 @@ describe('network faults', () => {
     const [left] = await connectPair(subject);
     subject.processes.get(n2)?.kill();
     subject.pipes.crash('n2', subject.processes.get(n2) ?? throwNoProcess(), 'power');
-    const restarted = new TestPeer(subject.make(n2), makeHello('n2', { boot: makeHello('later').boot }));
+    const restarted = new TestPeer(subject.createTransport(n2), makeHello('n2', { boot: makeHello('later').boot }));
     await restarted.start();
     await waitUntil(subject.clock, () => left.up.get(n2)?.boot === restarted.hello.boot, 1000);
     expect(left.events.slice(1)).toEqual(['down n2', `up n2 ${restarted.hello.boot}`]);

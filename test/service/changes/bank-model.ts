@@ -19,97 +19,110 @@ export interface ServiceCall {
 
 export type Step = LeafCall | ServiceCall | { readonly all: readonly ServiceCall[] };
 
-function query(statement: string, ms = 2): LeafCall {
+function databaseQuery(statement: string, medianMs = 2): LeafCall {
   const [verb = ''] = statement.split(' ');
   const table = /(?:FROM|INTO|UPDATE) (\w+)/.exec(statement)?.[1] ?? '';
-  return { name: `${verb} ${table}`.trim(), to: 'pg-{service}.bank.svc', ms };
+  return { name: `${verb} ${table}`.trim(), to: 'pg-{service}.bank.svc', ms: medianMs };
 }
-const cache = (): LeafCall => ({ name: 'GET', to: 'redis.bank.svc', ms: 0.4 });
-const call = (service: string, operation: string, share = 1): ServiceCall => ({ service, operation, share });
-const external = (to: string, name: string, ms: number): LeafCall => ({ name, to, ms });
+const cacheRead = (): LeafCall => ({ name: 'GET', to: 'redis.bank.svc', ms: 0.4 });
+const serviceCall = (service: string, operation: string, probability = 1): ServiceCall => ({
+  service,
+  operation,
+  share: probability,
+});
+const externalCall = (to: string, name: string, medianMs: number): LeafCall => ({ name, to, ms: medianMs });
 const parallel = (...steps: readonly ServiceCall[]): Step => ({ all: steps });
 const publish = (topic: string, service: string, operation: string): ServiceCall => ({
   ...{ service, operation, share: 1, topic },
 });
 
-export type Operations = Readonly<Record<string, readonly Step[]>>;
+export type StepsByOperation = Readonly<Record<string, readonly Step[]>>;
 
-export const bank: Readonly<Record<string, Operations>> = {
+export const bankServices: Readonly<Record<string, StepsByOperation>> = {
   'mobile-gateway': {
     'GET /home': [
-      call('auth', 'POST /verify'),
+      serviceCall('auth', 'POST /verify'),
       parallel(
-        call('accounts', 'GET /accounts'),
-        call('cards', 'GET /cards'),
-        call('customers', 'GET /customers/{id}'),
+        serviceCall('accounts', 'GET /accounts'),
+        serviceCall('cards', 'GET /cards'),
+        serviceCall('customers', 'GET /customers/{id}'),
       ),
     ],
-    'POST /transfers': [call('auth', 'POST /verify'), call('payments', 'POST /payments')],
+    'POST /transfers': [serviceCall('auth', 'POST /verify'), serviceCall('payments', 'POST /payments')],
     'GET /accounts/{id}/transactions': [
-      call('auth', 'POST /verify'),
-      call('accounts', 'GET /accounts/{id}/transactions'),
+      serviceCall('auth', 'POST /verify'),
+      serviceCall('accounts', 'GET /accounts/{id}/transactions'),
     ],
   },
   'web-gateway': {
-    'GET /statements/{month}': [call('auth', 'POST /verify'), call('statements', 'GET /statements/{month}')],
-    'POST /card-payments': [call('cards', 'POST /authorisations')],
-    'GET /loans/offers': [call('auth', 'POST /verify'), call('loans', 'GET /offers')],
-    'GET /search': [call('auth', 'POST /verify'), call('search', 'GET /search')],
+    'GET /statements/{month}': [
+      serviceCall('auth', 'POST /verify'),
+      serviceCall('statements', 'GET /statements/{month}'),
+    ],
+    'POST /card-payments': [serviceCall('cards', 'POST /authorisations')],
+    'GET /loans/offers': [serviceCall('auth', 'POST /verify'), serviceCall('loans', 'GET /offers')],
+    'GET /search': [serviceCall('auth', 'POST /verify'), serviceCall('search', 'GET /search')],
   },
-  auth: { 'POST /verify': [cache()] },
+  auth: { 'POST /verify': [cacheRead()] },
   accounts: {
-    'GET /accounts': [query('SELECT FROM accounts', 3), call('ledger', 'GET /balances')],
+    'GET /accounts': [databaseQuery('SELECT FROM accounts', 3), serviceCall('ledger', 'GET /balances')],
     'GET /accounts/{id}/transactions': [
-      query('SELECT FROM accounts'),
-      call('ledger', 'GET /entries'),
-      call('fx-rates', 'GET /rates', 0.3),
+      databaseQuery('SELECT FROM accounts'),
+      serviceCall('ledger', 'GET /entries'),
+      serviceCall('fx-rates', 'GET /rates', 0.3),
     ],
   },
   ledger: {
-    'GET /balances': [query('SELECT FROM balances', 4)],
-    'GET /entries': [query('SELECT FROM entries', 9)],
+    'GET /balances': [databaseQuery('SELECT FROM balances', 4)],
+    'GET /entries': [databaseQuery('SELECT FROM entries', 9)],
     'POST /entries': [
-      query('BEGIN', 0.3),
-      query('INSERT INTO entries', 5),
-      query('UPDATE balances', 4),
-      query('COMMIT', 3),
+      databaseQuery('BEGIN', 0.3),
+      databaseQuery('INSERT INTO entries', 5),
+      databaseQuery('UPDATE balances', 4),
+      databaseQuery('COMMIT', 3),
     ],
   },
   cards: {
-    'GET /cards': [query('SELECT FROM cards', 3)],
+    'GET /cards': [databaseQuery('SELECT FROM cards', 3)],
     'POST /authorisations': [
-      query('SELECT FROM cards', 2),
-      parallel(call('fraud', 'POST /score'), call('limits', 'POST /check')),
-      call('ledger', 'POST /entries'),
+      databaseQuery('SELECT FROM cards', 2),
+      parallel(serviceCall('fraud', 'POST /score'), serviceCall('limits', 'POST /check')),
+      serviceCall('ledger', 'POST /entries'),
     ],
   },
-  customers: { 'GET /customers/{id}': [cache(), query('SELECT FROM customers')] },
+  customers: { 'GET /customers/{id}': [cacheRead(), databaseQuery('SELECT FROM customers')] },
   payments: {
     'POST /payments': [
-      call('limits', 'POST /check'),
-      call('fraud', 'POST /score'),
-      call('fx-rates', 'GET /rates', 0.4),
-      call('ledger', 'POST /entries'),
-      query('INSERT INTO payments', 4),
+      serviceCall('limits', 'POST /check'),
+      serviceCall('fraud', 'POST /score'),
+      serviceCall('fx-rates', 'GET /rates', 0.4),
+      serviceCall('ledger', 'POST /entries'),
+      databaseQuery('INSERT INTO payments', 4),
       publish('payments.booked', 'notifications', 'payments.booked process'),
     ],
   },
-  fraud: { 'POST /score': [cache(), query('SELECT FROM signals', 5)] },
-  limits: { 'POST /check': [query('SELECT FROM limits', 2)] },
-  'fx-rates': { 'GET /rates': [cache()] },
+  fraud: { 'POST /score': [cacheRead(), databaseQuery('SELECT FROM signals', 5)] },
+  limits: { 'POST /check': [databaseQuery('SELECT FROM limits', 2)] },
+  'fx-rates': { 'GET /rates': [cacheRead()] },
   notifications: {
-    'payments.booked process': [query('SELECT FROM devices', 2), external('push.example', 'POST', 40)],
+    'payments.booked process': [databaseQuery('SELECT FROM devices', 2), externalCall('push.example', 'POST', 40)],
   },
-  statements: { 'GET /statements/{month}': [call('ledger', 'GET /entries'), call('documents', 'POST /render')] },
-  documents: { 'POST /render': [query('SELECT FROM templates', 2), external('objects.example', 'PUT', 25)] },
+  statements: {
+    'GET /statements/{month}': [serviceCall('ledger', 'GET /entries'), serviceCall('documents', 'POST /render')],
+  },
+  documents: {
+    'POST /render': [databaseQuery('SELECT FROM templates', 2), externalCall('objects.example', 'PUT', 25)],
+  },
   loans: {
     'GET /offers': [
-      call('customers', 'GET /customers/{id}'),
-      external('bureau.example', 'GET', 120),
-      query('SELECT FROM products', 3),
+      serviceCall('customers', 'GET /customers/{id}'),
+      externalCall('bureau.example', 'GET', 120),
+      databaseQuery('SELECT FROM products', 3),
     ],
   },
-  search: { 'GET /search': [query('SELECT FROM documents', 14), call('accounts', 'GET /accounts', 0.5)] },
+  search: {
+    'GET /search': [databaseQuery('SELECT FROM documents', 14), serviceCall('accounts', 'GET /accounts', 0.5)],
+  },
 };
 
 /** The operations that customers request, with their relative weights. */

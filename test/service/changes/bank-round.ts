@@ -5,13 +5,15 @@
 import { minuteMs } from '../../../src/common/units.ts';
 import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { bank, entryPoints, type LeafCall, type ServiceCall, type Step } from './bank-model.ts';
+import { bankServices, entryPoints, type LeafCall, type ServiceCall, type Step } from './bank-model.ts';
 
 export interface RoundOptions {
   readonly hasFaults: boolean;
   /** Adds harmless releases, a fivefold variation in load, and occasional calls that take 5 s. */
   readonly isNoisy?: boolean;
-  /** The standard deviation of each service's log latency, which drifts over minutes as an AR(1) process. */
+  /**
+   * The standard deviation of the logarithm of each service's latency, which drifts over minutes as an AR(1) process.
+   */
   readonly latencyDrift?: number;
 }
 
@@ -25,11 +27,11 @@ const tenants = [
   ...['kestrel', 'lumen', 'meridian', 'northwind', 'oak', 'piper', 'quartz', 'ridge', 'solstice', 'tundra'],
 ].map((name, index) => [name, 12 / (index / 3 + 2)] as const);
 const regions = ['eu-central-1', 'eu-west-1', 'us-east-1'];
-const kinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
+const spanKinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
 
 type MutableSpan = { -readonly [Name in keyof WatchedSpan]: WatchedSpan[Name] };
 
-interface Outcome {
+interface CallOutcome {
   readonly endMs: number;
   readonly hasFailed: boolean;
 }
@@ -40,23 +42,23 @@ interface Caller {
   readonly operation: string;
 }
 
-/** The ground truth about the injected faults. */
-export interface RoundTruth {
+/** The faults that were injected. */
+export interface GroundTruth {
   readonly slow: Caller & { readonly tenant: string; readonly sinceMinute: number };
   readonly broken: { readonly service: string; readonly version: string; readonly sinceMinute: number };
   readonly storm: Caller & { readonly to: string; readonly fromMinute: number; readonly untilMinute: number };
 }
 
 export class BankRound {
-  readonly truth: RoundTruth;
+  readonly truth: GroundTruth;
   readonly #options: RoundOptions;
   readonly #random: SeededRandom;
   readonly #pods: ReadonlyMap<string, readonly WatchedResource[]>;
   readonly #releases: readonly { readonly service: string; readonly sinceMs: number; readonly version: string }[];
   readonly #upgradedPods = new Map<WatchedResource, WatchedResource>();
   readonly #slowStep: LeafCall;
-  readonly #slowMs: number;
-  readonly #brokenShare: number;
+  readonly #extraLatencyMs: number;
+  readonly #brokenFailureRate: number;
   readonly #stormCall: ServiceCall;
   readonly #repeatedQuery: { readonly step: LeafCall; readonly table: string };
   readonly #driftByService = new Map<string, readonly number[]>();
@@ -64,18 +66,18 @@ export class BankRound {
   constructor(seed: number, options: RoundOptions) {
     this.#options = options;
     this.#random = new SeededRandom(seed);
-    const services = Object.keys(bank);
-    let pod = 0;
+    const services = Object.keys(bankServices);
+    let podCount = 0;
     this.#pods = new Map(
       services.map((service) => {
-        const [major, minor] = [this.#between(1, 9), this.#between(0, 40)];
+        const [major, minor] = [this.#randomInteger(1, 9), this.#randomInteger(0, 40)];
         const pods = Array.from({ length: 5 }, (_, index): WatchedResource => {
-          pod += 1;
+          podCount += 1;
           const attributes = {
             'service.version': index < 3 ? `${major}.${minor}.2` : `${major}.${minor + 1}.0`,
             'cloud.region': regions[index % 3] as string,
-            'k8s.pod.name': `${service}-${pod}`,
-            'host.name': `node-${this.#between(1, 14)}`,
+            'k8s.pod.name': `${service}-${podCount}`,
+            'host.name': `node-${this.#randomInteger(1, 14)}`,
           };
           return { service, attributes: new Map(Object.entries(attributes)) };
         });
@@ -84,11 +86,11 @@ export class BankRound {
     );
     this.#releases = Array.from({ length: options.isNoisy === true ? 3 : 0 }, () => ({
       service: this.#pick(services),
-      sinceMs: roundStartMs + this.#between(5, roundMinutes - 5) * minuteMs,
-      version: `9.${this.#between(0, 90)}.0`,
+      sinceMs: roundStartMs + this.#randomInteger(5, roundMinutes - 5) * minuteMs,
+      version: `9.${this.#randomInteger(0, 90)}.0`,
     }));
     const callSites = services.flatMap((service) =>
-      Object.entries(bank[service] ?? {}).flatMap(([operation, steps]) =>
+      Object.entries(bankServices[service] ?? {}).flatMap(([operation, steps]) =>
         steps.flatMap(flattenStep).map((step) => ({ service, operation, step })),
       ),
     );
@@ -96,10 +98,10 @@ export class BankRound {
     const calls = callSites.flatMap(({ step, ...caller }) => ('operation' in step ? [{ ...caller, step }] : []));
     const slow = this.#pick(leaves.filter(({ service, step }) => step.name !== 'BEGIN' && service !== 'notifications'));
     this.#slowStep = slow.step;
-    this.#slowMs = this.#between(60, 250);
+    this.#extraLatencyMs = this.#randomInteger(60, 250);
     const backends = services.filter((service) => !service.endsWith('gateway') && service !== slow.service);
     const broken = this.#pick(backends);
-    this.#brokenShare = this.#between(4, 12) / 100;
+    this.#brokenFailureRate = this.#randomInteger(4, 12) / 100;
     const storm = this.#pick(
       calls.filter(
         ({ service, step }) =>
@@ -110,28 +112,28 @@ export class BankRound {
       ),
     );
     this.#stormCall = storm.step;
-    const fromMinute = this.#between(18, 32);
+    const fromMinute = this.#randomInteger(18, 32);
     this.truth = {
       slow: {
         ...{ service: slow.service, operation: slow.operation },
-        tenant: tenants[this.#between(8, 20)]?.[0] ?? '',
+        tenant: tenants[this.#randomInteger(8, 20)]?.[0] ?? '',
         sinceMinute: 25,
       },
       broken: {
         service: broken,
         version: this.#pods.get(broken)?.[4]?.attributes.get('service.version') ?? '',
-        sinceMinute: this.#between(10, 20),
+        sinceMinute: this.#randomInteger(10, 20),
       },
       storm: {
         ...{ service: storm.service, operation: storm.operation, to: storm.step.service },
         fromMinute,
-        untilMinute: fromMinute + this.#between(6, 14),
+        untilMinute: fromMinute + this.#randomInteger(6, 14),
       },
     };
-    const untouched = [broken, slow.service, storm.step.service, 'notifications'];
+    const excludedServices = [broken, slow.service, storm.step.service, 'notifications'];
     this.#repeatedQuery = {
       step: this.#pick(
-        leaves.filter(({ service, step }) => step.name.startsWith('SELECT') && !untouched.includes(service)),
+        leaves.filter(({ service, step }) => step.name.startsWith('SELECT') && !excludedServices.includes(service)),
       ).step,
       table: this.#pick(['addresses', 'merchants', 'categories', 'consents', 'currencies']),
     };
@@ -139,9 +141,9 @@ export class BankRound {
 
   /** Yields the traces in order of start time. `minutes` may exceed the length of a round. */
   *traces(minutes = roundMinutes): Generator<readonly WatchedSpan[], void, void> {
-    const load = (minute: number): number =>
+    const getLoadFactor = (minute: number): number =>
       this.#options.isNoisy === true ? 0.4 + 1.6 * Math.sin((Math.PI * minute) / roundMinutes) : 1;
-    for (let atMs = 0; atMs < minutes * minuteMs; atMs += 1_000 / (tracesPerSecond * load(atMs / minuteMs))) {
+    for (let atMs = 0; atMs < minutes * minuteMs; atMs += 1_000 / (tracesPerSecond * getLoadFactor(atMs / minuteMs))) {
       const [service, operation] = this.#pickWeighted(entryPoints);
       const common = new Map([
         ['tenant.id', this.#pickWeighted(tenants)],
@@ -157,7 +159,7 @@ export class BankRound {
         ['feature.new_ledger_ui', String(this.#random.fraction() < 0.3)],
       ]);
       const spans: MutableSpan[] = [];
-      this.#serve({ spans, common }, noParent, { service, operation }, roundStartMs + atMs, kinds.server);
+      this.#serve({ spans, common }, noParent, { service, operation }, roundStartMs + atMs, spanKinds.server);
       yield spans;
     }
   }
@@ -168,19 +170,19 @@ export class BankRound {
     { service, operation }: Caller,
     startMs: number,
     kind: number,
-  ): Outcome {
+  ): CallOutcome {
     const resource = this.#pick(this.#pods.get(service) ?? []);
     const attributes = new Map([
       ...trace.common,
-      ['client.address', `10.${this.#between(0, 9)}.${this.#between(0, 250)}`],
-      ['thread.id', String(this.#between(1, 64))],
-      ['url.path', String(this.#between(10_000, 99_999))],
+      ['client.address', `10.${this.#randomInteger(0, 9)}.${this.#randomInteger(0, 250)}`],
+      ['thread.id', String(this.#randomInteger(1, 64))],
+      ['url.path', String(this.#randomInteger(10_000, 99_999))],
     ]);
     const span = this.#startSpan(trace.spans, { resource, name: operation, kind, startMs, parent, attributes });
     const spanIndex = trace.spans.length - 1;
     let nowMs = startMs + this.#sampleDurationMs(0.6);
     let hasFailed = false;
-    for (const step of bank[service]?.[operation] ?? []) {
+    for (const step of bankServices[service]?.[operation] ?? []) {
       const outcomes = flattenStep(step).map((singleStep) =>
         this.#runStep(
           trace,
@@ -200,7 +202,7 @@ export class BankRound {
       this.#isFaultActive(startMs, broken.sinceMinute) &&
       service === broken.service &&
       resource.attributes.get('service.version') === broken.version;
-    hasFailed ||= isBroken && this.#random.fraction() < this.#brokenShare;
+    hasFailed ||= isBroken && this.#random.fraction() < this.#brokenFailureRate;
     hasFailed ||= this.#random.fraction() < 0.0015;
     this.#endSpan(span, nowMs, hasFailed);
     return { endMs: nowMs, hasFailed };
@@ -211,7 +213,7 @@ export class BankRound {
     caller: Caller & { readonly spanIndex: number; readonly resource: WatchedResource },
     step: LeafCall | ServiceCall,
     startMs: number,
-  ): Outcome {
+  ): CallOutcome {
     const { spanIndex: parent, resource, service } = caller;
     const span = (name: string, to: string, kind: number, atMs: number): MutableSpan =>
       this.#startSpan(trace.spans, {
@@ -225,16 +227,16 @@ export class BankRound {
         this.#isFaultActive(startMs, slow.sinceMinute) &&
         trace.common.get('tenant.id') === slow.tenant;
       const durationMs =
-        this.#sampleDurationMs(step.ms) + (isSlow ? this.#slowMs * (0.7 + this.#random.fraction() * 0.6) : 0);
-      this.#endSpan(span(step.name, step.to, kinds.client, startMs), startMs + durationMs, false);
+        this.#sampleDurationMs(step.ms) + (isSlow ? this.#extraLatencyMs * (0.7 + this.#random.fraction() * 0.6) : 0);
+      this.#endSpan(span(step.name, step.to, spanKinds.client, startMs), startMs + durationMs, false);
       let endMs = startMs + durationMs;
       for (
-        let remaining = step === this.#repeatedQuery.step ? this.#between(8, 17) : 0;
+        let remaining = step === this.#repeatedQuery.step ? this.#randomInteger(8, 17) : 0;
         remaining > 0;
         remaining -= 1
       ) {
         const queryMs = this.#sampleDurationMs(1.3);
-        const repeatedSpan = span(`SELECT ${this.#repeatedQuery.table}`, step.to, kinds.client, endMs + 0.1);
+        const repeatedSpan = span(`SELECT ${this.#repeatedQuery.table}`, step.to, spanKinds.client, endMs + 0.1);
         this.#endSpan(repeatedSpan, endMs + 0.1 + queryMs, false);
         endMs += queryMs + 0.15;
       }
@@ -242,23 +244,23 @@ export class BankRound {
     }
     if (this.#random.fraction() > step.share) return { endMs: startMs, hasFailed: false };
     if (step.topic !== undefined) {
-      const sent = span(`${step.topic} publish`, `kafka/${step.topic}`, kinds.producer, startMs);
-      this.#endSpan(sent, startMs + this.#sampleDurationMs(1.5), false);
-      this.#serve(trace, trace.spans.length - 1, step, startMs + this.#sampleDurationMs(12), kinds.consumer);
+      const producerSpan = span(`${step.topic} publish`, `kafka/${step.topic}`, spanKinds.producer, startMs);
+      this.#endSpan(producerSpan, startMs + this.#sampleDurationMs(1.5), false);
+      this.#serve(trace, trace.spans.length - 1, step, startMs + this.#sampleDurationMs(12), spanKinds.consumer);
       return { endMs: startMs + 2, hasFailed: false };
     }
-    return this.#call(trace, step, startMs, (atMs) =>
-      span(step.operation.split(' ')[0] ?? '', `${step.service}.bank.svc`, kinds.client, atMs),
+    return this.#callService(trace, step, startMs, (atMs) =>
+      span(step.operation.split(' ')[0] ?? '', `${step.service}.bank.svc`, spanKinds.client, atMs),
     );
   }
 
   /** Calls another service, and retries if the call is rejected during the retry storm. */
-  #call(
+  #callService(
     trace: { readonly spans: MutableSpan[]; readonly common: ReadonlyMap<string, string> },
     step: ServiceCall,
     startMs: number,
     startClientSpan: (atMs: number) => MutableSpan,
-  ): Outcome {
+  ): CallOutcome {
     const { storm } = this.truth;
     const isInStorm =
       step === this.#stormCall &&
@@ -267,24 +269,30 @@ export class BankRound {
     let nowMs = startMs;
     for (let attempt = 0; ; attempt += 1) {
       const isRejected = isInStorm && this.#random.fraction() < 0.5;
-      const client = startClientSpan(nowMs);
+      const clientSpan = startClientSpan(nowMs);
       const clientIndex = trace.spans.length - 1;
       let endMs: number;
       let hasFailed = isRejected;
       if (isRejected) {
         const durationMs = this.#sampleDurationMs(60);
         const rejectedSpan = this.#startSpan(trace.spans, {
-          ...{ resource: this.#pick(this.#pods.get(step.service) ?? []), name: step.operation, kind: kinds.server },
+          ...{ resource: this.#pick(this.#pods.get(step.service) ?? []), name: step.operation, kind: spanKinds.server },
           ...{ startMs: nowMs + 0.4, parent: clientIndex, attributes: trace.common },
         });
         this.#endSpan(rejectedSpan, nowMs + durationMs, true);
         endMs = nowMs + durationMs + 0.4;
       } else {
-        const served = this.#serve(trace, clientIndex, step, nowMs + this.#sampleDurationMs(0.4), kinds.server);
-        endMs = served.endMs + this.#sampleDurationMs(0.3);
-        ({ hasFailed } = served);
+        const serverOutcome = this.#serve(
+          trace,
+          clientIndex,
+          step,
+          nowMs + this.#sampleDurationMs(0.4),
+          spanKinds.server,
+        );
+        endMs = serverOutcome.endMs + this.#sampleDurationMs(0.3);
+        ({ hasFailed } = serverOutcome);
       }
-      this.#endSpan(client, endMs, hasFailed);
+      this.#endSpan(clientSpan, endMs, hasFailed);
       if (isRejected && attempt < 3) nowMs = endMs + this.#sampleDurationMs(8);
       // Some callers tolerate a failed call.
       else return { endMs, hasFailed: hasFailed && this.#random.fraction() < 0.75 };
@@ -303,7 +311,7 @@ export class BankRound {
 
   #endSpan(span: MutableSpan, endMs: number, hasFailed: boolean): void {
     const { isNoisy = false, latencyDrift = 0 } = this.#options;
-    const isStuck = isNoisy && span.kind === kinds.client && this.#random.fraction() < 0.0007;
+    const isStuck = isNoisy && span.kind === spanKinds.client && this.#random.fraction() < 0.0007;
     const factor = latencyDrift === 0 ? 1 : this.#getDriftFactor(span.resource.service, span.startMs, latencyDrift);
     span.durationMs = (endMs - span.startMs + (isStuck ? 5_000 : 0)) * factor;
     span.hasFailed = hasFailed;
@@ -339,11 +347,11 @@ export class BankRound {
   }
 
   /** Returns a random integer in [from, to). */
-  #between(from: number, to: number): number {
+  #randomInteger(from: number, to: number): number {
     return from + Math.floor(this.#random.fraction() * (to - from));
   }
   #pick<Item>(items: readonly Item[]): Item {
-    return items[this.#between(0, items.length)] as Item;
+    return items[this.#randomInteger(0, items.length)] as Item;
   }
   #pickWeighted<Item>(items: readonly (readonly [Item, number])[]): Item {
     let remainingWeight = this.#random.fraction() * items.reduce((sum, [, weight]) => sum + weight, 0);
@@ -354,8 +362,8 @@ export class BankRound {
     return Math.sqrt(-2 * Math.log(1 - this.#random.fraction())) * Math.cos(2 * Math.PI * this.#random.fraction());
   }
   /** Draws from a log-normal distribution, with rare sixfold outliers. */
-  #sampleDurationMs(median: number): number {
-    return median * Math.exp(0.45 * this.#sampleNormal()) * (this.#random.fraction() < 0.004 ? 6 : 1);
+  #sampleDurationMs(medianMs: number): number {
+    return medianMs * Math.exp(0.45 * this.#sampleNormal()) * (this.#random.fraction() < 0.004 ? 6 : 1);
   }
 }
 

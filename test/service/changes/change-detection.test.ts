@@ -10,7 +10,7 @@ import { runSync } from '../../../src/platform/executor.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { BankRound, roundMinutes, type RoundOptions, roundStartMs } from './bank-round.ts';
-import { listHiddenFaults, startsNear, type ReportedChange } from './hidden-faults.ts';
+import { listHiddenFaults, isStartNear, type ReportedChange } from './hidden-faults.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
 interface Evaluation {
@@ -44,7 +44,7 @@ function evaluate(rounds: number, firstSeed: number, options: RoundOptions): Eva
       else evaluation.missed.push(`${seed} ${name}`);
     for (const change of primaryChanges)
       // A change that starts together with a fault is a symptom of that fault.
-      if (!faults.some(({ minute }) => startsNear(toReportedChange(change), minute)))
+      if (!faults.some(({ minute }) => isStartNear(toReportedChange(change), minute)))
         evaluation.falsePositives.push(
           `${seed} ${change.kind} ${change.operation.service} ${change.operation.name} ${change.attribute?.value} ${change.start}-${change.end} ${change.score}`,
         );

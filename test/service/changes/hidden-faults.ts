@@ -1,6 +1,6 @@
 /** Matches reported changes to the faults that were injected into a simulated bank. */
 import type { ChangeKind } from '../../../src/service/changes/change-detection.ts';
-import type { RoundTruth } from './bank-round.ts';
+import type { GroundTruth } from './bank-round.ts';
 
 /** Times are in minutes since the start of the round. */
 export interface ReportedChange {
@@ -16,17 +16,17 @@ export interface ReportedChange {
 }
 
 export interface HiddenFault {
-  readonly name: keyof RoundTruth;
+  readonly name: keyof GroundTruth;
   readonly minute: number;
   /** The names that together identify the root cause. */
   readonly names: readonly string[];
   readonly isDetectedBy: (change: ReportedChange) => boolean;
 }
 
-export const startsNear = ({ startMinute, startRange }: ReportedChange, minute: number): boolean =>
+export const isStartNear = ({ startMinute, startRange }: ReportedChange, minute: number): boolean =>
   Math.abs(startMinute - minute) <= 4 || (minute >= startRange[0] - 1 && minute <= startRange[1] + 1);
 
-export function listHiddenFaults({ slow, broken, storm }: RoundTruth): readonly HiddenFault[] {
+export function listHiddenFaults({ slow, broken, storm }: GroundTruth): readonly HiddenFault[] {
   const faults: readonly HiddenFault[] = [
     {
       ...{ name: 'slow', minute: slow.sinceMinute, names: [slow.service, slow.tenant] },
@@ -44,6 +44,6 @@ export function listHiddenFaults({ slow, broken, storm }: RoundTruth): readonly 
   ];
   return faults.map((fault) => ({
     ...fault,
-    isDetectedBy: (change) => startsNear(change, fault.minute) && fault.isDetectedBy(change),
+    isDetectedBy: (change) => isStartNear(change, fault.minute) && fault.isDetectedBy(change),
   }));
 }

@@ -1,4 +1,4 @@
-/** Converts watched spans to an export in OTLP JSON. */
+/** Converts the spans that the change detector consumes to an export in OTLP JSON. */
 import { createHash } from 'node:crypto';
 import type { WatchedResource, WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 
@@ -7,8 +7,8 @@ const toKeyValue = ([key, value]: readonly [string, string]): object => ({ key, 
 /** `shiftMs` is added to all times. */
 export function toJsonExport(traces: readonly (readonly WatchedSpan[])[], shiftMs: number): object {
   const spansByResource = new Map<WatchedResource, object[]>();
-  for (const [number, trace] of traces.entries()) {
-    const traceId = deriveId(`${trace[0]?.startMs} ${number}`, 32);
+  for (const [traceIndex, trace] of traces.entries()) {
+    const traceId = deriveId(`${trace[0]?.startMs} ${traceIndex}`, 32);
     for (const [index, span] of trace.entries()) {
       const { resource, name, kind, parent, startMs, durationMs, hasFailed, attributes, peer } = span;
       const spans = spansByResource.get(resource) ?? [];

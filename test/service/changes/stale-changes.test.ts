@@ -5,12 +5,12 @@ import type { NodeContext } from '../../../src/replication/log-group.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
 import { ChangeService } from '../../../src/service/changes/change-service.ts';
-import { Machine } from '../../store/machine.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
 
 const rejectRead = (): Promise<never> => Promise.reject(new Error('unexpected read'));
 
 test('does not return stale results while it rereads the log after an idle period', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const { platform } = machine;
   const logIndex = asIndex(1);
   let findIndex = async (): Promise<LogIndex> => logIndex;

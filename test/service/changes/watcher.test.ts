@@ -5,12 +5,12 @@ import { expect, test } from 'vitest';
 import { ChangeWatcher } from '../../../src/service/changes/watcher.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { Machine } from '../../store/machine.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
 
 const hourMs = 3_600_000;
 
 test('restarts when the log time jumps back, because a clock that was ahead made it skip published changes', async () => {
-  const machine = new Machine(1);
+  const machine = new SimulatedMachine(1);
   const { clock, codec } = machine.platform;
   const log = {
     appliedIndex: asIndex(5),

@@ -11,7 +11,7 @@ import { BlockMerger } from '../../../src/store/blocks/block-merger.ts';
 import { toFineBucket, type RollupLabels, type Rollups } from '../../../src/store/blocks/rollups.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
-import { spanFields } from '../../otlp/bytes.ts';
+import { encodeSpanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -19,10 +19,10 @@ import { encodeAttribute } from '../../support/shop-model.ts';
 import { randomExport, type RandomSpansOptions } from './random-spans.ts';
 import {
   formatLabelBits,
-  getRowKey,
-  type ReferenceRow,
+  getRollupKey,
+  type ReferenceRollup,
   computeReferenceBucket,
-  computeReferenceRows,
+  computeReferenceRollups,
 } from './reference-rollups.ts';
 
 const nowMs = 1_750_000_000_000;
@@ -43,7 +43,7 @@ function readRollups(payload: Uint8Array): Rollups {
   return rollups;
 }
 
-interface ActualRow extends ReferenceRow {
+interface ActualRow extends ReferenceRollup {
   readonly isOverflow: boolean;
 }
 
@@ -57,12 +57,16 @@ function toActualRows({ labels, rows }: Rollups): ActualRow[] {
 }
 
 /** Sums the rows across versions, operations and addresses. */
-function sumByService(rows: Iterable<ReferenceRow>): Map<string, ReferenceRow> {
-  const sums = new Map<string, ReferenceRow>();
+function sumByService(rows: Iterable<ReferenceRollup>): Map<string, ReferenceRollup> {
+  const sums = new Map<string, ReferenceRollup>();
   for (const row of rows) {
     const serviceRow = { ...row, version: '', operation: '', to: '' };
-    const sum = sums.get(getRowKey(serviceRow)) ?? { ...serviceRow, longestUs: 0, buckets: new Map<number, number>() };
-    sums.set(getRowKey(serviceRow), sum);
+    const sum = sums.get(getRollupKey(serviceRow)) ?? {
+      ...serviceRow,
+      longestUs: 0,
+      buckets: new Map<number, number>(),
+    };
+    sums.set(getRollupKey(serviceRow), sum);
     sum.longestUs = Math.max(sum.longestUs, row.longestUs);
     for (const [bucket, count] of row.buckets) sum.buckets.set(bucket, (sum.buckets.get(bucket) ?? 0) + count);
   }
@@ -83,29 +87,29 @@ const normalize = ({
   minute,
   longestUs,
   buckets,
-}: ReferenceRow): ReferenceRow => ({
+}: ReferenceRollup): ReferenceRollup => ({
   ...{ service, version, operation, to, bits, minute, longestUs },
   buckets: new Map([...buckets].toSorted(([a], [b]) => a - b)),
 });
 
 /** Checks a block's rollups against a full scan, and returns its overflow rows. */
 function expectMatchesScan(payload: Uint8Array, requests: readonly Uint8Array[]): ActualRow[] {
-  const expectedRows = computeReferenceRows(requests);
+  const expectedRows = computeReferenceRollups(requests);
   const actualRows = toActualRows(readRollups(payload));
   const regularRows = actualRows.filter(({ isOverflow }) => !isOverflow);
   for (const row of regularRows) {
-    const expected = expectedRows.get(getRowKey(row));
+    const expected = expectedRows.get(getRollupKey(row));
     expect(normalize(row)).toEqual(expected === undefined ? undefined : normalize(expected));
   }
-  expect(new Set(regularRows.map(getRowKey)).size).toBe(regularRows.length);
+  expect(new Set(regularRows.map(getRollupKey)).size).toBe(regularRows.length);
   expect(sumByService(actualRows)).toEqual(sumByService(expectedRows.values()));
   const overflowRows = actualRows.filter(({ isOverflow }) => isOverflow);
   if (overflowRows.length === 0) expect(regularRows).toHaveLength(expectedRows.size);
   return overflowRows;
 }
 
-const lowCardinality: RandomSpansOptions = { nowMs, services: 3, versions: 3, operations: 4, addresses: 12 };
-const highCardinality: RandomSpansOptions = { nowMs, services: 5, versions: 2, operations: 2_000, addresses: 300 };
+const lowCardinality: RandomSpansOptions = { nowMs, services: 3, versionCount: 3, operations: 4, addresses: 12 };
+const highCardinality: RandomSpansOptions = { nowMs, services: 5, versionCount: 2, operations: 2_000, addresses: 300 };
 
 const randomExports = (random: SeededRandom, count: number, spans: number, options: RandomSpansOptions): Uint8Array[] =>
   Array.from({ length: count }, () => randomExport(random, 1 + random.below(spans), options));
@@ -146,7 +150,7 @@ test('the reference buckets match `toFineBucket`', () => {
 
 /** Encodes a client span that called `address`. */
 const encodeCall = (operation: string, address: string): Uint8Array =>
-  spanFields(bytesField(5, operation), varintField(6, 3), encodeAttribute(9, 'server.address', address));
+  encodeSpanFields(bytesField(5, operation), varintField(6, 3), encodeAttribute(9, 'server.address', address));
 
 const encodeServiceExport = (service: string, version: string, ...spans: readonly Uint8Array[]): Uint8Array =>
   messageField(1, [

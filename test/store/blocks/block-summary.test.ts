@@ -33,14 +33,14 @@ import {
 } from '../../../src/store/blocks/canonical-value.ts';
 import { VarintReader } from '../../../src/store/varint.ts';
 import { generateExport } from '../../fuzz/generate-export.ts';
-import { encodeSpansAsExport, spanFields } from '../../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields } from '../../otlp/bytes.ts';
 import {
   type AnyValue,
-  naiveAttributes,
-  naiveDuration,
-  naiveService,
+  listSpanAttributes,
+  getSpanDurationNs,
+  getSpanService,
   type NaiveSpan,
-  naiveSpans,
+  parseNaiveSpans,
 } from '../../query/naive-search.ts';
 import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
@@ -68,7 +68,7 @@ class RecordingSummarizer extends Summarizer {
       const { resourceBytes, scopeBytes } = scopes[reader.next()] as Scope;
       const stored = bytesField(2, reader.take(reader.next()));
       const traces = messageField(1, [Buffer.from(resourceBytes), messageField(2, [Buffer.from(scopeBytes), stored])]);
-      this.spans.push(...naiveSpans(tracesToJson(traces)).map((span) => ({ frame: this.#frame, span })));
+      this.spans.push(...parseNaiveSpans(tracesToJson(traces)).map((span) => ({ frame: this.#frame, span })));
     }
     this.#frame += 1;
   }
@@ -145,7 +145,7 @@ const isOverflowSeries = ({ operation, isTruncated }: SeriesLabels): boolean => 
 function findMatchingSeries({ labels }: DecodedColumns, span: NaiveSpan): number[] {
   const kind = span.kind ?? 0;
   const status = span.status?.code ?? 0;
-  const service = naiveService(span);
+  const service = getSpanService(span);
   const name = Buffer.from(span.name ?? '');
   return labels.flatMap((row, series) => {
     const matches =
@@ -187,10 +187,10 @@ const isUndecodable = (text: string): boolean => text.includes('\ufffd');
 function findFalseNegatives(summary: BlockSummary, { frame, span }: FramedSpan): string[] {
   const columns = getDecodedColumns(summary);
   const startMs = Number(BigInt(span.startTimeUnixNano ?? 0) / nsPerMs);
-  const durationNs = Number(naiveDuration(span));
+  const durationNs = Number(getSpanDurationNs(span));
   const isNear = startMs >= blockTimeMs - nearRangeMs.before && startMs <= blockTimeMs + nearRangeMs.after;
   const { min, max } = isNear ? columns.near : columns.far;
-  const names = [span.name ?? '', naiveService(span)];
+  const names = [span.name ?? '', getSpanService(span)];
   const hasSeries = findMatchingSeries(columns, span).some((series) => {
     const isInFrame = (((columns.frames[series] as number) >>> (frame % 8)) & 1) === 1;
     return isInFrame && getStepLimitNs(columns.longest[series] as number) >= durationNs;
@@ -204,8 +204,8 @@ function findFalseNegatives(summary: BlockSummary, { frame, span }: FramedSpan):
 
 function findAttributeFalseNegatives(summary: BlockSummary, span: NaiveSpan): string[] {
   const { names, nameFlags, hasMoreNames } = getDecodedColumns(summary);
-  const service = naiveService(span);
-  return naiveAttributes(span).flatMap(({ key = '', value = {} }) => {
+  const service = getSpanService(span);
+  return listSpanAttributes(span).flatMap(({ key = '', value = {} }) => {
     if (isUndecodable(key)) return [];
     const name = names.indexOf(key);
     if (name < 0 && !hasMoreNames) return [`attribute name ${key}`];
@@ -250,7 +250,7 @@ function getSearchColumns(summary: BlockSummary): object {
 function summarizeSpans(spans: readonly Uint8Array[]): BlockSummary {
   const start = fixed64Field(7, BigInt(blockTimeMs) * nsPerMs);
   const end = fixed64Field(8, BigInt(blockTimeMs) * nsPerMs);
-  return expectComplete([encodeSpansAsExport(...spans.map((span) => spanFields(start, end, span)))]);
+  return expectComplete([encodeSpansAsExport(...spans.map((span) => encodeSpanFields(start, end, span)))]);
 }
 
 const generate = (count: number, make: (number: number) => Uint8Array): Uint8Array[] =>
@@ -321,7 +321,7 @@ describe('edge cases', () => {
   });
 
   test('an oversized service name goes to the catch-all series', () => {
-    const span = bytesField(2, spanFields());
+    const span = bytesField(2, encodeSpanFields());
     const resource = messageField(1, [encodeAttribute(1, 'service.name', 's'.repeat(129))]);
     const columns = getDecodedColumns(expectComplete([messageField(1, [resource, messageField(2, [span])])]));
     expect(columns.labels).toEqual([null]);
@@ -333,7 +333,8 @@ describe('edge cases', () => {
   });
 
   test('splits start times across the whole 64-bit range into near and far ranges', () => {
-    const encodeSpanAt = (ns: bigint, end = ns): Uint8Array => spanFields(fixed64Field(7, ns), fixed64Field(8, end));
+    const encodeSpanAt = (ns: bigint, end = ns): Uint8Array =>
+      encodeSpanFields(fixed64Field(7, ns), fixed64Field(8, end));
     const now = BigInt(blockTimeMs) * nsPerMs;
     const near = [now - 600_000n * nsPerMs, now + 999_999n, now + 60_000n * nsPerMs + 999_999n];
     const far = [0n, now - 600_000n * nsPerMs - 1n, now + 60_001n * nsPerMs, 2n ** 64n - 6n];

@@ -8,7 +8,7 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 export interface RandomSpansOptions {
   readonly nowMs: number;
   readonly services: number;
-  readonly versions: number;
+  readonly versionCount: number;
   readonly operations: number;
   /** Number of distinct called addresses per service. */
   readonly addresses: number;
@@ -28,15 +28,15 @@ const decoyKeys = [
   'http.hosts',
 ];
 
-export function randomExport(random: SeededRandom, spans: number, options: RandomSpansOptions): Uint8Array {
+export function randomExport(random: SeededRandom, spanCount: number, options: RandomSpansOptions): Uint8Array {
   const resource = maybeShuffle(random, [
     randomAttribute(random, 1, 'service.name', `service ${random.below(options.services)}`),
-    ...sometimes(random, 2, () =>
-      randomAttribute(random, 1, 'service.version', `7.${random.below(options.versions)}.0`),
+    ...maybeField(random, 2, () =>
+      randomAttribute(random, 1, 'service.version', `7.${random.below(options.versionCount)}.0`),
     ),
     randomAttribute(random, 1, 'service.namex', 'another key'),
   ]);
-  const encodedSpans = Array.from({ length: spans }, () =>
+  const encodedSpans = Array.from({ length: spanCount }, () =>
     messageField(2, maybeShuffle(random, randomSpanFields(random, options))),
   );
   return messageField(1, maybeShuffle(random, [messageField(1, resource), messageField(2, encodedSpans)]));
@@ -48,27 +48,27 @@ function randomSpanFields(random: SeededRandom, options: RandomSpansOptions): En
   return [
     bytesField(1, random.bytes(16)),
     bytesField(2, random.bytes(8)),
-    ...sometimes(random, 2, () => bytesField(4, random.below(4) === 0 ? Buffer.alloc(8) : random.bytes(8))),
+    ...maybeField(random, 2, () => bytesField(4, random.below(4) === 0 ? Buffer.alloc(8) : random.bytes(8))),
     bytesField(5, randomOperation(random, options.operations)),
     varintField(6, kind),
-    ...sometimes(random, 9, () => fixed64Field(7, startNs)),
-    ...sometimes(random, 9, () => fixed64Field(8, startNs + randomDurationNs(random))),
-    ...sometimes(random, 1, () => messageField(15, [varintField(3, random.below(5))])),
-    ...sometimes(random, 3, () => randomAttribute(random, 9, random.pick(decoyKeys), 'no address')),
-    ...sometimes(random, 3, () => randomAttribute(random, 9, 'text', 'long '.repeat(random.below(80)))),
+    ...maybeField(random, 9, () => fixed64Field(7, startNs)),
+    ...maybeField(random, 9, () => fixed64Field(8, startNs + randomDurationNs(random))),
+    ...maybeField(random, 1, () => messageField(15, [varintField(3, random.below(5))])),
+    ...maybeField(random, 3, () => randomAttribute(random, 9, random.pick(decoyKeys), 'no address')),
+    ...maybeField(random, 3, () => randomAttribute(random, 9, 'text', 'long '.repeat(random.below(80)))),
     ...Array.from({ length: random.below(3) }, () =>
       randomAttribute(random, 9, random.pick(addressKeys), randomAddress(random, options.addresses)),
     ),
   ];
 }
 
-function randomOperation(random: SeededRandom, operations: number): string {
+function randomOperation(random: SeededRandom, operationCount: number): string {
   if (random.below(50) === 0) return `GET /orders/${random.bytes(8).toString('hex')}`;
-  return random.below(50) === 0 ? '' : `operation ${random.below(operations)}`;
+  return random.below(50) === 0 ? '' : `operation ${random.below(operationCount)}`;
 }
 
-function randomAddress(random: SeededRandom, addresses: number): string {
-  const number = random.below(addresses);
+function randomAddress(random: SeededRandom, addressCount: number): string {
+  const number = random.below(addressCount);
   if (number % 10 === 0) return `10.0.${number % 256}.7`;
   if (number % 10 === 1) return `fe80::${number.toString(16)}`;
   return random.below(20) === 0 ? '' : `host-${number}.example`;
@@ -103,7 +103,7 @@ function randomDurationNs(random: SeededRandom): bigint {
 }
 
 /** Returns one field with a probability of `tenths` / 10, and otherwise none. */
-function sometimes(random: SeededRandom, tenths: number, make: () => Encoded): Encoded[] {
+function maybeField(random: SeededRandom, tenths: number, make: () => Encoded): Encoded[] {
   return random.below(10) < tenths ? [make()] : [];
 }
 

@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 import { decodeTraces, type SpanContent } from '../../fuzz/reference-export.ts';
 
 /** The spans of one series that start in the same minute. */
-export interface ReferenceRow {
+export interface ReferenceRollup {
   readonly service: string;
   readonly version: string;
   readonly operation: string;
@@ -19,18 +19,18 @@ export interface ReferenceRow {
   readonly buckets: Map<number, number>;
 }
 
-export const getRowKey = ({
+export const getRollupKey = ({
   service,
   version,
   operation,
   to,
   bits,
   minute,
-}: Omit<ReferenceRow, 'longestUs' | 'buckets'>) => JSON.stringify([service, version, operation, to, bits, minute]);
+}: Omit<ReferenceRollup, 'longestUs' | 'buckets'>) => JSON.stringify([service, version, operation, to, bits, minute]);
 
-/** Returns the rows, keyed by `getRowKey`. */
-export function computeReferenceRows(requests: readonly Uint8Array[]): Map<string, ReferenceRow> {
-  const rows = new Map<string, ReferenceRow>();
+/** Returns the rollups, keyed by `getRollupKey`. */
+export function computeReferenceRollups(requests: readonly Uint8Array[]): Map<string, ReferenceRollup> {
+  const rows = new Map<string, ReferenceRollup>();
   for (const request of requests)
     for (const { resource, scopeSpans } of decodeTraces(request)?.resourceSpans ?? []) {
       const resourceAttributes = groupStringValues(resource?.attributes ?? []);
@@ -48,12 +48,12 @@ interface DecodedSpan {
   readonly status?: { readonly code: number };
 }
 
-function addSpan(rows: Map<string, ReferenceRow>, service: string, version: string, span: SpanContent): void {
+function addSpan(rows: Map<string, ReferenceRollup>, service: string, version: string, span: SpanContent): void {
   const { name, kind, parentSpanId, status } = span as unknown as DecodedSpan;
-  const [start, end] = [toBigInt(span.startTimeUnixNano), toBigInt(span.endTimeUnixNano)];
-  const duration = end > start ? end - start : 0n;
+  const [startNs, endNs] = [toBigInt(span.startTimeUnixNano), toBigInt(span.endTimeUnixNano)];
+  const durationNs = endNs > startNs ? endNs - startNs : 0n;
   const code = status?.code ?? 0;
-  const row: ReferenceRow = {
+  const row: ReferenceRollup = {
     service,
     version,
     operation: Buffer.from(name).toString(),
@@ -63,15 +63,15 @@ function addSpan(rows: Map<string, ReferenceRow>, service: string, version: stri
       code < 0 || code > 3 ? 3 : code,
       parentSpanId.every((byte) => !byte),
     ),
-    minute: Number(start / 60_000_000_000n),
+    minute: Number(startNs / 60_000_000_000n),
     longestUs: 0,
     buckets: new Map(),
   };
-  const merged = rows.get(getRowKey(row)) ?? row;
-  rows.set(getRowKey(row), merged);
-  merged.longestUs = Math.max(merged.longestUs, Number((duration + 999n) / 1_000n));
-  const bucket = computeReferenceBucket(duration);
-  merged.buckets.set(bucket, (merged.buckets.get(bucket) ?? 0) + 1);
+  const mergedRow = rows.get(getRollupKey(row)) ?? row;
+  rows.set(getRollupKey(row), mergedRow);
+  mergedRow.longestUs = Math.max(mergedRow.longestUs, Number((durationNs + 999n) / 1_000n));
+  const bucket = computeReferenceBucket(durationNs);
+  mergedRow.buckets.set(bucket, (mergedRow.buckets.get(bucket) ?? 0) + 1);
 }
 
 export const formatLabelBits = (kind: number, status: number, isRoot: boolean): string =>

@@ -10,7 +10,7 @@ import { setUint64, toDataView, writeChecksum } from '../../../src/store/record.
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { makeTraceId } from '../export-fixtures.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeChain } from '../entry-fixtures.ts';
 
 const entries = makeChain(30);
@@ -18,8 +18,8 @@ const getFingerprints = (entry: Entry): Fingerprint[] =>
   [entry.index % 7, 24].map((trace) => computeFingerprint(makeTraceId(trace)));
 
 /** Indexes 30 entries in windows of three, and trims the index up to `base`. */
-async function createTrimmedIndex(base: number): Promise<Machine> {
-  const machine = new Machine(1);
+async function createTrimmedIndex(base: number): Promise<SimulatedMachine> {
+  const machine = new SimulatedMachine(1);
   const { disk, executor, clock, codec } = machine.platform;
   await machine.run(async () => {
     const index = await TraceIndex.open({
@@ -49,7 +49,7 @@ async function createTrimmedIndex(base: number): Promise<Machine> {
 }
 
 /** Verifies the index against the entries from `first` on, and returns the findings. */
-async function verifyFrom(machine: Machine, first: number): Promise<string[]> {
+async function verifyFrom(machine: SimulatedMachine, first: number): Promise<string[]> {
   const findings: string[] = [];
   await machine.run(async () => {
     const keyValue = await machine.platform.disk.openKeyValue('index');

@@ -17,8 +17,13 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from '../blocks/random-spans.ts';
-import { formatLabelBits, getRowKey, type ReferenceRow, computeReferenceRows } from '../blocks/reference-rollups.ts';
-import { Machine } from '../machine.ts';
+import {
+  formatLabelBits,
+  getRollupKey,
+  type ReferenceRollup,
+  computeReferenceRollups,
+} from '../blocks/reference-rollups.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeEntryAfter } from '../entry-fixtures.ts';
 
 export const nowMs = 1_750_000_000_000;
@@ -26,17 +31,17 @@ export const nowMs = 1_750_000_000_000;
 /** The longest duration and the span count of each bucket, keyed by minute and labels. */
 export type RollupCounts = Record<string, { readonly longestUs: number; readonly buckets: Record<number, number> }>;
 
-export function sumReferenceRows(rows: Iterable<ReferenceRow>): RollupCounts {
+export function sumReferenceRows(rows: Iterable<ReferenceRollup>): RollupCounts {
   const sums: Record<string, { longestUs: number; buckets: Record<number, number> }> = {};
   for (const row of rows) {
-    const sum = (sums[getRowKey(row)] ??= { longestUs: 0, buckets: {} });
+    const sum = (sums[getRollupKey(row)] ??= { longestUs: 0, buckets: {} });
     sum.longestUs = Math.max(sum.longestUs, row.longestUs);
     for (const [bucket, count] of row.buckets) sum.buckets[bucket] = (sum.buckets[bucket] ?? 0) + count;
   }
   return sums;
 }
 
-function* toReferenceRows({ labels, rows }: Rollups): Generator<ReferenceRow, void, void> {
+function* toReferenceRows({ labels, rows }: Rollups): Generator<ReferenceRollup, void, void> {
   for (const { minute, series, longestUs, buckets, counts } of rows) {
     const { service, version, operation, to, kind, status, isRoot } = labels[series] as RollupLabels;
     const countsByBucket = new Map([...buckets].map((bucket, i) => [bucket, counts[i] ?? 0]));
@@ -57,7 +62,7 @@ export const sumRollups = (rollupsList: readonly Rollups[]): RollupCounts =>
   sumReferenceRows(rollupsList.flatMap((rows) => [...toReferenceRows(rows)]));
 
 export class IndexedNode {
-  readonly machine: Machine;
+  readonly machine: SimulatedMachine;
   readonly random: SeededRandom;
   readonly #options: Partial<TraceIndexerOptions>;
   /** The exports in each entry, starting with entry 1. */
@@ -69,7 +74,7 @@ export class IndexedNode {
   entryIntervalMs = 1_000;
 
   constructor(seed: number, options: Partial<TraceIndexerOptions> = {}) {
-    this.machine = new Machine(seed);
+    this.machine = new SimulatedMachine(seed);
     this.random = new SeededRandom(seed);
     this.#options = options;
   }
@@ -148,7 +153,7 @@ export class IndexedNode {
   }
 
   #randomExports(): Uint8Array[] {
-    const lowCardinality = { nowMs, services: 2, versions: 2, operations: 3, addresses: 4 };
+    const lowCardinality = { nowMs, services: 2, versionCount: 2, operations: 3, addresses: 4 };
     return Array.from({ length: 1 + this.random.below(3) }, () =>
       randomExport(this.random, 1 + this.random.below(12), lowCardinality),
     );
@@ -168,12 +173,12 @@ export class IndexedNode {
 
   /** The counts from a full scan of the exports above the base. */
   get expectedCounts(): RollupCounts {
-    return sumReferenceRows(computeReferenceRows(this.exports.slice(this.base).flat()).values());
+    return sumReferenceRows(computeReferenceRollups(this.exports.slice(this.base).flat()).values());
   }
 
   /** The span count of each row of the full scan, without labels. */
   get expectedMinutes(): { readonly minute: number; readonly spans: number }[] {
-    return [...computeReferenceRows(this.exports.slice(this.base).flat()).values()].map(({ minute, buckets }) => ({
+    return [...computeReferenceRollups(this.exports.slice(this.base).flat()).values()].map(({ minute, buckets }) => ({
       minute,
       spans: [...buckets.values()].reduce((sum, count) => sum + count, 0),
     }));

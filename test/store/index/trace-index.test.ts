@@ -10,7 +10,7 @@ import { parseWindowNumber } from '../../../src/store/index/index-records.ts';
 import { TraceIndex, type TraceIndexOptions } from '../../../src/store/index/trace-index.ts';
 import { isDeep } from '../../support/depth.ts';
 import { makeTraceId } from '../export-fixtures.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 
 const fingerprintTrace = (number: number): Fingerprint => computeFingerprint(makeTraceId(number));
 const makeHash = (index: number): EntryHash => asHash(index.toString(16).padStart(32, '0'));
@@ -22,11 +22,11 @@ const smallWindows = { windowTraces: 6, flushEntries: 20, flushMs: 1_000, flushW
 type Blocks = readonly (readonly number[])[];
 
 interface TestContext {
-  readonly machine: Machine;
+  readonly machine: SimulatedMachine;
   readonly options: TraceIndexOptions;
 }
 
-function createOptions(machine: Machine, overrides: Partial<TraceIndexOptions> = {}): TraceIndexOptions {
+function createOptions(machine: SimulatedMachine, overrides: Partial<TraceIndexOptions> = {}): TraceIndexOptions {
   const { disk, executor, clock, codec } = machine.platform;
   const openStore = (): Promise<KeyValueStore> => disk.openKeyValue('index');
   const destroyStore = (): Promise<void> => disk.destroyKeyValue('index');
@@ -44,7 +44,7 @@ function createOptions(machine: Machine, overrides: Partial<TraceIndexOptions> =
 }
 
 function setup(seed = 1): TestContext {
-  const machine = new Machine(seed);
+  const machine = new SimulatedMachine(seed);
   return { machine, options: createOptions(machine) };
 }
 
@@ -68,7 +68,7 @@ function scanForTrace(blocks: Blocks, trace: number, upTo = blocks.length): numb
 }
 
 async function expectLookupsMatchScan(
-  machine: Machine,
+  machine: SimulatedMachine,
   index: TraceIndex,
   blocks: Blocks,
   upTo = blocks.length,
@@ -91,7 +91,7 @@ describe('trace index', () => {
     );
     await fc.assert(
       fc.asyncProperty(fc.nat(), anyBlocks, anySteps, async (seed, blocks, steps) => {
-        const machine = new Machine(seed);
+        const machine = new SimulatedMachine(seed);
         let index = await open({ machine, options: createOptions(machine) });
         let minApplied = 0;
         for (const step of steps) {
@@ -291,8 +291,8 @@ describe('trace index', () => {
 });
 
 describe('corrupt trace index', () => {
-  const createFlushedIndex = async (seed: number): Promise<Machine> => {
-    const machine = new Machine(seed);
+  const createFlushedIndex = async (seed: number): Promise<SimulatedMachine> => {
+    const machine = new SimulatedMachine(seed);
     const index = await open({ machine, options: createOptions(machine) });
     for (const upTo of [8, 16, 22, 30]) {
       applyBlocks(index, sampleBlocks, upTo);
@@ -301,7 +301,7 @@ describe('corrupt trace index', () => {
     return machine;
   };
   /** Reopens the index, and checks that every lookup either returns the complete result or reports corruption. */
-  const reopen = async (machine: Machine): Promise<{ index: TraceIndex; errors: number }> => {
+  const reopen = async (machine: SimulatedMachine): Promise<{ index: TraceIndex; errors: number }> => {
     machine.crash('process');
     const index = await open({ machine, options: createOptions(machine) });
     let errors = 0;
@@ -373,7 +373,7 @@ describe('corrupt trace index', () => {
     }
   });
 
-  function openRawStore(machine: Machine): Promise<KeyValueStore> {
+  function openRawStore(machine: SimulatedMachine): Promise<KeyValueStore> {
     machine.crash('process');
     return machine.platform.disk.openKeyValue('index');
   }
@@ -385,8 +385,8 @@ describe('index scanner', () => {
     blocks: Blocks,
     windowTraces: number,
     reopenedAt = 0,
-  ): Promise<{ index: TraceIndex; machine: Machine }> {
-    const machine = new Machine(1);
+  ): Promise<{ index: TraceIndex; machine: SimulatedMachine }> {
+    const machine = new SimulatedMachine(1);
     const context = { machine, options: createOptions(machine, { windowTraces }) };
     let index = await open(context);
     applyBlocks(index, blocks, reopenedAt);
@@ -425,13 +425,13 @@ describe('index scanner', () => {
 
 describe('trimmed trace index', () => {
   const retainedWindows = 2;
-  const createTrimOptions = (machine: Machine): TraceIndexOptions =>
+  const createTrimOptions = (machine: SimulatedMachine): TraceIndexOptions =>
     createOptions(machine, { expiredWindows: retainedWindows, windowTraces: 4 });
   /** Drops the entries at or below the base, as a reader does. */
   const filterAbove = (base: number, indices: readonly number[]): number[] => indices.filter((index) => index > base);
 
   async function expectLookupsAboveBase(
-    machine: Machine,
+    machine: SimulatedMachine,
     index: TraceIndex,
     blocks: Blocks,
     base: number,
@@ -445,7 +445,7 @@ describe('trimmed trace index', () => {
   }
 
   /** Lists the windows that have keys in the store, regardless of the flush record. */
-  const listWindowsOnDisk = (machine: Machine): number[] => [
+  const listWindowsOnDisk = (machine: SimulatedMachine): number[] => [
     ...new Set(machine.disk.entries('index').map(([key]) => parseWindowNumber(key))),
   ];
 
@@ -476,7 +476,7 @@ describe('trimmed trace index', () => {
   test('lookups are complete above the base and never wrong, across trims, flushes, crashes, full disks and resets', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(), manyBlocks, anySteps, async (seed, blocks, steps) => {
-        const machine = new Machine(seed);
+        const machine = new SimulatedMachine(seed);
         let index = await open({ machine, options: createTrimOptions(machine) });
         let base = 0;
         const trim = (share: number): void => {
@@ -561,8 +561,12 @@ describe('trimmed trace index', () => {
   });
 
   /** Indexes 30 entries in windows of three, and flushes them. */
-  async function createTenWindows(): Promise<{ machine: Machine; index: TraceIndex; options: TraceIndexOptions }> {
-    const machine = new Machine(1);
+  async function createTenWindows(): Promise<{
+    machine: SimulatedMachine;
+    index: TraceIndex;
+    options: TraceIndexOptions;
+  }> {
+    const machine = new SimulatedMachine(1);
     const options = { ...createTrimOptions(machine), windowTraces: 1_000, windowMs: 2_000 };
     const index = await open({ machine, options });
     applyBlocks(index, sampleBlocks);
@@ -650,7 +654,7 @@ describe('trimmed trace index', () => {
   });
 
   test('closes a window when it reaches its time or size limit', async () => {
-    const machine = new Machine(1);
+    const machine = new SimulatedMachine(1);
     const buildWindows = async (overrides: Partial<TraceIndexOptions>): Promise<number[][]> => {
       const index = await open({ machine, options: createOptions(machine, { windowTraces: 1_000, ...overrides }) });
       applyBlocks(index, sampleBlocks, 9);

@@ -14,13 +14,13 @@ import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
 import { isDeep } from '../../support/depth.ts';
 import { encodeTestExport, makeTraceId } from '../export-fixtures.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeEntryAfter } from '../entry-fixtures.ts';
 
 const fingerprintTrace = (number: number): Fingerprint => computeFingerprint(makeTraceId(number));
 
 /** Builds entries of one span each. Entry n contains trace n mod 3 + 1. */
-function buildEntries(machine: Machine, count: number): Entry[] {
+function buildEntries(machine: SimulatedMachine, count: number): Entry[] {
   const entries: Entry[] = [];
   for (let i = 1; i <= count; i += 1) {
     const span = { trace: i % 3, resource: 'r', scope: 's', text: `${i}`, startNs: i, endNs: i };
@@ -35,8 +35,10 @@ function buildEntries(machine: Machine, count: number): Entry[] {
   return entries;
 }
 
-async function createIndexer(count: number): Promise<{ machine: Machine; indexer: TraceIndexer; next: Entry }> {
-  const machine = new Machine(1);
+async function createIndexer(
+  count: number,
+): Promise<{ machine: SimulatedMachine; indexer: TraceIndexer; next: Entry }> {
+  const machine = new SimulatedMachine(1);
   const { platform } = machine;
   const entries = buildEntries(machine, count + 1);
   const indexer = await machine.run(async () => {
@@ -68,7 +70,7 @@ async function createIndexer(count: number): Promise<{ machine: Machine; indexer
 }
 
 /** Flips bits throughout the index, so that the next lookup detects corruption. */
-function corruptIndex(machine: Machine): void {
+function corruptIndex(machine: SimulatedMachine): void {
   for (let flips = 0; flips < 200; flips += 1) machine.disk.flipBit('index');
 }
 
@@ -135,7 +137,7 @@ describe('corrupt index', () => {
 describe('log base (invariant X11)', () => {
   /** An in-memory log with a movable base. It records the indexer's warnings and errors. */
   class TrimmedLog {
-    readonly machine = new Machine(1);
+    readonly machine = new SimulatedMachine(1);
     readonly entries: Entry[];
     readonly messages: string[] = [];
     base: LogPosition = emptyLog;

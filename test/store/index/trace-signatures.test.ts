@@ -8,7 +8,7 @@ import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { signaturesKey } from '../../../src/store/index/index-records.ts';
 import { isDeep } from '../../support/depth.ts';
-import { naiveSpans } from '../../query/naive-search.ts';
+import { parseNaiveSpans } from '../../query/naive-search.ts';
 import { IndexedNode } from './indexed-node.ts';
 
 /** One entry per window, and no filters in memory. */
@@ -19,7 +19,9 @@ const windowsPerGroup = 64;
 function scanEntriesByTrace({ exports, base }: IndexedNode): Map<string, number[]> {
   const entriesByTrace = new Map<string, number[]>();
   for (const [i, requests] of exports.entries()) {
-    const ids = new Set(requests.flatMap((request) => naiveSpans(tracesToJson(request)).map(({ traceId }) => traceId)));
+    const ids = new Set(
+      requests.flatMap((request) => parseNaiveSpans(tracesToJson(request)).map(({ traceId }) => traceId)),
+    );
     for (const id of ids) if (i >= base) entriesByTrace.set(id, [...(entriesByTrace.get(id) ?? []), i + 1]);
   }
   return entriesByTrace;

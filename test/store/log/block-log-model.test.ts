@@ -16,7 +16,7 @@ import {
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeEntriesAfter } from '../entry-fixtures.ts';
 
 const bootstrapOptions = {
@@ -46,12 +46,12 @@ const makeBase = (position: LogPosition): LogBase => ({
   formatLevel: 1,
 });
 
-async function open(machine: Machine): Promise<BlockLog> {
+async function open(machine: SimulatedMachine): Promise<BlockLog> {
   const keyValue = await machine.wait(machine.platform.disk.openKeyValue('log'));
   return machine.wait(BlockLog.open({ keyValue, ...smallLimits }));
 }
 
-async function readAllEntries(machine: Machine, log: BlockLog): Promise<Entry[]> {
+async function readAllEntries(machine: SimulatedMachine, log: BlockLog): Promise<Entry[]> {
   const entries: Entry[] = [];
   const baseIndex = log.base?.position.index ?? 0;
   while (baseIndex + entries.length < log.last.index) {
@@ -99,7 +99,7 @@ describe('block log model', () => {
   test('the log always equals what was staged, and a crash leaves one of the intermediate states', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(), anySteps, async (seed, steps) => {
-        const machine = new Machine(seed);
+        const machine = new SimulatedMachine(seed);
         let log = await open(machine);
         await machine.wait(log.bootstrap(bootstrapOptions));
         let staged = emptyModel;
@@ -206,7 +206,7 @@ describe('block log model', () => {
     async (fault) => {
       await fc.assert(
         fc.asyncProperty(fc.nat(), fc.integer({ min: 1, max: 12 }), async (seed, batches) => {
-          const machine = new Machine(seed);
+          const machine = new SimulatedMachine(seed);
           const log = await open(machine);
           await machine.wait(log.bootstrap(bootstrapOptions));
           const written: Entry[] = [];
@@ -246,7 +246,7 @@ describe('block log model', () => {
   );
 
   test('verifies only the requested tail on open, and detects older corruption on read', async () => {
-    const machine = new Machine(1);
+    const machine = new SimulatedMachine(1);
     const log = await open(machine);
     await machine.wait(log.bootstrap(bootstrapOptions));
     const written = makeEntriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
@@ -265,7 +265,7 @@ describe('block log model', () => {
   });
 
   test('verifies another verifyBytes below each corrupt entry', async () => {
-    const machine = new Machine(1);
+    const machine = new SimulatedMachine(1);
     const log = await open(machine);
     await machine.wait(log.bootstrap(bootstrapOptions));
     const written = makeEntriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
@@ -280,7 +280,7 @@ describe('block log model', () => {
   });
 
   test('drops an entry with a valid checksum but a wrong payload hash', async () => {
-    const machine = new Machine(1);
+    const machine = new SimulatedMachine(1);
     const log = await open(machine);
     await machine.wait(log.bootstrap(bootstrapOptions));
     const written = makeEntriesAfter(emptyLog, [1, 1, 1]);
@@ -292,10 +292,10 @@ describe('block log model', () => {
   });
 
   test.each([
-    ['is damaged', (machine: Machine) => machine.disk.flipBit('log', { gte: baseKey, lt: entryKey(0) })],
-    ['is missing', (machine: Machine) => machine.disk.dropBatch('log', 1)],
+    ['is damaged', (machine: SimulatedMachine) => machine.disk.flipBit('log', { gte: baseKey, lt: entryKey(0) })],
+    ['is missing', (machine: SimulatedMachine) => machine.disk.dropBatch('log', 1)],
   ])('reports a base record that %s, keeps all entries, and can bootstrap again', async (problem, injectFault) => {
-    const machine = new Machine(2);
+    const machine = new SimulatedMachine(2);
     const log = await open(machine);
     await machine.wait(log.bootstrap(bootstrapOptions));
     const written = makeEntriesAfter(emptyLog, [1, 1, 2]);

@@ -10,7 +10,7 @@ import { CorruptEntryError, CorruptionError } from '../../../src/store/storage-e
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { Machine, withMachine } from '../machine.ts';
+import { SimulatedMachine, withMachine } from '../simulated-machine.ts';
 import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const bootstrapOptions = {
@@ -20,7 +20,7 @@ const bootstrapOptions = {
 };
 type Options = Omit<Parameters<typeof BlockLog.open>[0], 'keyValue'>;
 
-const openStore = (machine: Machine): Promise<KeyValueStore> => machine.platform.disk.openKeyValue('log');
+const openStore = (machine: SimulatedMachine): Promise<KeyValueStore> => machine.platform.disk.openKeyValue('log');
 
 async function bootstrapLog(keyValue: KeyValueStore, options: Options = {}): Promise<BlockLog> {
   const log = await BlockLog.open({ keyValue, ...options });
@@ -30,7 +30,7 @@ async function bootstrapLog(keyValue: KeyValueStore, options: Options = {}): Pro
 
 /** Creates a log in which these entries are durable. */
 async function createLog(
-  machine: Machine,
+  machine: SimulatedMachine,
   entries: readonly Entry[],
   options: Options = {},
 ): Promise<{ log: BlockLog; keyValue: KeyValueStore }> {
@@ -273,7 +273,7 @@ describe('block log', () => {
       fc.asyncProperty(fc.array(fc.nat(3), { maxLength: 60 }), async (steps) => {
         let term = 1;
         const terms = steps.map((step) => (term += step === 3 ? 1 : 0));
-        const runs = await new Machine(1).run(async (machine) => {
+        const runs = await new SimulatedMachine(1).run(async (machine) => {
           const { keyValue } = await createLog(machine, makeEntriesAfter(emptyLog, terms));
           return (await BlockLog.open({ keyValue })).readTermRuns();
         });
@@ -289,7 +289,7 @@ describe('block log', () => {
   test('finds term runs despite a corrupt entry inside a term, but reports one at a term boundary', async () => {
     const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 1, 1, 1, 1, 1, 2, 2]);
     const readRunsWithCorruptEntry = (index: number): Promise<unknown> =>
-      new Machine(1).run(async (machine) => {
+      new SimulatedMachine(1).run(async (machine) => {
         const { keyValue } = await createLog(machine, entries);
         const log = await BlockLog.open({ keyValue });
         machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
@@ -307,11 +307,11 @@ describe('block log', () => {
 
 describe('repair', () => {
   /** Opens a log with these entries and no cache, so that every read goes to disk. */
-  async function openUncachedLog(machine: Machine, entries: readonly Entry[]): Promise<BlockLog> {
+  async function openUncachedLog(machine: SimulatedMachine, entries: readonly Entry[]): Promise<BlockLog> {
     const { keyValue } = await createLog(machine, entries);
     return BlockLog.open({ keyValue, maxCacheBytes: 0 });
   }
-  const corruptEntry = (machine: Machine, index: number): void => {
+  const corruptEntry = (machine: SimulatedMachine, index: number): void => {
     machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
   };
   const entries = makeChain(6);
@@ -408,7 +408,7 @@ describe('repair', () => {
     ['the successor holds the hash', [4]],
     ['the successor is also corrupt', [4, 5]],
   ])('a corrupt entry does not prevent a truncation right after it: %s', (_, corruptIndexes) =>
-    new Machine(1).run(async (machine) => {
+    new SimulatedMachine(1).run(async (machine) => {
       const log = await openUncachedLog(machine, entries);
       for (const index of corruptIndexes) corruptEntry(machine, index);
       const replacement = makeEntriesAfter(entries[3] as Entry, [2]);

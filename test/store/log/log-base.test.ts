@@ -9,7 +9,7 @@ import { encodeEntry, hashPayload, getPosition, sealEntry } from '../../../src/s
 import { entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { decodeTrim, encodeTrim } from '../../../src/store/log/trim-record.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
-import { type Machine, withMachine } from '../machine.ts';
+import { type SimulatedMachine, withMachine } from '../simulated-machine.ts';
 import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
@@ -21,7 +21,7 @@ const makeBase = (position: LogBase['position']): LogBase => ({
   formatLevel: 1,
 });
 
-async function createLog(machine: Machine, entries: readonly Entry[]): Promise<BlockLog> {
+async function createLog(machine: SimulatedMachine, entries: readonly Entry[]): Promise<BlockLog> {
   const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
   await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
   log.stage({ sequence: 1, truncateFrom: null, entries });
@@ -29,12 +29,12 @@ async function createLog(machine: Machine, entries: readonly Entry[]): Promise<B
   return log;
 }
 
-const crashAndReopen = async (machine: Machine): Promise<BlockLog> => {
+const crashAndReopen = async (machine: SimulatedMachine): Promise<BlockLog> => {
   machine.crash('power');
   return BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
 };
 
-const listIndexesOnDisk = (machine: Machine): number[] =>
+const listIndexesOnDisk = (machine: SimulatedMachine): number[] =>
   machine.disk.entries('log').flatMap(([key]) => parseEntryKey(key) ?? []);
 
 describe('trim', () => {

@@ -21,13 +21,13 @@ import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts
 import { encodeEntry, sealEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const [n2, n3] = [asNodeId('n2'), asNodeId('n3')];
 
 class Fixture {
-  readonly machine = new Machine(1);
+  readonly machine = new SimulatedMachine(1);
   readonly entries: readonly Entry[];
   /** The fetches sent, as `PEER INDEX at N`, where N counts the retry intervals since the log was opened. */
   readonly fetches: string[] = [];

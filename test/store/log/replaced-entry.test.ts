@@ -10,7 +10,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey, replacedKey } from '../../../src/store/log/log-keys.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeEntriesAfter } from '../entry-fixtures.ts';
 
 /**
@@ -19,8 +19,8 @@ import { makeEntriesAfter } from '../entry-fixtures.ts';
  */
 async function openWithResurrectedEntry(
   verifyBytes: number,
-): Promise<{ log: BlockLog; machine: Machine; entries: Entry[] }> {
-  const machine = new Machine(1);
+): Promise<{ log: BlockLog; machine: SimulatedMachine; entries: Entry[] }> {
+  const machine = new SimulatedMachine(1);
   const open = async (): Promise<BlockLog> =>
     BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), verifyBytes });
   const written = await machine.wait(open());

@@ -9,7 +9,7 @@ import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { type DurableTail, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
 const bootstrapOptions = {
@@ -20,7 +20,7 @@ const bootstrapOptions = {
 
 /** A log on disk, with methods that inject faults before it is opened. */
 class FaultyLog {
-  readonly machine = new Machine(1);
+  readonly machine = new SimulatedMachine(1);
   readonly entries: readonly Entry[];
 
   private constructor(entries: readonly Entry[]) {

@@ -5,7 +5,7 @@ import { asIndex, asReplicaId, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { makeTraceId } from '../export-fixtures.ts';
-import { Machine } from '../machine.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeChain } from '../entry-fixtures.ts';
 import { startReadyCluster } from '../../service/store-cluster.ts';
 
@@ -13,7 +13,7 @@ const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
 const [first, second, third] = makeChain(3) as [Entry, Entry, Entry];
 
 /** The log starts after `first`, which is still on disk, and its journal has one entry. */
-async function openTrimmedLog(machine: Machine): Promise<BlockLog> {
+async function openTrimmedLog(machine: SimulatedMachine): Promise<BlockLog> {
   const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log') });
   await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
   log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
@@ -54,7 +54,7 @@ test.each(
 )(
   '$name on a disk that fails with $fault reports the failure once, and later reads are retryable',
   ({ fault, write }) =>
-    new Machine(1).run(async (machine) => {
+    new SimulatedMachine(1).run(async (machine) => {
       const log = await openTrimmedLog(machine);
       const reported: Error[] = [];
       log.onWriteFailure((error) => reported.push(error));

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';
 import { findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
-import { OneNode } from '../../one-node.ts';
+import { TestNode } from '../../test-node.ts';
 
 interface Variant {
   readonly metadata?: (url: string) => object;
@@ -53,7 +53,7 @@ async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
   const clientSecretFile = join(secrets.directory, 'secret');
   writeFileSync(clientSecretFile, 'swordfish\n');
   const { auth, oidc, directory } = writeOidcFiles(url, issuer, { clientSecretFile, ...settings });
-  const node = await OneNode.start({ auth, oidc, http: { host: '127.0.0.1', port } });
+  const node = await TestNode.start({ auth, oidc, http: { host: '127.0.0.1', port } });
   onTestFinished(async () => {
     await node.stop();
     server.close().closeAllConnections();

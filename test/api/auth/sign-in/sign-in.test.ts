@@ -10,11 +10,11 @@ import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../..
 import { eventually } from '../../../support/quorate-client.ts';
 import { deriveTestToken } from '../../../support/secrets.ts';
 import { type OidcFiles, findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
-import { OneNode } from '../../one-node.ts';
+import { TestNode } from '../../test-node.ts';
 
 const issuerKey = generateSigningKey();
 let provider: IdentityProvider;
-let node: OneNode;
+let node: TestNode;
 let files: OidcFiles;
 let audit: string;
 
@@ -24,7 +24,7 @@ beforeAll(async () => {
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`], keys: [issuerKey] });
   files = writeOidcFiles(url, provider.url);
   audit = join(files.directory, 'audit.log');
-  node = await OneNode.start({ auth: files.auth, oidc: files.oidc, audit, http: { host: '127.0.0.1', port } });
+  node = await TestNode.start({ auth: files.auth, oidc: files.oidc, audit, http: { host: '127.0.0.1', port } });
 });
 afterAll(async () => {
   await node.stop();
@@ -314,7 +314,7 @@ test('while the provider is down, sessions and static tokens keep working, but n
   // A node that starts now has never fetched the issuer's metadata.
   const port = await findFreePort();
   const lateFiles = writeOidcFiles(`http://127.0.0.1:${port}`, provider.url);
-  const lateNode = await OneNode.start({
+  const lateNode = await TestNode.start({
     auth: lateFiles.auth,
     oidc: lateFiles.oidc,
     http: { host: '127.0.0.1', port },

@@ -7,10 +7,10 @@ import { eventually } from '../../../support/quorate-client.ts';
 import { deriveTestToken, writeAuthFile } from '../../../support/secrets.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type OidcFiles, findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
-import { OneNode } from '../../one-node.ts';
+import { TestNode } from '../../test-node.ts';
 
 let provider: IdentityProvider;
-let node: OneNode;
+let node: TestNode;
 let files: OidcFiles;
 
 beforeAll(async () => {
@@ -18,7 +18,7 @@ beforeAll(async () => {
   const url = `http://127.0.0.1:${port}`;
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
   files = writeOidcFiles(url, provider.url, { session: '6s' });
-  node = await OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
+  node = await TestNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
 });
 afterAll(async () => {
   await node.stop();

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
-import { errorResponse, MockBucket } from './mock-bucket.ts';
+import { createErrorResponse, MockBucket } from './mock-bucket.ts';
 import { MockIdentity } from './mock-identity.ts';
 
 let [bucket, identity] = [new MockBucket(), new MockIdentity()];
@@ -81,7 +81,7 @@ test.for([
   vi.advanceTimersByTime(2 * 60_000);
   await readObject(store);
   expect(signers).toEqual(['TEMP1 session-1', 'TEMP1 session-1', 'TEMP1 session-1', 'TEMP2 session-2']);
-  expect(identity.presented).toEqual([presented, presented]);
+  expect(identity.presentedIdentities).toEqual([presented, presented]);
 });
 
 test('credential_process provides credentials, and its failure does not reveal its command', async () => {
@@ -109,7 +109,7 @@ test('a failed renewal keeps the credentials until they expire, and a rotated to
   identity.failure = null;
   writeFile('token', 'rotated');
   await readObject(store);
-  expect([signers, identity.presented.at(-1)]).toEqual([
+  expect([signers, identity.presentedIdentities.at(-1)]).toEqual([
     ['TEMP1 session-1', 'TEMP1 session-1', 'TEMP2 session-2'],
     'rotated',
   ]);
@@ -120,7 +120,7 @@ test('replaces credentials that the store rejects before they expire, even in a 
   await store.putBytes('key', Buffer.from('spans'));
   await store.remove('key');
   bucket.override = ({ headers }) =>
-    headers['x-amz-security-token'] === 'session-1' ? errorResponse(400, 'ExpiredToken') : null;
+    headers['x-amz-security-token'] === 'session-1' ? createErrorResponse(400, 'ExpiredToken') : null;
   await store.removeVersionsOf('key');
   expect(bucket.versions).toEqual([]);
 });
@@ -132,14 +132,14 @@ test('a broken source is reported, instead of falling back to the instance role'
     AWS_ROLE_ARN: role,
   });
   expect(await getReadError(store)).toMatch(/AWS_WEB_IDENTITY_TOKEN_FILE: ENOENT/);
-  expect([identity.presented, signers]).toEqual([[], []]);
+  expect([identity.presentedIdentities, signers]).toEqual([[], []]);
 });
 
 test('sends no request if there is no source of credentials', async () => {
   expect(await getReadError(await open({}))).toContain(
     'There are no credentials for s3://traces: set AWS_ACCESS_KEY_ID',
   );
-  expect([identity.presented, signers]).toEqual([[], []]);
+  expect([identity.presentedIdentities, signers]).toEqual([[], []]);
 });
 
 test.for(['KEY\n', 'KEY\r\n', '\ufeffKEY', ' KEY ', '"KEY"', "'KEY'\n"])(

@@ -14,7 +14,7 @@ import {
 import { parseArchiveLocation } from '../../../../src/config/archive-flags.ts';
 import { assertParsed } from '../../../../src/config/settings.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
-import { errorResponse, MockBucket, type MockRequest } from './mock-bucket.ts';
+import { createErrorResponse, MockBucket, type MockRequest } from './mock-bucket.ts';
 
 async function resolve(variables: NodeJS.ProcessEnv, config = '', bucket = 'traces'): Promise<BucketSettings> {
   const path = join(createTestDirectory('aws'), 'config');
@@ -91,7 +91,7 @@ const rejectChecksums = ({ headers }: MockRequest) =>
 const requireHeader =
   (name: string, value: string) =>
   ({ method, headers }: MockRequest) =>
-    method === 'PUT' && headers[name] !== value ? errorResponse(403, 'AccessDenied') : null;
+    method === 'PUT' && headers[name] !== value ? createErrorResponse(403, 'AccessDenied') : null;
 
 test.for([
   ['AWS_REQUEST_CHECKSUM_CALCULATION', 'WHEN_REQUIRED', rejectChecksums],

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 
-interface Version {
+interface ObjectVersion {
   readonly key: string;
   readonly id: string;
   /** Null for a delete marker. */
@@ -45,14 +45,14 @@ const formats = {
 /** Small, so that every listing has several pages. */
 const pageSize = 1;
 
-export const errorResponse = (status: number, code: string): MockResponse => ({
+export const createErrorResponse = (status: number, code: string): MockResponse => ({
   status,
   body: `<Error><Code>${code}</Code></Error>`,
 });
 
 export class MockBucket {
   /** Oldest first. */
-  versions: Version[] = [];
+  versions: ObjectVersion[] = [];
   /** Returns a response to send instead of the correct one, or null. */
   override: (request: MockRequest) => MockResponse | null = () => null;
   /** The body bytes of all successful GET requests for objects. */
@@ -71,10 +71,13 @@ export class MockBucket {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** `variables` override the default environment. A value of undefined unsets a variable. */
-  async listen(scratch: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketStore> {
+  /**
+   * Starts the server, and returns a store that is connected to it. `variables` override the default environment; a
+   * value of undefined unsets a variable.
+   */
+  async listen(scratchDir: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketStore> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
-    return new BucketStore(location, scratch, {
+    return new BucketStore(location, scratchDir, {
       AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
       AWS_ACCESS_KEY_ID: 'key',
       AWS_SECRET_ACCESS_KEY: 'secret',
@@ -95,7 +98,7 @@ export class MockBucket {
     return this.versions.findLast((version) => version.key === key)?.bytes ?? null;
   }
 
-  /** Null adds a delete marker. */
+  /** Adds a version of the object, or a delete marker if `bytes` is null. */
   put(key: string, bytes: Buffer | null): void {
     this.#lastId += 1;
     this.versions.push({ key, id: String(this.#lastId), bytes });
@@ -115,14 +118,14 @@ export class MockBucket {
       return { status: 200 };
     }
     const bytes = this.get(key);
-    if (bytes === null) return errorResponse(404, 'NoSuchKey');
+    if (bytes === null) return createErrorResponse(404, 'NoSuchKey');
     if (method === 'HEAD') {
       const etag = createHash('md5').update(bytes).digest('hex');
       return { status: 200, headers: { etag, 'content-length': String(bytes.length) } };
     }
-    const [from = 0, to = 0] = (request.headers.range ?? '').slice('bytes='.length).split('-').map(Number);
-    if (from >= bytes.length) return errorResponse(416, 'InvalidRange');
-    const part = bytes.subarray(from, to + 1);
+    const [firstByte = 0, lastByte = 0] = (request.headers.range ?? '').slice('bytes='.length).split('-').map(Number);
+    if (firstByte >= bytes.length) return createErrorResponse(416, 'InvalidRange');
+    const part = bytes.subarray(firstByte, lastByte + 1);
     this.bytesServed += part.length;
     return { status: 206, body: part };
   }
@@ -136,7 +139,7 @@ export class MockBucket {
       (version) => version.key === key && version.id === query.get(this.#format.selector),
     );
     this.versions = this.versions.filter((version) => version !== target);
-    return target === undefined ? errorResponse(404, 'NoSuchKey') : { status: 204 };
+    return target === undefined ? createErrorResponse(404, 'NoSuchKey') : { status: 204 };
   }
 
   #listObjects(query: URLSearchParams): MockResponse {
@@ -150,21 +153,21 @@ export class MockBucket {
   #listVersions(query: URLSearchParams): MockResponse {
     const { root, id, markers, next } = this.#format;
     const toSortKey = (key: string | null, versionId: string | null): string => `${key ?? ''} ${versionId ?? ''}`;
-    const remaining = this.versions
+    const remainingVersions = this.versions
       .filter(
         (version) =>
           version.key.startsWith(query.get('prefix') ?? '') && (version.bytes !== null || id === 'VersionId'),
       )
       .filter((version) => toSortKey(version.key, version.id) > toSortKey(query.get(markers[0]), query.get(markers[1])))
       .toSorted((a, b) => (toSortKey(a.key, a.id) < toSortKey(b.key, b.id) ? -1 : 1));
-    const page = remaining.slice(0, pageSize);
+    const page = remainingVersions.slice(0, pageSize);
     const entries = page.map((version) => {
       const element = version.bytes === null ? 'DeleteMarker' : 'Version';
       return `<${element}><Key>${version.key}</Key><${id}>${version.id}</${id}></${element}>`;
     });
     const last = page.at(-1);
     const pagination =
-      remaining.length > pageSize && last !== undefined
+      remainingVersions.length > pageSize && last !== undefined
         ? `<IsTruncated>true</IsTruncated><${next[0]}>${last.key}</${next[0]}><${next[1]}>${last.id}</${next[1]}>`
         : '<IsTruncated>false</IsTruncated>';
     return { status: 200, body: `<${root}>${pagination}${entries.join('')}</${root}>` };

@@ -1,4 +1,7 @@
-/** STS, a container credentials endpoint and an instance metadata service, all on one loopback port. */
+/**
+ * A mock of three AWS credential sources on one loopback port: STS, the container credentials endpoint and the instance
+ * metadata service.
+ */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -9,13 +12,13 @@ const hourMs = 3_600_000;
 
 export class MockIdentity {
   /** The proof of identity in each request for credentials: a token, or the ID of the signing key. */
-  readonly presented: string[] = [];
+  readonly presentedIdentities: string[] = [];
   /** If set, replaces every response that would contain credentials. */
   failure: MockResponse | null = null;
   readonly #server = createServer((request, response) => {
     void this.#handle(request).then(({ status, body }) => response.writeHead(status).end(body));
   });
-  #issued = 0;
+  #issuedCount = 0;
 
   async listen(): Promise<string> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
@@ -31,15 +34,17 @@ export class MockIdentity {
     const { url = '', headers } = request;
     if (url === '/latest/api/token') return { status: 200, body: 'instance-token' };
     if (url.endsWith('/security-credentials/')) return { status: 200, body: 'role' };
-    const signer = /Credential=(\w+)/.exec(headers.authorization ?? '')?.[1];
-    this.presented.push(
-      String(form.get('WebIdentityToken') ?? signer ?? headers.authorization ?? headers['x-aws-ec2-metadata-token']),
+    const signingKeyId = /Credential=(\w+)/.exec(headers.authorization ?? '')?.[1];
+    this.presentedIdentities.push(
+      String(
+        form.get('WebIdentityToken') ?? signingKeyId ?? headers.authorization ?? headers['x-aws-ec2-metadata-token'],
+      ),
     );
     if (this.failure !== null) return this.failure;
-    this.#issued += 1;
-    const [token, action] = [`session-${this.#issued}`, form.get('Action')];
+    this.#issuedCount += 1;
+    const [token, action] = [`session-${this.#issuedCount}`, form.get('Action')];
     const keys = {
-      AccessKeyId: `TEMP${this.#issued}`,
+      AccessKeyId: `TEMP${this.#issuedCount}`,
       SecretAccessKey: 'temporary-secret',
       Expiration: new Date(Date.now() + hourMs).toISOString(),
     };

@@ -6,7 +6,7 @@ import { removeFiles } from '../../../../src/archive/process/remove-files.ts';
 import { VerifiedFiles } from '../../../../src/archive/process/object-store/verified-files.ts';
 import type { ArchivedFile } from '../../../../src/store/log/archive-record.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
-import { errorResponse, MockBucket, type MockRequest, type MockResponse } from './mock-bucket.ts';
+import { createErrorResponse, MockBucket, type MockRequest, type MockResponse } from './mock-bucket.ts';
 
 const scratch = createTestDirectory('old-versions', afterAll);
 
@@ -59,7 +59,7 @@ const onListing =
 const onVersionDelete =
   (status: number) =>
   ({ method, query }: MockRequest): MockResponse | null =>
-    method === 'DELETE' && query.size > 0 ? errorResponse(status, 'Rejected') : null;
+    method === 'DELETE' && query.size > 0 ? createErrorResponse(status, 'Rejected') : null;
 const listing = (content: string): string => `<ListVersionsResult>${content}</ListVersionsResult>`;
 const version = (id: string): string => `<Version><Key>${toSpansKey('a')}</Key>${id}</Version>`;
 
@@ -94,16 +94,17 @@ test.for(failures)('a deletion fails, and expiry continues with a warning, if %s
 
 test('expiry warns if listing versions is denied, but not if the store has no versioning', async () => {
   const { bucket, store } = await createFilledBucket();
-  bucket.override = ({ query }) => (query.has('versions') ? errorResponse(403, 'AccessDenied') : null);
+  bucket.override = ({ query }) => (query.has('versions') ? createErrorResponse(403, 'AccessDenied') : null);
   expect(await expire(store, 'a')).toContain('s3:ListBucketVersions');
-  bucket.override = ({ query }) => (query.has('versions') ? errorResponse(501, 'NotImplemented') : null);
+  bucket.override = ({ query }) => (query.has('versions') ? createErrorResponse(501, 'NotImplemented') : null);
   expect(await expire(store, 'b')).toBeNull();
 });
 
 test('a locked version keeps its delete marker, so the file does not reappear', async () => {
   const { bucket, store } = await createFilledBucket();
   const locked = bucket.versions[0]?.id;
-  bucket.override = ({ query }) => (query.get('versionId') === locked ? errorResponse(403, 'AccessDenied') : null);
+  bucket.override = ({ query }) =>
+    query.get('versionId') === locked ? createErrorResponse(403, 'AccessDenied') : null;
   expect(await expire(store, 'a')).toContain('Object Lock');
   expect(bucket.get(toSpansKey('a'))).toBeNull();
   expect(listDistinctKeys(bucket)).not.toContain(toFilterKey('a'));
@@ -111,7 +112,7 @@ test('a locked version keeps its delete marker, so the file does not reappear', 
 
 test('reports a file that cannot be deleted, and still deletes the others', async () => {
   const { bucket, store } = await createFilledBucket();
-  bucket.override = ({ key }) => (key === toSpansKey('a') ? errorResponse(403, 'AccessDenied') : null);
+  bucket.override = ({ key }) => (key === toSpansKey('a') ? createErrorResponse(403, 'AccessDenied') : null);
   await expect(expire(store, 'a', 'b')).rejects.toThrow(toSpansKey('a'));
   expect(listDistinctKeys(bucket)).not.toContain(toSpansKey('b'));
 });

@@ -27,7 +27,7 @@ import { createTestDirectory } from '../../../support/fixtures.ts';
 import { type SmallExport, createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { buildBlock, toSpanBatches, toAsyncIterable } from '../block-fixtures.ts';
-import { errorResponse, MockBucket } from './mock-bucket.ts';
+import { createErrorResponse, MockBucket } from './mock-bucket.ts';
 
 const scratch = createTestDirectory('verified-files', afterAll);
 const duckdb = join(scratch, 'duckdb');
@@ -80,7 +80,7 @@ const getStored = (key: string): Buffer => bucket.get(key) ?? Buffer.alloc(0);
 const flipBit = (bytes: Buffer, offset: number): Buffer =>
   Buffer.from(bytes.map((byte, n) => (n === offset ? byte ^ 1 : byte)));
 const rejectWith = (status: number, code: string) => (key: string) => {
-  bucket.override = (request) => (request.key === key ? errorResponse(status, code) : null);
+  bucket.override = (request) => (request.key === key ? createErrorResponse(status, code) : null);
 };
 
 const corruptions: readonly { name: string; problem: FileProblem; apply: (key: string) => void }[] = [
@@ -185,7 +185,7 @@ test('a filter that is derived from a file has the same row groups as the stored
 });
 
 test('an outage fails the whole operation, and reports no file as faulty', async () => {
-  bucket.override = () => errorResponse(403, 'ExpiredToken');
+  bucket.override = () => createErrorResponse(403, 'ExpiredToken');
   for (const read of [lookUp, deleteFirst, copyHeld, search]) await expect(read(open())).rejects.toThrow('expired');
   const unmounted = new VerifiedFiles(new DirectoryStore(join(scratch, 'unmounted')));
   await expect(search(unmounted)).rejects.toThrow('Mount its disk');

@@ -7,7 +7,7 @@ import { writeParquetFile } from '../../../../src/archive/process/parquet/file-w
 import { readTraceFromFile } from '../../../../src/archive/process/parquet/read-trace.ts';
 import { buildSpanSql } from '../../../../src/archive/span-sql.ts';
 import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
-import { encodeSpansAsExport, spanFields, traceIdA } from '../../../otlp/bytes.ts';
+import { encodeSpansAsExport, encodeSpanFields, traceIdA } from '../../../otlp/bytes.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
 import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
@@ -20,7 +20,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
   const path = join(directory, 'file.parquet');
   const event = messageField(11, [attribute(3, 'user', 'eve'), attribute(3, 'user', 'fay')]);
   const request = encodeSpansAsExport(
-    spanFields(attribute(9, 'user', 'ada'), attribute(9, 'user', 'bob'), attribute(9, 'user#2', 'cy'), event),
+    encodeSpanFields(attribute(9, 'user', 'ada'), attribute(9, 'user', 'bob'), attribute(9, 'user#2', 'cy'), event),
   );
   await writeParquetFile(path, toSpanBatches([buildBlock(request)]), { maxGroupSpans: 10 });
 

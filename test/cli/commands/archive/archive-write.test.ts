@@ -2,19 +2,19 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../../../api/one-node.ts';
+import { TestNode } from '../../../api/test-node.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { type Outcome, run } from '../../run-quorate.ts';
+import { type CliResult, run } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('archive-write', afterAll);
 const archive = join(directory, 'archive');
 const random = new SeededRandom(23);
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start();
+  node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 
@@ -25,7 +25,8 @@ async function store(spans: number, { url } = node): Promise<void> {
   expect(status).toBe(200);
 }
 
-const write = (to = archive, from = node): Promise<Outcome> => run(['archive', 'write', '--url', from.url, '--to', to]);
+const write = (to = archive, from = node): Promise<CliResult> =>
+  run(['archive', 'write', '--url', from.url, '--to', to]);
 const listFiles = (folder: string): string[] =>
   readdirSync(join(archive, folder), { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
 
@@ -49,7 +50,7 @@ test('each run adds only the new spans', async () => {
 });
 
 deepTest('leaves the archive of another cluster, and a directory with other files, unchanged', async () => {
-  const otherNode = await OneNode.start();
+  const otherNode = await TestNode.start();
   try {
     await store(1, otherNode);
     expect(await write(archive, otherNode)).toMatchObject({

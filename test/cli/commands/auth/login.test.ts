@@ -4,23 +4,23 @@ import { join } from 'node:path';
 import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../../../api/one-node.ts';
+import { TestNode } from '../../../api/test-node.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { IdentityProvider, UserAgent } from '../../../support/identity-provider.ts';
 import { type OidcFiles, writeOidcFiles } from '../../../support/oidc-files.ts';
-import { cleanEnvironment, quorate, run } from '../../run-quorate.ts';
+import { createCleanEnvironment, quorateExecutable, run } from '../../run-quorate.ts';
 
 const environment = { XDG_STATE_HOME: createTestDirectory('login', afterAll) };
 let provider: IdentityProvider;
 let files: OidcFiles;
-let node: OneNode;
-let nodeWithoutOidc: OneNode;
+let node: TestNode;
+let nodeWithoutOidc: TestNode;
 
 beforeAll(async () => {
   provider = await IdentityProvider.start();
   files = writeOidcFiles(provider.url, provider.url);
-  node = await OneNode.start({ auth: files.auth, oidc: files.oidc });
-  nodeWithoutOidc = await OneNode.start({ auth: files.auth });
+  node = await TestNode.start({ auth: files.auth, oidc: files.oidc });
+  nodeWithoutOidc = await TestNode.start({ auth: files.auth });
 });
 afterAll(async () => {
   await Promise.all([node.stop(), nodeWithoutOidc.stop()]);
@@ -32,7 +32,9 @@ test('a user signs in, queries the cluster, and signs out', async () => {
   const before = await runStatus(node.url);
   expect([before.code, before.stderr]).toEqual([1, expect.stringContaining('`quorate login` signs people in')]);
 
-  const command = spawn(quorate, ['login', '--url', node.url], { env: { ...cleanEnvironment(), ...environment } });
+  const command = spawn(quorateExecutable, ['login', '--url', node.url], {
+    env: { ...createCleanEnvironment(), ...environment },
+  });
   const loginStderr = text(command.stderr);
   let output = '';
   for await (const chunk of command.stdout) {

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { OneNode } from '../../../api/one-node.ts';
+import { TestNode } from '../../../api/test-node.ts';
 import { sampleCases } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../../support/secrets.ts';
@@ -10,7 +10,7 @@ import { run } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('token', afterAll);
 const file = join(directory, 'ops.token');
-let node: OneNode;
+let node: TestNode;
 let token: string;
 
 beforeAll(async () => {
@@ -18,7 +18,7 @@ beforeAll(async () => {
   token = stdout.trim();
   writeFileSync(file, stdout);
   const entry = JSON.parse(/^\{.*\}$/m.exec(stderr)?.[0] ?? '') as object;
-  node = await OneNode.start({
+  node = await TestNode.start({
     auth: writeAuthFile(join(directory, 'auth.json'), { tokens: [entry, createTokenEntry('switch', ['admin'])] }),
   });
 });

@@ -6,32 +6,32 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { listBackupFiles } from '../../../../src/cli/commands/data/backup-directory.ts';
-import { OneNode } from '../../../api/one-node.ts';
+import { TestNode } from '../../../api/test-node.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { findStoredKeywords } from '../../../support/stored-bytes.ts';
 import { trimLog } from '../../../support/trim-log.ts';
 import { createKeywordExport } from '../../../support/keyword-export.ts';
-import { type Outcome, run } from '../../run-quorate.ts';
+import { type CliResult, run } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('backup-deletions', afterAll);
 const data = join(directory, 'n1');
 const [secret, survivorWord] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 const [deletedId, keptId] = ['1'.repeat(32), '2'.repeat(32)];
-let node: OneNode;
+let node: TestNode;
 
-async function store({ url }: OneNode, traceId: string, word: string): Promise<void> {
+async function store({ url }: TestNode, traceId: string, word: string): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
   const body = new Uint8Array(createKeywordExport(traceId, word));
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
-async function deleteTrace({ url }: OneNode, traceId: string): Promise<void> {
+async function deleteTrace({ url }: TestNode, traceId: string): Promise<void> {
   const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ traceId })];
   expect((await fetch(`${url}/api/v1/deletions`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
-const backUp = (to: string, { url } = node): Promise<Outcome> => run(['backup', '--url', url, '--to', to]);
+const backUp = (to: string, { url } = node): Promise<CliResult> => run(['backup', '--url', url, '--to', to]);
 
 /** Copies a backup that predates the deletion. The second of its two files contains the trace. */
 function copyOldBackup(name: string): string {
@@ -47,7 +47,7 @@ function corruptFile(path: string): void {
 
 beforeAll(async () => {
   mkdirSync(data);
-  node = await OneNode.start({}, data);
+  node = await TestNode.start({}, data);
   for (const [traceId, word] of [
     [keptId, survivorWord],
     [deletedId, secret],
@@ -88,7 +88,7 @@ test('purges the trace even if the backup cannot be extended because the deletio
   const { appliedIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { appliedIndex: number };
   await node.stopAndKeepData();
   await trimLog(data, appliedIndex);
-  node = await OneNode.start({}, data);
+  node = await TestNode.start({}, data);
   const backup = copyOldBackup('behind');
   const { code, stderr } = await backUp(backup);
   expect([code, stderr]).toEqual([1, expect.stringContaining('they have expired')]);
@@ -96,7 +96,7 @@ test('purges the trace even if the backup cannot be extended because the deletio
 
   const restored = join(directory, 'restored');
   expect((await run(['restore', '--from', backup, '--data', restored])).code).toBe(0);
-  const restoredNode = await OneNode.start({}, restored);
+  const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());
   await store(restoredNode, deletedId, secret);
   const getLookupStatus = async (id: string): Promise<number> =>
@@ -109,7 +109,7 @@ test('a cluster that was restored to an earlier entry still removes its deleted 
   // The last entry of the first file, which contains the trace `keptId`.
   const until = String((await listBackupFiles(backup))[0]?.last);
   expect((await run(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
-  const restoredNode = await OneNode.start({}, restored);
+  const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());
   await store(restoredNode, '4'.repeat(32), 'later');
   await deleteTrace(restoredNode, keptId);
@@ -136,7 +136,7 @@ test('backs up a node whose release does not support deletions', async () => {
 });
 
 test('purges nothing from the backup of another cluster', async () => {
-  const otherCluster = await OneNode.start();
+  const otherCluster = await TestNode.start();
   onTestFinished(async () => otherCluster.stop());
   const backup = join(directory, 'other');
   await store(otherCluster, deletedId, secret);

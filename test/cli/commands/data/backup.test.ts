@@ -5,23 +5,23 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { OneNode } from '../../../api/one-node.ts';
+import { TestNode } from '../../../api/test-node.ts';
 import { sampleCases } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { type Outcome, run } from '../../run-quorate.ts';
+import { type CliResult, run } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('backup', afterAll);
 const backup = join(directory, 'backup');
 const random = new SeededRandom(19);
-let node: OneNode;
+let node: TestNode;
 beforeAll(async () => {
-  node = await OneNode.start({ mode: 'ap' });
+  node = await TestNode.start({ mode: 'ap' });
 });
 afterAll(async () => node.stop());
 
-async function store({ url }: OneNode): Promise<string> {
+async function store({ url }: TestNode): Promise<string> {
   const { traceId, body } = createSmallExport(random, { spans: 1 });
   const headers = { 'content-type': 'application/x-protobuf' };
   const { status } = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
@@ -29,12 +29,12 @@ async function store({ url }: OneNode): Promise<string> {
   return traceId;
 }
 
-const hasTrace = async ({ url }: OneNode, traceId: string): Promise<boolean> =>
+const hasTrace = async ({ url }: TestNode, traceId: string): Promise<boolean> =>
   (await fetch(`${url}/api/v1/traces/${traceId}`)).status === 200;
 
-const backUp = (from: OneNode): Promise<Outcome> => run(['backup', '--url', from.url, '--to', backup]);
+const backUp = (from: TestNode): Promise<CliResult> => run(['backup', '--url', from.url, '--to', backup]);
 /** Resolves once the Raft log contains everything that the node has acknowledged. */
-async function waitForReplication({ url }: OneNode): Promise<void> {
+async function waitForReplication({ url }: TestNode): Promise<void> {
   await expect
     .poll(async () => {
       const { members } = (await (await fetch(`${url}/api/v1/cluster`)).json()) as {
@@ -46,10 +46,10 @@ async function waitForReplication({ url }: OneNode): Promise<void> {
 }
 const getLastBackupIndex = (): number => Number(readdirSync(backup).toSorted().at(-1)?.slice(13, 25));
 
-async function startRestored(name: string, ...until: readonly string[]): Promise<OneNode> {
+async function startRestored(name: string, ...until: readonly string[]): Promise<TestNode> {
   const data = join(directory, name);
   expect(await run(['restore', '--from', backup, '--data', data, ...until])).toMatchObject({ code: 0, stderr: '' });
-  const restoredNode = await OneNode.start({}, data);
+  const restoredNode = await TestNode.start({}, data);
   onTestFinished(async () => restoredNode.stop());
   return restoredNode;
 }

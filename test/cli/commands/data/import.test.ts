@@ -10,7 +10,7 @@ import { ImportRun } from '../../../../src/cli/import/import-run.ts';
 import { readTrace } from '../../../../src/otlp/read-trace.ts';
 import { encodeExportResponse } from '../../../../src/otlp/responses.ts';
 import { deepTest } from '../../../support/depth.ts';
-import { cleanEnvironment, quorate, run } from '../../run-quorate.ts';
+import { createCleanEnvironment, quorateExecutable, run } from '../../run-quorate.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 
 const directory = createTestDirectory('import', afterAll);
@@ -75,8 +75,8 @@ const largePadding = 600_000;
 test('a killed import resumes from its checkpoint, but sends everything to a different cluster', async () => {
   const file = writeExportFile('killed.json', names, largePadding);
   const stalled = await startMockCluster((exportIndex) => (exportIndex < 2 ? 200 : null));
-  const env = { ...cleanEnvironment(), XDG_STATE_HOME: stateDirectory };
-  const child = spawn(quorate, ['import', file, '--url', stalled.url], { env, stdio: 'ignore' });
+  const env = { ...createCleanEnvironment(), XDG_STATE_HOME: stateDirectory };
+  const child = spawn(quorateExecutable, ['import', file, '--url', stalled.url], { env, stdio: 'ignore' });
   // The first acknowledgement is checkpointed while the import waits for the next ones.
   await expect.poll(() => stalled.exports.length >= 5 && listCheckpoints().length).toBe(1);
   child.kill('SIGKILL');

@@ -17,7 +17,7 @@ import { decodePostings, encodePostings } from '../../../../src/store/index/post
 import type { KeyValueStore } from '../../../../src/platform/key-value.ts';
 import { reindexDirectory } from '../../../../src/cli/offline/reindex-directory.ts';
 import { verifyDirectory } from '../../../../src/cli/offline/verify-directory.ts';
-import { OneNode } from '../../../api/one-node.ts';
+import { TestNode } from '../../../api/test-node.ts';
 import { applyDamage, type FileDamage } from '../../../platform/damage/file-damage.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { QuorateClient } from '../../../support/quorate-client.ts';
@@ -29,7 +29,7 @@ let intact = '';
 let data = '';
 const traces: { readonly traceId: string; readonly spanIds: readonly string[] }[] = [];
 
-async function fill(node: OneNode, count: number, random: SeededRandom): Promise<void> {
+async function fill(node: TestNode, count: number, random: SeededRandom): Promise<void> {
   const client = new QuorateClient({ id: 'n1', url: node.url });
   for (let written = 0; written < count; written += 1) {
     const { body, ...sent } = createSmallExport(random, { spans: 2 });
@@ -45,7 +45,7 @@ beforeAll(async () => {
   intact = join(root, 'whole');
   const random = new SeededRandom(1);
   for (const count of [60, 40]) {
-    const node = await OneNode.start({}, intact);
+    const node = await TestNode.start({}, intact);
     await fill(node, count, random);
     await node.stopAndKeepData();
   }
@@ -129,7 +129,7 @@ describe('verify --data', () => {
   });
 
   it('is rejected while a node is running, and does not prevent a later start', async () => {
-    const node = await OneNode.start({}, data);
+    const node = await TestNode.start({}, data);
     try {
       // Use a child process, because the lock excludes only other processes.
       const { code, stderr } = await run(['verify', '--data', data]);
@@ -139,7 +139,7 @@ describe('verify --data', () => {
       await node.stopAndKeepData();
     }
     expect(await listFindings()).toEqual([]);
-    await (await OneNode.start({}, data)).stopAndKeepData();
+    await (await TestNode.start({}, data)).stopAndKeepData();
   });
 
   it('rejects a path that is not a data directory', async () => {
@@ -286,7 +286,7 @@ describe('reindex', () => {
   /** Asserts that a node starts, finds every trace, and does not rebuild the index. */
   async function expectIndexUsed(): Promise<void> {
     lines.length = 0;
-    const node = await OneNode.start({}, data, logger);
+    const node = await TestNode.start({}, data, logger);
     const client = new QuorateClient({ id: 'n1', url: node.url });
     for (const { traceId, spanIds } of traces)
       expect((await client.spanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());

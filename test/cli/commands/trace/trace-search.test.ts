@@ -4,7 +4,7 @@ import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { deepTest, sampleCases } from '../../../support/depth.ts';
-import { cleanEnvironment, type Outcome, quorate, run } from '../../run-quorate.ts';
+import { createCleanEnvironment, type CliResult, quorateExecutable, run } from '../../run-quorate.ts';
 
 const startMs = Date.UTC(2026, 10, 25, 13, 52, 7, 123);
 const toNanos = (ms: number): string => `${ms}000000`;
@@ -68,7 +68,7 @@ async function startMockNode(
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, requests };
 }
 
-const search = (url: string, ...args: string[]): Promise<Outcome> =>
+const search = (url: string, ...args: string[]): Promise<CliResult> =>
   run(['trace', 'search', ...args], { QUORATE_URL: url, TZ: 'UTC' });
 
 describe('quorate trace search', () => {
@@ -273,8 +273,8 @@ elm         9000   <0.1 %  50.0 ms   100 ms   150 ms  ▇█
     const { url } = await startMockNode([respondWithLines(...many, finalTrailer)]);
     const outcome = await new Promise((resolve) => {
       const script = 'set -o pipefail; "$0" trace search --all | head -n 2 | wc -l';
-      const env = { ...cleanEnvironment(), QUORATE_URL: url };
-      execFile('bash', ['-c', script, quorate], { env }, (error, stdout, stderr) => {
+      const env = { ...createCleanEnvironment(), QUORATE_URL: url };
+      execFile('bash', ['-c', script, quorateExecutable], { env }, (error, stdout, stderr) => {
         resolve({ code: error?.code ?? 0, stdout: stdout.trim(), stderr });
       });
     });
@@ -290,8 +290,8 @@ elm         9000   <0.1 %  50.0 ms   100 ms   150 ms  ▇█
         respondWithLines(createTrace(3, { errors: 1 }), finalTrailer),
       ];
       const { url, requests } = await startMockNode(pages, { [`/api/v1/traces/${toTraceId(2)}`]: trace });
-      const command = `stty cols 80; '${quorate}' trace search --limit 2`;
-      const env = { ...cleanEnvironment(), QUORATE_URL: url, TZ: 'UTC', TERM: 'xterm', NO_COLOR: '1' };
+      const command = `stty cols 80; '${quorateExecutable}' trace search --limit 2`;
+      const env = { ...createCleanEnvironment(), QUORATE_URL: url, TZ: 'UTC', TERM: 'xterm', NO_COLOR: '1' };
       const terminal = spawn('script', ['-qec', command, '/dev/null'], { env });
       const keystrokes = ['2\r', '\r', '\u0003'];
       let output = '';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { cleanEnvironment, quorate } from '../../run-quorate.ts';
+import { createCleanEnvironment, quorateExecutable } from '../../run-quorate.ts';
 
 const servers: Server[] = [];
 afterEach(() => {
@@ -51,8 +51,8 @@ test('resumes on another node after the last event ID that it received', async (
   const second = await startMockNode('n2', [{ traces: [createTrace('b')], skipped: 0 }], { disconnects: false });
   const first = await startMockNode('n1', [{ traces: [createTrace('a')], skipped: 3 }], { disconnects: true });
   first.members.push({ id: 'n1', http: first.url }, { id: 'n2', http: second.url });
-  const command = spawn(quorate, ['trace', 'tail', 'service:pay', 'error', '--url', first.url], {
-    env: cleanEnvironment(),
+  const command = spawn(quorateExecutable, ['trace', 'tail', 'service:pay', 'error', '--url', first.url], {
+    env: createCleanEnvironment(),
   });
   let [stdout, stderr] = ['', ''];
   command.stderr.on('data', (text) => (stderr += String(text)));

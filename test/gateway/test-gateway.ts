@@ -7,28 +7,28 @@ import { LeakDetector } from '../support/secrets.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
 
-export class OneGateway {
+export class TestGateway {
   readonly #gateway: RunningGateway;
-  readonly #leaks: LeakDetector;
+  readonly #leakDetector: LeakDetector;
   readonly #scheme: 'http' | 'https';
 
-  private constructor(gateway: RunningGateway, scheme: 'http' | 'https', leaks: LeakDetector) {
+  private constructor(gateway: RunningGateway, scheme: 'http' | 'https', leakDetector: LeakDetector) {
     this.#scheme = scheme;
     this.#gateway = gateway;
-    this.#leaks = leaks;
+    this.#leakDetector = leakDetector;
   }
 
-  /** Resolves once the gateway has reached a member. */
-  static async start(config: Partial<GatewayConfig>, logger?: Logger): Promise<OneGateway> {
+  /** Starts the gateway, and resolves once it has reached a cluster member. */
+  static async start(config: Partial<GatewayConfig>, logger?: Logger): Promise<TestGateway> {
     extendRequestDeadlines();
-    const leaks = new LeakDetector();
-    const anyPort = { host: '127.0.0.1', port: 0 };
+    const leakDetector = new LeakDetector();
+    const ephemeralAddress = { host: '127.0.0.1', port: 0 };
     const gateway = await startGateway(
       {
         members: null,
         cells: null,
-        http: anyPort,
-        grpc: anyPort,
+        http: ephemeralAddress,
+        grpc: ephemeralAddress,
         corsOrigins: [],
         signals: { metrics: null, logs: null },
         connectionAgeMs: 300_000,
@@ -40,11 +40,11 @@ export class OneGateway {
         limits,
         ...config,
       },
-      logger ?? leaks.logger,
+      logger ?? leakDetector.logger,
     );
-    const started = new OneGateway(gateway, config.tls ? 'https' : 'http', leaks);
-    await eventually('a member', async () => (await fetch(`${started.url}/readyz`)).status === 200);
-    return started;
+    const instance = new TestGateway(gateway, config.tls ? 'https' : 'http', leakDetector);
+    await eventually('a member', async () => (await fetch(`${instance.url}/readyz`)).status === 200);
+    return instance;
   }
 
   get url(): string {
@@ -57,6 +57,6 @@ export class OneGateway {
 
   async stop(): Promise<void> {
     await this.#gateway.stop();
-    this.#leaks.check();
+    this.#leakDetector.check();
   }
 }

@@ -15,16 +15,15 @@ import { extendRequestDeadlines } from '../support/time-limits.ts';
 /** The origin that the node allows through CORS. */
 export const shopOrigin = 'https://shop.example';
 
-export class OneNode {
+export class TestNode {
   readonly node: RunningNode;
-  /** The data directory. */
   readonly data: string;
-  readonly #leaks: LeakDetector;
+  readonly #leakDetector: LeakDetector;
   readonly #scheme: 'http' | 'https';
 
-  private constructor(node: RunningNode, directory: string, scheme: 'http' | 'https', leaks: LeakDetector) {
+  private constructor(node: RunningNode, directory: string, scheme: 'http' | 'https', leakDetector: LeakDetector) {
     this.#scheme = scheme;
-    this.#leaks = leaks;
+    this.#leakDetector = leakDetector;
     this.node = node;
     this.data = directory;
   }
@@ -71,18 +70,18 @@ export class OneNode {
     directory: string = mkdtempSync(join(tmpdir(), 'quorate-api-')),
     logger?: Logger,
     retention: RetentionLimits = { ageMs: null, bytes: null },
-  ): Promise<OneNode> {
+  ): Promise<TestNode> {
     extendRequestDeadlines();
-    const leaks = new LeakDetector();
-    const anyPort = { host: '127.0.0.1', port: 0 };
+    const leakDetector = new LeakDetector();
+    const ephemeralAddress = { host: '127.0.0.1', port: 0 };
     const node = await startNode(
       {
         ...createDefaultConfig(directory),
-        cluster: new Map([['n1', anyPort]]),
+        cluster: new Map([['n1', ephemeralAddress]]),
         mode,
         http,
-        grpc: anyPort,
-        peer: anyPort,
+        grpc: ephemeralAddress,
+        peer: ephemeralAddress,
         corsOrigins: [shopOrigin],
         connectionAgeMs,
         auth,
@@ -96,15 +95,15 @@ export class OneNode {
         selfTraces,
         toolPorts,
         serviceGraph,
-        advertised: { peer: anyPort, http: anyPort },
+        advertised: { peer: ephemeralAddress, http: ephemeralAddress },
         logLevel: 'silent',
         retention,
         freeSpaceMin: defaultFreeSpaceThreshold,
         limits: { ...limits, ...clientLimits },
       },
-      logger ?? leaks.logger,
+      logger ?? leakDetector.logger,
     );
-    const instance = new OneNode(node, directory, tls === null ? 'http' : 'https', leaks);
+    const instance = new TestNode(node, directory, tls === null ? 'http' : 'https', leakDetector);
     await eventually('readiness', async () => (await fetch(`${instance.url}/readyz`)).status === 200);
     return instance;
   }
@@ -118,14 +117,14 @@ export class OneNode {
   }
 
   /** Returns the current value of a series in `/metrics`. */
-  async metric(series: string): Promise<number> {
+  async readMetric(series: string): Promise<number> {
     return fetchMetric(this.url, series);
   }
 
   /** Stops the node, and throws if it has logged a secret. */
   async stopAndKeepData(): Promise<void> {
     await this.node.stop();
-    this.#leaks.check();
+    this.#leakDetector.check();
   }
 
   /** Stops the node and deletes its data directory. */
@@ -135,7 +134,7 @@ export class OneNode {
   }
 }
 
-function createDefaultConfig(data: string): NodeConfig {
-  const flags = { id: 'n1', data, cluster: 'n1=127.0.0.1:4319' };
+function createDefaultConfig(dataDir: string): NodeConfig {
+  const flags = { id: 'n1', data: dataDir, cluster: 'n1=127.0.0.1:4319' };
   return readNodeConfig({ flags, environment: {}, readFile: () => '' }).config;
 }

@@ -8,12 +8,12 @@ import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';
 
-export class Machine {
+export class SimulatedMachine {
   readonly random: SimRandom;
   readonly scheduler = new SimScheduler();
   readonly disk: SimDiskState;
   #platform: SimPlatform;
-  #boots = 0;
+  #bootCount = 0;
 
   constructor(seed: number) {
     this.random = new SimRandom(seed);
@@ -31,7 +31,7 @@ export class Machine {
   }
 
   /** Calls `body`, and advances virtual time until it completes. */
-  run<Result>(body: (machine: Machine) => Promise<Result>): Promise<Result> {
+  run<Result>(body: (machine: SimulatedMachine) => Promise<Result>): Promise<Result> {
     return this.wait(body(this));
   }
 
@@ -47,15 +47,15 @@ export class Machine {
   }
 
   #boot(): SimPlatform {
-    this.#boots += 1;
+    this.#bootCount += 1;
     return bootSimPlatform(
       { scheduler: this.scheduler, disk: this.disk, skew: new ClockSkew() },
-      this.random.fork(`boot ${this.#boots}`),
+      this.random.fork(`boot ${this.#bootCount}`),
     );
   }
 }
 
 /** Wraps a test body so that it runs on a new machine, in virtual time. */
-export function withMachine(body: (machine: Machine) => Promise<void>): () => Promise<void> {
-  return () => new Machine(1).run(body);
+export function withMachine(body: (machine: SimulatedMachine) => Promise<void>): () => Promise<void> {
+  return () => new SimulatedMachine(1).run(body);
 }
