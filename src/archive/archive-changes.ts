@@ -4,7 +4,7 @@
  */
 import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import { formatLevelOfTakeOver } from '../raft/format-level.ts';
+import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
 import { asIndex } from '../raft/types.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
@@ -46,7 +46,7 @@ export async function proposeArchiveChange(
   const isTakeOver = change.what === 'take-over';
   if (isTakeOver && archiver === null)
     return createRejection('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
-  if (isTakeOver && group.replica.status.formatLevel < formatLevelOfTakeOver)
+  if (isTakeOver && group.replica.status.formatLevel < minFormatLevelForTakeOver)
     return createRejection(
       'conflict',
       'some members run an older version, which cannot take over an archive: upgrade them first',

@@ -32,7 +32,7 @@ import {
   toNodeId,
 } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
-import { formatLevelOfProofs, formatLevelOfTakeOver } from '../raft/format-level.ts';
+import { minFormatLevelForProofs, minFormatLevelForTakeOver } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { removeTraces } from '../store/blocks/trace-removal.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
@@ -301,7 +301,7 @@ export class Archiver {
   async #inheritFromPredecessor(group: LogGroup, archive: ArchiveState): Promise<boolean> {
     const { control } = this.#options.worker;
     const clusterId = this.#node.context.log.clusterId ?? '';
-    const mayNeedInherit = isRecovered(clusterId) && group.replica.status.formatLevel >= formatLevelOfTakeOver;
+    const mayNeedInherit = isRecovered(clusterId) && group.replica.status.formatLevel >= minFormatLevelForTakeOver;
     if (control === undefined || this.#isOwnerChecked || !mayNeedInherit || !this.#isNewArchive) return false;
     const { owner } = await control.survey({ epoch: this.#epoch });
     if (owner?.writer !== 'nodes' || owner.cluster === clusterId || !isSameLineage(owner.cluster, clusterId)) {
@@ -411,7 +411,7 @@ export class Archiver {
     const { links } = this.#node.context.archiveJournal;
     const { proofs = false, ...settings } = this.#options.settings;
     // Older nodes would write the same files without a Merkle tree.
-    const hasProofs = proofs && replica.status.formatLevel >= formatLevelOfProofs;
+    const hasProofs = proofs && replica.status.formatLevel >= minFormatLevelForProofs;
     const record: ArchiveRecord = {
       ...step,
       ...links,

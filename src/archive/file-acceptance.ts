@@ -9,7 +9,7 @@
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { waitUntil } from '../platform/timers.ts';
-import { formatLevelOfDeletion } from '../raft/format-level.ts';
+import { minFormatLevelForDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { toSpansKey } from './file-name.ts';
@@ -94,7 +94,7 @@ export class FileAcceptance {
         'conflict',
         'only the leader can accept an archive file: send this request to the leader that `quorate cluster status` shows',
       );
-    if (this.#node.requireGroup().replica.status.formatLevel < formatLevelOfDeletion)
+    if (this.#node.requireGroup().replica.status.formatLevel < minFormatLevelForDeletion)
       throw new QuorateError('conflict', 'a node runs a version older than 0.6.0: upgrade all nodes first');
     if (this.#pending !== null)
       throw new QuorateError('conflict', 'another archive file is being accepted: retry when that has finished');

@@ -8,7 +8,7 @@ import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
-import { formatLevelOfTakeOver } from '../raft/format-level.ts';
+import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeDeletions } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
@@ -40,7 +40,7 @@ export class StatePublisher {
   async publish(group: LogGroup): Promise<void> {
     const { logger, platform } = this.#node.context;
     // The presence of published state also signals to a take-over that every member respects the fence.
-    if (group.replica.status.formatLevel < formatLevelOfTakeOver || group.tombstoneTracker.isRebuilding) return;
+    if (group.replica.status.formatLevel < minFormatLevelForTakeOver || group.tombstoneTracker.isRebuilding) return;
     if (platform.clock.monotonicMs() < this.#retryAtMs) return;
     try {
       await this.#publishChanges(group);

@@ -3,7 +3,7 @@ import { QuorateError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
-import { formatLevelOfTakeOver, firstReleaseByFormatLevel } from '../raft/format-level.ts';
+import { minFormatLevelForTakeOver, firstReleaseByFormatLevel } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
@@ -146,8 +146,8 @@ function findRejectionReason(
   acceptLoss: boolean,
 ): string | null {
   const { archiveJournal, log } = node.context;
-  if (node.requireGroup().replica.status.formatLevel < formatLevelOfTakeOver)
-    return `a take-over needs Quorate ${firstReleaseByFormatLevel[formatLevelOfTakeOver]} or newer on every member: upgrade them first`;
+  if (node.requireGroup().replica.status.formatLevel < minFormatLevelForTakeOver)
+    return `a take-over needs Quorate ${firstReleaseByFormatLevel[minFormatLevelForTakeOver]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')
     return 'this location was written by `quorate archive write`, and cannot be taken over: choose another one for --archive';
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))

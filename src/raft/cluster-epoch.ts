@@ -1,8 +1,8 @@
 /**
  * A cluster ID contains an epoch: the number of times that the cluster has been recovered. `quorate recover` continues
- * a cluster that lost its quorum under a new ID, so that no old voter counts in it. The ID also records the lineage:
- * `ID` at bootstrap, `ID.1.UNIQUE` after the first recovery, and `ID.2.UNIQUE` after the second. Independent recoveries
- * of the same cluster differ in UNIQUE.
+ * a cluster that lost its quorum under a new ID, so that the votes of the old cluster's members no longer count. The ID
+ * also records the lineage: `ID` at bootstrap, `ID.1.UNIQUE` after the first recovery, and `ID.2.UNIQUE` after the
+ * second. Independent recoveries of the same cluster differ in UNIQUE.
  */
 
 /** Returns the ID of the cluster that results from recovering `previousId`. `uniqueSuffix` must be random. */

@@ -73,8 +73,8 @@ export function applyConfigurationChange(
     const voterOnSameNode = voters.find((voter) => toNodeId(voter) === node);
     if (voterOnSameNode !== undefined && voterOnSameNode !== replaces)
       return `${node} is a voter already, with the data directory that it lost: wait until the leader has replaced that by itself`;
-    // The new learner supersedes any learner that is on the same node or would replace the same voter: the disk was
-    // replaced again.
+    // If a learner is on the same node or would replace the same voter, the disk has been replaced a second time, so
+    // the new learner supersedes it.
     const otherLearners = learners.filter(
       (learner) => toNodeId(learner.replica) !== node && (replaces === null || learner.replaces !== replaces),
     );
@@ -103,14 +103,14 @@ export function applyConfigurationChange(
 }
 
 /** Returns the joint configuration in which the given learners are voters. */
-export function promoteLearners(current: Configuration, caughtUp: readonly Learner[]): Configuration {
-  const replaced = new Set(caughtUp.map(({ replaces }) => replaces));
-  const voters = current.voters.filter((voter) => !replaced.has(voter));
+export function promoteLearners(current: Configuration, caughtUpLearners: readonly Learner[]): Configuration {
+  const replacedVoters = new Set(caughtUpLearners.map(({ replaces }) => replaces));
+  const voters = current.voters.filter((voter) => !replacedVoters.has(voter));
   return {
     ...current,
-    voters: [...voters, ...caughtUp.map(({ replica }) => replica)].toSorted(),
+    voters: [...voters, ...caughtUpLearners.map(({ replica }) => replica)].toSorted(),
     outgoing: current.voters,
-    learners: current.learners.filter((learner) => !caughtUp.includes(learner)),
+    learners: current.learners.filter((learner) => !caughtUpLearners.includes(learner)),
   };
 }
 

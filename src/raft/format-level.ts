@@ -31,25 +31,25 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
 };
 
 /** The lowest level that supports mode AP. */
-export const formatLevelOfModes: number = entryKinds.mode.formatLevel;
+export const minFormatLevelForApMode: number = entryKinds.mode.formatLevel;
 
 /** The lowest level at which one entry may hold the merged blocks of several nodes. */
-export const formatLevelOfMergedBlocks = 2;
+export const minFormatLevelForMergedBlocks = 2;
 
 /** The lowest level at which blocks contain rollups: span counts for each minute. */
-export const formatLevelOfRollups = 3;
+export const minFormatLevelForRollups = 3;
 
 /** The lowest level that supports deleting traces. */
-export const formatLevelOfDeletion: number = entryKinds.erase.formatLevel;
+export const minFormatLevelForDeletion: number = entryKinds.erase.formatLevel;
 
 /** The lowest level at which archive files can have a Merkle tree. */
-export const formatLevelOfProofs = 5;
+export const minFormatLevelForProofs = 5;
 
 /**
- * The lowest level at which a cluster can inherit and take over an archive, and every member respects the archive's
- * fence.
+ * The lowest level at which a cluster can inherit and take over an archive. From this level on, every member respects
+ * the archive's fence, which stops the previous owner from modifying the archive.
  */
-export const formatLevelOfTakeOver = 6;
+export const minFormatLevelForTakeOver = 6;
 
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it
@@ -79,11 +79,11 @@ export interface StoredFormatLevel {
   readonly level: number;
   /** The highest level of any entry that this log has ever contained. */
   readonly written: number;
-  /** The raises found in the log, in ascending order. They may be uncommitted. */
+  /** The `format-level` entries in the log, in ascending order. They may be uncommitted. */
   readonly raises: readonly FormatLevelRaise[];
 }
 
-/** Tracks the committed format level of a log, and the raises that are not yet committed. */
+/** Tracks the committed format level of a log, and the `format-level` entries (raises) that are not yet committed. */
 export class FormatLevelTracker {
   #level: number;
   #highestWritten: number;
@@ -104,7 +104,7 @@ export class FormatLevelTracker {
    * The highest level of any entry that this log has ever contained. Truncation does not lower it, because the disk may
    * still hold the entry.
    */
-  get written(): number {
+  get highestWritten(): number {
     return this.#highestWritten;
   }
   get hasPendingRaise(): boolean {
@@ -118,13 +118,13 @@ export class FormatLevelTracker {
     if (entry.kind === 'format-level') this.#pendingRaises.push({ index: entry.index, level });
   }
 
-  /** Discards the raises at or above index `from`, whose entries were truncated. */
-  truncate(from: LogIndex): void {
-    this.#pendingRaises = this.#pendingRaises.filter(({ index }) => index < from);
+  /** Discards the raises at or above `firstIndex`, whose entries were truncated. */
+  truncate(firstIndex: LogIndex): void {
+    this.#pendingRaises = this.#pendingRaises.filter(({ index }) => index < firstIndex);
   }
 
   /** Handles a snapshot that replaced all entries. The level of a snapshot is always committed. */
-  install(level: number): void {
+  installSnapshot(level: number): void {
     this.#level = Math.max(this.#level, level);
     this.#highestWritten = Math.max(this.#highestWritten, level);
     this.#pendingRaises = [];

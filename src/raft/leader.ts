@@ -22,7 +22,7 @@ export interface LeaderContext {
   readonly maxAppendBytes: number;
   /** The leader accepts no proposals while this many bytes are waiting for its own disk. */
   readonly maxUnsyncedBytes: number;
-  /** The maximum number of heartbeats that a replica receives after its removal. */
+  /** The maximum number of heartbeats that the leader sends to a replica after removing it. */
   readonly maxDepartingHeartbeats: number;
   /** A leadership transfer is aborted after this number of ticks. */
   readonly minElectionTicks: number;
@@ -36,12 +36,12 @@ export interface LeaderContext {
 export class Leader {
   readonly #context: LeaderContext;
   readonly #progress = new Map<ReplicaId, Progress>();
-  readonly #reads = new ReadQueue();
+  readonly #readQueue = new ReadQueue();
   /**
    * Removed replicas, each with its remaining number of heartbeats. Without these heartbeats, a replica would never
    * learn of its removal. The heartbeats end early once the commit index of the removal has been sent to the replica.
    */
-  readonly #departing = new Map<ReplicaId, number>();
+  readonly #departingReplicas = new Map<ReplicaId, number>();
   /** The leadership transfer in progress. */
   #transfer: { readonly target: ReplicaId; ticksLeft: number } | null = null;
   #nextSession = 1;
@@ -67,25 +67,25 @@ export class Leader {
   onConfigurationChange(): void {
     const { configuration } = this.#context.log.configuration;
     for (const replica of listReplicas(configuration)) {
-      this.#departing.delete(replica);
+      this.#departingReplicas.delete(replica);
       if (replica !== this.#context.self && !this.#progress.has(replica))
         this.#progress.set(replica, this.#startSession(asIndex(this.#context.log.last.index + 1)));
     }
     for (const replica of this.#progress.keys()) {
-      if (!hasMember(configuration, replica) && !this.#departing.has(replica))
-        this.#departing.set(replica, this.#context.maxDepartingHeartbeats);
+      if (!hasMember(configuration, replica) && !this.#departingReplicas.has(replica))
+        this.#departingReplicas.set(replica, this.#context.maxDepartingHeartbeats);
     }
   }
 
   /** Drops a removed replica once it has been sent the commit of its removal, or has had its last heartbeat. */
-  #expireDeparting(): void {
+  #expireDepartingReplicas(): void {
     const { index } = this.#context.log.configuration;
-    for (const [replica, heartbeatsLeft] of this.#departing) {
+    for (const [replica, heartbeatsLeft] of this.#departingReplicas) {
       const wasSentRemoval = (this.#progress.get(replica)?.sentCommit ?? 0) >= index;
       if (wasSentRemoval || heartbeatsLeft === 0) {
-        this.#departing.delete(replica);
+        this.#departingReplicas.delete(replica);
         this.#progress.delete(replica);
-      } else this.#departing.set(replica, heartbeatsLeft - 1);
+      } else this.#departingReplicas.set(replica, heartbeatsLeft - 1);
     }
   }
 
@@ -177,7 +177,7 @@ export class Leader {
 
   tick(): void {
     this.#commitAtLastHeartbeat = this.#context.log.commit;
-    this.#expireDeparting();
+    this.#expireDepartingReplicas();
     this.#broadcastHeartbeat();
     this.#tickTransfer();
     const { log, maxUnsyncedBytes } = this.#context;
@@ -196,7 +196,7 @@ export class Leader {
 
   /** Sends every follower a heartbeat that carries the latest read round. */
   #broadcastHeartbeat(): void {
-    this.#reads.startRound();
+    this.#readQueue.startRound();
     this.#confirmReads();
     for (const peer of this.#progress.keys()) this.#sendHeartbeat(peer);
   }
@@ -210,7 +210,7 @@ export class Leader {
       ...this.#createEnvelope(peer),
       type: 'heartbeat',
       session: progress.session,
-      round: this.#reads.round,
+      round: this.#readQueue.round,
       commit,
       ...(isCommitOnly && { isNotice: isCommitOnly }),
     });
@@ -230,7 +230,7 @@ export class Leader {
    * followers that are waiting for it. Other followers learn it from the next append, heartbeat or ReadIndex reply.
    */
   flush(): void {
-    if (this.#reads.shouldStartRound) this.#broadcastHeartbeat();
+    if (this.#readQueue.shouldStartRound) this.#broadcastHeartbeat();
     for (const [peer, { sentCommit, match, awaitedIndex }] of this.#progress) {
       const commit = Math.min(match, this.#context.log.commit);
       if (sentCommit < Math.min(commit, awaitedIndex)) this.#sendHeartbeat(peer, true);
@@ -272,7 +272,7 @@ export class Leader {
    */
   #getSessionProgress(message: AppendReply | HeartbeatReply): Progress | undefined {
     const progress = this.#progress.get(message.from);
-    // Ignore a delayed reply from an earlier session. It must not end the current one.
+    // Ignore a delayed reply from an earlier session. Its old boot ID must not end the current session.
     if (progress === undefined || message.session !== progress.session) return undefined;
     if (progress.boot !== null && progress.boot !== message.boot) {
       this.#progress.set(message.from, this.#startSession(asIndex(this.#context.log.last.index + 1)));
@@ -359,7 +359,7 @@ export class Leader {
     if (quorumIndex <= log.commit || log.termAt(quorumIndex) !== term) return;
     const isFirstCommitInTerm = log.termAt(log.commit) !== term;
     log.commitTo(quorumIndex);
-    if (isFirstCommitInTerm) this.#reads.onFirstCommit(quorumIndex);
+    if (isFirstCommitInTerm) this.#readQueue.onFirstCommit(quorumIndex);
   }
 
   /**
@@ -369,16 +369,16 @@ export class Leader {
   read(requestId: string, from: ReplicaId): void {
     const { log, term } = this.#context;
     const hasCommittedInTerm = log.termAt(log.commit) === term;
-    if (!this.#reads.add(requestId, from, hasCommittedInTerm ? log.commit : null))
+    if (!this.#readQueue.add(requestId, from, hasCommittedInTerm ? log.commit : null))
       this.#context.respondToRead({ requestId, from }, null);
   }
 
   #confirmReads(): void {
     const { self } = this.#context;
     const round = getJointQuorumValue(this.#voterSets, (voter) =>
-      voter === self ? this.#reads.round : (this.#progress.get(voter)?.echoedRound ?? 0),
+      voter === self ? this.#readQueue.round : (this.#progress.get(voter)?.echoedRound ?? 0),
     );
-    const confirmed: readonly PendingRead[] = this.#reads.confirm(round);
+    const confirmed: readonly PendingRead[] = this.#readQueue.confirm(round);
     for (const read of confirmed) this.#context.respondToRead(read, read.index);
   }
 
@@ -396,7 +396,7 @@ export class Leader {
   }
 
   /** Fails every pending read with a null index when the leader steps down, so that none waits for its deadline. */
-  abandonReads(): void {
-    for (const read of this.#reads.abandon()) this.#context.respondToRead(read, null);
+  failPendingReads(): void {
+    for (const read of this.#readQueue.removeAll()) this.#context.respondToRead(read, null);
   }
 }

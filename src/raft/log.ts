@@ -35,12 +35,12 @@ export class RaftLog {
   #commit: LogIndex;
   #durable: LogIndex;
   /** In ascending order of both term and index. The last run extends to `last`. */
-  #runs: TermRun[];
+  #termRuns: TermRun[];
   /** In ascending order. The first is always committed, even if its index is beyond the end of this log. */
   #configurations: IndexedConfiguration[];
   readonly #decodeConfiguration: (payload: Uint8Array) => Configuration;
   readonly formatLevels: FormatLevelTracker;
-  readonly #recent = new Map<LogIndex, { readonly hash: EntryHash; readonly bytes: number }>();
+  readonly #recentEntries = new Map<LogIndex, { readonly hash: EntryHash; readonly bytes: number }>();
   #sequence = 0;
   #writes: LogWrite[] = [];
   /**
@@ -67,12 +67,12 @@ export class RaftLog {
     this.#base = stored.base;
     this.#last = stored.last;
     this.#durable = stored.last.index;
-    this.#runs = [...stored.runs];
+    this.#termRuns = [...stored.runs];
     const { position } = stored.base;
     this.#commit = asIndex(Math.max(position.index, Math.min(stored.commit, stored.last.index)));
     this.formatLevels.commitTo(this.#commit);
-    this.#recent.set(stored.last.index, { hash: stored.last.hash, bytes: unknownEntryBytes });
-    this.#recent.set(position.index, { hash: position.hash, bytes: unknownEntryBytes });
+    this.#recentEntries.set(stored.last.index, { hash: stored.last.hash, bytes: unknownEntryBytes });
+    this.#recentEntries.set(position.index, { hash: position.hash, bytes: unknownEntryBytes });
     invariant(this.termAt(this.#last.index) === this.#last.term, 'term runs must reach to the last entry');
   }
 
@@ -113,11 +113,11 @@ export class RaftLog {
     const base = this.#base.position;
     if (index === base.index) return base.term;
     if (index < base.index || index > this.#last.index) return undefined;
-    return this.#runs.findLast((run) => run.first <= index)?.term;
+    return this.#termRuns.findLast((run) => run.first <= index)?.term;
   }
 
   bytesAt(index: LogIndex): number {
-    return this.#recent.get(index)?.bytes ?? unknownEntryBytes;
+    return this.#recentEntries.get(index)?.bytes ?? unknownEntryBytes;
   }
 
   /** Returns whether the entries above `index` total at least `bytes`. */
@@ -141,7 +141,7 @@ export class RaftLog {
    */
   lastIndexWithTermAtMost(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.#last.index);
-    for (const run of this.#runs.toReversed()) {
+    for (const run of this.#termRuns.toReversed()) {
       if (run.term <= term) break;
       candidate = Math.min(candidate, run.first - 1);
     }
@@ -171,10 +171,10 @@ export class RaftLog {
       return this.tryAppend(base.index, base.term, entries.slice(base.index - previousIndex));
     if (this.termAt(previousIndex) !== previousTerm) return null;
     const matchIndex = asIndex(previousIndex + entries.length);
-    const firstNew = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
-    if (firstNew >= 0) {
-      const newEntries = entries.slice(firstNew);
-      const from = asIndex(previousIndex + 1 + firstNew);
+    const firstNewOffset = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
+    if (firstNewOffset >= 0) {
+      const newEntries = entries.slice(firstNewOffset);
+      const from = asIndex(previousIndex + 1 + firstNewOffset);
       this.#write(from <= this.#last.index ? from : null, newEntries);
     }
     return matchIndex;
@@ -189,8 +189,8 @@ export class RaftLog {
 
   #truncate(from: LogIndex): void {
     if (from <= this.#commit) throw new InvariantError(`entry ${from} is committed and conflicts with the leader's`);
-    for (let index = from; index <= this.#last.index; index = asIndex(index + 1)) this.#recent.delete(index);
-    while ((this.#runs.at(-1)?.first ?? 0) >= from) this.#runs.pop();
+    for (let index = from; index <= this.#last.index; index = asIndex(index + 1)) this.#recentEntries.delete(index);
+    while ((this.#termRuns.at(-1)?.first ?? 0) >= from) this.#termRuns.pop();
     this.#durable = asIndex(Math.min(this.#durable, from - 1));
     // Always keep the first configuration. It is committed, even if its index is beyond the end of this log.
     while (this.#configurations.length > 1 && this.configuration.index >= from) this.#configurations.pop();
@@ -198,11 +198,11 @@ export class RaftLog {
     this.#truncations.push({ sequence: this.#sequence, from });
     const index = asIndex(from - 1);
     const base = this.#base.position;
-    const term = index === base.index ? base.term : this.#runs.at(-1)?.term;
+    const term = index === base.index ? base.term : this.#termRuns.at(-1)?.term;
     invariant(term !== undefined, `no term for entry ${index} below a truncation`);
     // The hash of an entry from before a restart may be unknown. In that case `#push` skips the chain check for the
     // next entry.
-    this.#last = { index, term, hash: this.#recent.get(index)?.hash ?? ('' as EntryHash) };
+    this.#last = { index, term, hash: this.#recentEntries.get(index)?.hash ?? ('' as EntryHash) };
   }
 
   #push(entry: Entry): void {
@@ -213,10 +213,10 @@ export class RaftLog {
         `entry ${entry.index} does not chain to this node's entry ${this.#last.index}: the logs diverged`,
       );
     }
-    if (entry.term !== this.#last.term || this.#runs.length === 0)
-      this.#runs.push({ term: entry.term, first: entry.index });
-    this.#recent.set(entry.index, { hash: entry.hash, bytes: entry.payload.length });
-    this.#recent.delete(asIndex(Math.max(0, entry.index - maxRecentEntries)));
+    if (entry.term !== this.#last.term || this.#termRuns.length === 0)
+      this.#termRuns.push({ term: entry.term, first: entry.index });
+    this.#recentEntries.set(entry.index, { hash: entry.hash, bytes: entry.payload.length });
+    this.#recentEntries.delete(asIndex(Math.max(0, entry.index - maxRecentEntries)));
     this.#last = { index: entry.index, term: entry.term, hash: entry.hash };
     this.formatLevels.append(entry);
     if (entry.kind === 'configuration' && entry.index > this.configuration.index)
@@ -234,13 +234,13 @@ export class RaftLog {
     const { index, term, hash } = base.position;
     if (index <= this.#base.position.index) return;
     invariant(index <= this.#commit, `entry ${index} is trimmed before it is committed`);
-    const localHash = this.#recent.get(index)?.hash ?? hash;
+    const localHash = this.#recentEntries.get(index)?.hash ?? hash;
     if (this.termAt(index) !== term || localHash !== hash)
       throw new InvariantError(`entry ${index} is not the one that the cluster trims its log up to: the logs diverged`);
-    this.#runs =
+    this.#termRuns =
       index === this.#last.index
         ? []
-        : this.#runs.filter((_, runIndex) => (this.#runs[runIndex + 1]?.first ?? Infinity) > index + 1);
+        : this.#termRuns.filter((_, runIndex) => (this.#termRuns[runIndex + 1]?.first ?? Infinity) > index + 1);
     this.#setBase(base, false);
   }
 
@@ -248,13 +248,13 @@ export class RaftLog {
    * Replaces the log with the leader's snapshot. The log either ends before `base` or has a conflicting entry there.
    * Everything in the snapshot is committed. Uncommitted entries are discarded, along with their configurations.
    */
-  install(base: LogBase): void {
+  installSnapshot(base: LogBase): void {
     const { position, configuration, configurationIndex, formatLevel } = base;
     invariant(position.index > this.#commit, `a base at ${position.index} would take back what is committed`);
     this.#last = position;
     this.#commit = position.index;
-    this.#runs = [];
-    this.#recent.clear();
+    this.#termRuns = [];
+    this.#recentEntries.clear();
     // Nothing is durable until the base is written, even if an earlier write completes.
     this.#durable = asIndex(0);
     this.#truncations.push({ sequence: this.#sequence + 1, from: asIndex(1) });
@@ -262,15 +262,16 @@ export class RaftLog {
     const [committed] = this.#configurations;
     const isNewer = committed !== undefined && committed.index > configurationIndex;
     this.#configurations = [isNewer ? committed : { index: configurationIndex, configuration }];
-    this.formatLevels.install(formatLevel);
+    this.formatLevels.installSnapshot(formatLevel);
     this.#setBase(base, true);
   }
 
   #setBase(base: LogBase, replacesLog: boolean): void {
     this.#base = base;
     const { index, hash } = base.position;
-    for (const cachedIndex of this.#recent.keys()) if (cachedIndex < index) this.#recent.delete(cachedIndex);
-    this.#recent.set(index, { hash, bytes: 0 });
+    for (const cachedIndex of this.#recentEntries.keys())
+      if (cachedIndex < index) this.#recentEntries.delete(cachedIndex);
+    this.#recentEntries.set(index, { hash, bytes: 0 });
     this.#sequence += 1;
     this.#writes.push({ sequence: this.#sequence, base, replacesLog });
   }

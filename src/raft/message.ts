@@ -9,7 +9,10 @@ interface Envelope {
   readonly to: ReplicaId;
   /** The sender's term. A message is sent only after this term and the sender's vote in it are durable. */
   readonly term: Term;
-  /** The sender's boot ID. A restarted peer starts a new replication session (rule B3 in docs/protocol.md). */
+  /**
+   * The sender's boot ID, which changes on every process start. A restarted peer starts a new replication session (rule
+   * B3 in docs/protocol.md).
+   */
   readonly boot: BootId;
 }
 

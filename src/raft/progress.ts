@@ -88,17 +88,17 @@ export class Progress {
   }
 
   /**
-   * Records that the follower's log does not match at `rejected`, but may match at `candidate`. Returns false if the
-   * rejection is stale: it refers to an index that has since matched, or to an earlier probe.
+   * Records that the follower's log does not match at `rejectedIndex`, but may match at `hintIndex`. Returns false if
+   * the rejection is stale: it refers to an index that has since matched, or to an earlier probe.
    */
-  onAppendRejected(rejected: LogIndex, candidate: LogIndex): boolean {
+  onAppendRejected(rejectedIndex: LogIndex, hintIndex: LogIndex): boolean {
     if (this.state === 'replicate') {
-      if (rejected <= this.match) return false;
+      if (rejectedIndex <= this.match) return false;
       this.becomeProbe();
       return true;
     }
-    if (rejected !== this.next - 1) return false;
-    this.next = asIndex(Math.max(Math.min(rejected, candidate + 1), this.match + 1));
+    if (rejectedIndex !== this.next - 1) return false;
+    this.next = asIndex(Math.max(Math.min(rejectedIndex, hintIndex + 1), this.match + 1));
     this.#probeSent = false;
     return true;
   }

@@ -105,7 +105,7 @@ export class Raft {
   #readIndex = asIndex(0);
   #lastEntryTimeMs: number;
   #messages: OutgoingMessage[] = [];
-  #reads: { requestId: string; index: LogIndex | null }[] = [];
+  #readResults: { requestId: string; index: LogIndex | null }[] = [];
 
   constructor(options: RaftOptions) {
     this.#options = options;
@@ -165,7 +165,7 @@ export class Raft {
    * is written.
    */
   get formatLevelWritten(): number {
-    return this.#log.formatLevels.written;
+    return this.#log.formatLevels.highestWritten;
   }
   /** The durable tail that this replica has lost and not yet recovered, or null (rule A2). */
   get lostTail(): LogPosition | null {
@@ -206,7 +206,10 @@ export class Raft {
     this.#broadcastVoteRequest({ type: 'pre-vote' }, (voter) => replies.get(voter) !== true);
   }
 
-  /** Two election timeouts, extended after each consecutive stall because large entries may need longer. */
+  /**
+   * The number of ticks without progress after which the leader steps down. It is two election timeouts, extended after
+   * each consecutive stall because large entries may need longer.
+   */
   get #maxStalledTicks(): number {
     return 2 * this.#options.maxElectionTicks * (1 + this.#consecutiveStallCount);
   }
@@ -278,7 +281,7 @@ export class Raft {
   /**
    * Starts a membership change if this replica is the leader and no other change is in progress. The change completes
    * automatically, even under a new leader (rule G4). `expectedIndex` is the index of the configuration on which the
-   * change is based, so of two concurrent changes, one fails with `moved`.
+   * change is based. If two changes are concurrent, one therefore fails with `moved`.
    */
   changeConfiguration(change: ConfigurationChange, expectedIndex: LogIndex): ChangeResult {
     if (this.#role.name !== 'leader') return { outcome: 'not-leader' };
@@ -378,11 +381,11 @@ export class Raft {
           this.#send({ ...this.#createEnvelope(this.#role.leader), type: 'read-index', requestId });
           return;
         }
-        this.#reads.push({ requestId, index: null });
+        this.#readResults.push({ requestId, index: null });
         return;
       case 'pre-candidate':
       case 'candidate':
-        this.#reads.push({ requestId, index: null });
+        this.#readResults.push({ requestId, index: null });
     }
   }
 
@@ -440,7 +443,7 @@ export class Raft {
         // The reader waits for the entry at this index, so commit it now instead of at the next heartbeat.
         this.#readIndex = asIndex(Math.max(message.index ?? 0, this.#readIndex));
         this.#advanceFollowerCommit(this.#readIndex);
-        this.#reads.push({ requestId: message.requestId, index: message.index });
+        this.#readResults.push({ requestId: message.requestId, index: message.index });
     }
   }
 
@@ -460,7 +463,7 @@ export class Raft {
       this.#respondToRead(message, null);
     } else if (message.type === 'read-index-reply') {
       // Fail the read so that the reader retries, instead of waiting for its deadline.
-      this.#reads.push({ requestId: message.requestId, index: null });
+      this.#readResults.push({ requestId: message.requestId, index: null });
     }
   }
 
@@ -608,11 +611,11 @@ export class Raft {
     if (term > this.#term) this.#setTermAndVote(term, null);
     this.#role = { name: 'follower', leader };
     this.#resetElectionTimer();
-    leaderState?.abandonReads();
+    leaderState?.failPendingReads();
   }
 
   #respondToRead(read: { readonly requestId: string; readonly from: ReplicaId }, index: LogIndex | null): void {
-    if (read.from === this.#options.self) this.#reads.push({ requestId: read.requestId, index });
+    if (read.from === this.#options.self) this.#readResults.push({ requestId: read.requestId, index });
     else this.#send({ ...this.#createEnvelope(read.from), type: 'read-index-reply', requestId: read.requestId, index });
   }
 
@@ -667,7 +670,7 @@ export class Raft {
     const { base } = message;
     const { index, term } = base.position;
     if (index > this.#log.commit && this.#log.termAt(index) !== term) {
-      this.#log.install(base);
+      this.#log.installSnapshot(base);
       this.#lastEntryTimeMs = Math.max(this.#lastEntryTimeMs, base.timeMs);
     }
     // The base is committed, so this log now matches the leader's up to that index.
@@ -759,11 +762,11 @@ export class Raft {
       termAndVote: this.#hasTermOrVoteChanged ? { term: this.#term, vote: this.#vote } : null,
       writes: this.#log.takeWrites(),
       messages: this.#messages,
-      reads: this.#reads,
+      reads: this.#readResults,
     };
     this.#hasTermOrVoteChanged = false;
     this.#messages = [];
-    this.#reads = [];
+    this.#readResults = [];
     return ready;
   }
 }

@@ -78,7 +78,7 @@ export class ReadQueue {
   }
 
   /** Removes and returns all pending reads. Called when the leader steps down. */
-  abandon(): readonly { readonly requestId: string; readonly from: ReplicaId }[] {
+  removeAll(): readonly { readonly requestId: string; readonly from: ReplicaId }[] {
     const abandoned = [...this.#pending, ...this.#awaitingFirstCommit];
     this.#pending = [];
     this.#awaitingFirstCommit = [];

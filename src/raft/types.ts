@@ -46,7 +46,7 @@ function checkTermOrIndex(value: number): number {
  * lowest format level at which the kind may be written (see format-level.ts).
  */
 export const entryKinds = {
-  /** Opens a term, or advances the time of the log. */
+  /** An empty entry that a leader appends to start its term, or to advance the log's latest timestamp. */
   noop: { code: 1, formatLevel: 1 },
   /** Holds spans. */
   block: { code: 2, formatLevel: 1 },
@@ -158,8 +158,8 @@ export const modes = ['cp', 'ap'] as const;
 export type Mode = (typeof modes)[number];
 
 /**
- * A reference to an entry by index and hash. The next entry of the log, and the next entry of a journal, both contain
- * this hash.
+ * A reference to an entry by index and hash. The next log entry contains this hash, and so does the next entry of the
+ * same journal (the chain of `archive` or `erase` entries).
  */
 export interface EntryRef {
   readonly index: LogIndex;
@@ -187,8 +187,8 @@ export interface TombstoneState {
 }
 
 /**
- * State that is derived from the committed log and outlives trims. It only advances, so the metadata of a later entry
- * is also valid for an earlier one (rules H3, H9).
+ * State that is derived from the committed log and outlives trims. It only advances, so the metadata as of a later
+ * entry can safely be stored with an earlier entry (rules H3, H9).
  */
 export interface LogMetadata {
   /** The mode epoch, which every mode switch increments: even in CP mode, odd in AP mode. */

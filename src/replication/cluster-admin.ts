@@ -66,12 +66,12 @@ export interface StoreDigest {
 
 export class ClusterAdmin {
   readonly #node: RaftNode;
-  readonly #exports: { readonly queueLength: number };
+  readonly #exportQueue: { readonly queueLength: number };
   #isComputingDigest = false;
 
-  constructor(node: RaftNode, exports: { readonly queueLength: number }) {
+  constructor(node: RaftNode, exportQueue: { readonly queueLength: number }) {
     this.#node = node;
-    this.#exports = exports;
+    this.#exportQueue = exportQueue;
   }
 
   /** Null until the cluster is bootstrapped. */
@@ -94,10 +94,10 @@ export class ClusterAdmin {
     const { group, context } = this.#node;
     return {
       disk: context.diskMonitor.status,
-      logWrites: group?.replica.writeTimes.recent ?? null,
-      logWriteCount: group?.replica.writeTimes.count ?? 0,
+      logWrites: group?.replica.writeLatency.recent ?? null,
+      logWriteCount: group?.replica.writeLatency.count ?? 0,
       queues: {
-        exports: this.#exports.queueLength,
+        exports: this.#exportQueue.queueLength,
         blocks: group?.replica.proposals.size ?? 0,
         logBytes: context.log.stagedBytes,
       },
@@ -111,8 +111,8 @@ export class ClusterAdmin {
   get latencyHistograms(): Readonly<Record<'syncs' | 'queues' | 'commits', LatencyHistogram>> | null {
     const { replica } = this.#node.group ?? {};
     if (replica === undefined) return null;
-    const { writeTimes, proposals } = replica;
-    return { syncs: writeTimes.syncLatency, queues: writeTimes.queueLatency, commits: proposals.commitLatency };
+    const { writeLatency, proposals } = replica;
+    return { syncs: writeLatency.syncLatency, queues: writeLatency.queueLatency, commits: proposals.commitLatency };
   }
 
   /** This node's mode, and the members that have not drained their local logs. */
@@ -173,35 +173,36 @@ export class ClusterAdmin {
   }
 
   /**
-   * Asks the leader to change the membership. See `Membership.change`. Rejects with `not-ready` if there is no replica.
+   * Requests a membership change from the leader. See `MembershipManager.change`. Rejects with `not-ready` if there is
+   * no replica.
    */
   async changeMembers(change: MemberChange): Promise<IndexedConfiguration> {
     return this.#node.requireGroup().membership.change(change);
   }
 
   /**
-   * Switches the cluster's mode. See `ModeSwitch.change`. Resolves once this node acknowledges in the new mode, and the
-   * other nodes follow automatically.
+   * Switches the cluster's mode. See `ModeSwitch.change`. Resolves once this node acknowledges in the new mode. The
+   * other nodes switch when they apply the same log entry.
    */
   async changeMode(change: ModeChange): Promise<ModeStatus> {
     await this.#node.requireGroup().modeSwitch.change(change);
     return this.mode;
   }
 
-  /** Requests permission for this node to stop. See `StopPermits.requestStop`. */
+  /** Requests permission for this node to stop. See `StopCoordinator.requestStop`. */
   async requestStop(): Promise<StopDecision> {
     const { group, stoppingError } = this.#node;
     if (group === null || stoppingError !== null)
       return { okToStop: true, reason: 'the other nodes do not count on it' };
-    return group.stopPermits.requestStop();
+    return group.stopCoordinator.requestStop();
   }
 
   /** Allows every node to stop, for a full cluster shutdown. Returns the nodes that were notified. */
   allowAllToStop(): NodeId[] {
-    return this.#node.requireGroup().stopPermits.allowAllToStop();
+    return this.#node.requireGroup().stopCoordinator.allowAllToStop();
   }
 
-  /** Transfers leadership to `target`, or to the best candidate if it is null. See `Leadership.transfer`. */
+  /** Transfers leadership to `target`, or to the best candidate if it is null. See `LeadershipManager.transfer`. */
   async transferLeadership(target: NodeId | null): Promise<LeaderInfo> {
     return this.#node.requireGroup().leadership.transfer(target);
   }
@@ -213,9 +214,9 @@ export class ClusterAdmin {
    * the entry yet.
    */
   async computeDigest(index: LogIndex): Promise<StoreDigest> {
-    const { replica, index: indexer, unpurged } = this.#node.requireGroup();
+    const { replica, index: indexer, unpurgedBlocks } = this.#node.requireGroup();
     const { applied } = replica.status;
-    if ((await unpurged.listBlocks()).length > 0)
+    if ((await unpurgedBlocks.listBlocks()).length > 0)
       throw new QuorateError('not-ready', 'this node is removing deleted traces from its disk: retry later');
     if (index > applied)
       throw new QuorateError(

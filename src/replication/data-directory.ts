@@ -32,11 +32,11 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   const { platform, node, logger, logVerifyBytes, newestFormat } = options;
   const { disk, random } = platform;
   // Open the log's store first, because its lock keeps out a second process before anything is written.
-  const keyValue = await disk.openKeyValue('log');
+  const kvStore = await disk.openKeyValue('log');
   // Read the hard state before the log, because it shows whether this binary is too old for the data (rule B4).
   const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots), newestFormat);
   const durableTail = hardState.state && { tail: hardState.state.promised, commit: hardState.state.commit };
-  const log = await BlockLog.open({ keyValue, durableTail, newestFormat, verifyBytes: logVerifyBytes });
+  const log = await BlockLog.open({ keyValue: kvStore, durableTail, newestFormat, verifyBytes: logVerifyBytes });
   if (log.opened.reason !== null) {
     logger.warn(
       { dropped: log.opened.dropped, end: log.last.index },

@@ -15,7 +15,7 @@ import type { Platform } from '../platform/platform.ts';
 export interface FilteredLogOptions {
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
   readonly entries: Pick<LogReader, 'read' | 'readRange'>;
-  /** Returns null if this node has no log yet. */
+  /** Returns the deleted traces, or null if this node has no log yet. */
   readonly getTombstones: () => TombstoneSet | null;
 }
 
@@ -35,9 +35,9 @@ export class FilteredLog {
   async readRange(first: LogIndex, last: LogIndex, maxBytes: number, deadlineMs?: number): Promise<Entry[]> {
     const entries = await this.#options.entries.readRange(first, last, maxBytes, deadlineMs);
     if (this.tombstones === null) return entries;
-    const filtered: Entry[] = [];
-    for (const entry of entries) filtered.push(await this.filter(entry));
-    return filtered;
+    const filteredEntries: Entry[] = [];
+    for (const entry of entries) filteredEntries.push(await this.filter(entry));
+    return filteredEntries;
   }
 
   /** Removes deleted traces from an entry of the Raft log or a local log. */

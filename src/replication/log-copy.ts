@@ -40,9 +40,14 @@ export async function copyLog(
       'not-ready',
       `this node has the log only up to entry ${commit}, not yet to ${startIndex}: retry later, or ask another node`,
     );
-  const readRange = (from: LogIndex, to: LogIndex): Promise<Entry[]> =>
-    filteredLog.readRange(from, to, limits.appendBytesMax, platform.clock.monotonicMs() + limits.readDeadlineMs);
-  const readOne = async (index: LogIndex): Promise<Entry> => {
+  const readRange = (firstIndex: LogIndex, lastIndex: LogIndex): Promise<Entry[]> =>
+    filteredLog.readRange(
+      firstIndex,
+      lastIndex,
+      limits.appendBytesMax,
+      platform.clock.monotonicMs() + limits.readDeadlineMs,
+    );
+  const readEntry = async (index: LogIndex): Promise<Entry> => {
     const [entry] = await readRange(index, index);
     if (entry === undefined) throw new NotInLogError(`entry ${index} is not in the log any more`);
     return entry;
@@ -51,7 +56,7 @@ export async function copyLog(
   const startBase =
     startIndex === base.position.index
       ? base
-      : await buildBase(startIndex, { read: readOne, base, configuration, formatLevel }).catch((error: unknown) => {
+      : await buildBase(startIndex, { read: readEntry, base, configuration, formatLevel }).catch((error: unknown) => {
           if (!(error instanceof NotInLogError)) throw error;
           throw new QuorateError(
             'expired',
@@ -61,10 +66,10 @@ export async function copyLog(
   async function* generateSegment(): LogCopy['segment'] {
     yield encodeSegmentHeader({ ...startBase, clusterId, facts: toStoredMetadata(metadata.current) });
     let bytes = 0;
-    for (let next = asIndex(startIndex + 1); next <= commit && bytes < targetBytes;) {
-      const entries = await readRange(next, commit).catch((error: unknown) => {
-        // These entries have expired in the meantime. What was sent is valid, and the next request fails with
-        // `expired`.
+    for (let nextIndex = asIndex(startIndex + 1); nextIndex <= commit && bytes < targetBytes;) {
+      const entries = await readRange(nextIndex, commit).catch((error: unknown) => {
+        // These entries have expired in the meantime. The part of the segment that was already sent is valid, and the
+        // next request fails with `expired`.
         if (error instanceof NotInLogError) return [];
         throw error;
       });
@@ -74,7 +79,7 @@ export async function copyLog(
         bytes += record.length;
         yield record;
       }
-      next = asIndex(next + entries.length);
+      nextIndex = asIndex(nextIndex + entries.length);
     }
   }
   return { commit, segment: generateSegment() };

@@ -28,7 +28,7 @@ export class LogGroupStarter {
   readonly #context: NodeContext;
   readonly #options: LogGroupStarterOptions;
   readonly #broadcastReport: () => void;
-  #exports: LogGroupOptions['exports'] = { isOverloaded: false };
+  #exportQueue: LogGroupOptions['exports'] = { isOverloaded: false };
   #group: LogGroup | null = null;
   #bootstrapper: Bootstrapper | null = null;
   /** A running or finished bootstrap or repair. */
@@ -73,10 +73,11 @@ export class LogGroupStarter {
   }
 
   /**
-   * Called before this node connects to its peers. Resolves with an error if a corrupt entry must be repaired first.
+   * Starts the group, or prepares to bootstrap. Call it before this node connects to its peers. Resolves with an error
+   * if a corrupt entry must be repaired first.
    */
-  async start(exports: LogGroupOptions['exports']): Promise<CorruptEntryError | null> {
-    this.#exports = exports;
+  async start(exportQueue: LogGroupOptions['exports']): Promise<CorruptEntryError | null> {
+    this.#exportQueue = exportQueue;
     await this.#resumeBootstrap();
     const { base } = this.#context.log;
     // This incarnation belongs to a cluster only if its hard state and its log name the same one.
@@ -197,7 +198,7 @@ export class LogGroupStarter {
 
   async #startGroup(termRuns: readonly TermRun[]): Promise<void> {
     const { consumers = [] } = this.#options;
-    const options = { terms: termRuns, consumers, exports: this.#exports, broadcastReport: this.#broadcastReport };
+    const options = { terms: termRuns, consumers, exports: this.#exportQueue, broadcastReport: this.#broadcastReport };
     this.#group = await LogGroup.start(this.#context, options);
     // The node may have been stopped in the meantime, before there was a group to stop.
     if (this.#stopped) return this.#group.stop();
@@ -244,10 +245,10 @@ async function findTermRuns(log: BlockLog): Promise<readonly TermRun[] | Corrupt
 }
 
 /**
- * Like `findTermRuns`, but reports a corrupt entry only if other nodes must have it, meaning that the log contains its
- * durable tail and the entry is committed. Any other entry may have been replaced on all other nodes, so none could
- * serve it. In that case, the log is truncated before the entry, and the node recovers the rest from its peers (rule
- * A2).
+ * Like `findTermRuns`, but returns the error for a corrupt entry only if another node is certain to have that entry: it
+ * is committed, and the log still contains its durable tail. Any other entry may have been replaced on all other nodes,
+ * so none could serve it. In that case, the log is truncated before the entry, and the node recovers the rest from its
+ * peers (rule A2).
  */
 async function findTermRunsOrTruncate(
   log: BlockLog,

@@ -2,21 +2,21 @@
  * One node's copy of the cluster's log, and all the components that work on it: the replica, the log consumers,
  * membership, leadership transfer and maintenance. A node has no `LogGroup` until it belongs to a cluster.
  */
-import { LocalWrites } from './ap/local-writes.ts';
+import { LocalWriteService } from './ap/local-writes.ts';
 import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import { raiseFormatLevel } from './membership/format-upgrade.ts';
 import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
-import { LeaderHealth } from './membership/leader-health.ts';
-import { Leadership } from './membership/leadership.ts';
-import { LeaderRequests } from './membership/leader-requests.ts';
-import type { MemberAddresses } from './membership/member-addresses.ts';
-import { Membership } from './membership/membership.ts';
+import { LeaderHealthMonitor } from './membership/leader-health.ts';
+import { LeadershipManager } from './membership/leadership.ts';
+import { LeaderRequestRouter } from './membership/leader-requests.ts';
+import type { AddressBook } from './membership/member-addresses.ts';
+import { MembershipManager } from './membership/membership.ts';
 import { ModeSwitch } from './membership/mode-switch.ts';
 import { explainNoLeader } from './membership/no-leader.ts';
-import type { Peers } from './membership/peers.ts';
-import { StopPermits } from './membership/stop-permits.ts';
+import type { PeerRegistry } from './membership/peers.ts';
+import { StopCoordinator } from './membership/stop-permits.ts';
 import { waitUntil } from '../platform/timers.ts';
 import type { Platform } from '../platform/platform.ts';
 import { hasMember, isVoter } from '../raft/configuration.ts';
@@ -46,15 +46,15 @@ import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { BootstrapRecord, Hello, Transport } from './transport/transport.ts';
-import { Expiry } from './maintenance/expiry.ts';
+import { ExpiryCoordinator } from './maintenance/expiry.ts';
 import { computeWindowBounds } from './maintenance/retention.ts';
-import { Scrub } from './maintenance/scrub.ts';
+import { Scrubber } from './maintenance/scrub.ts';
 import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import { TracePurger } from './maintenance/trace-purger.ts';
 import { version } from '../common/version.ts';
 import { TombstoneTracker } from './tombstone-tracker.ts';
 import type { FilteredLog } from './filtered-log.ts';
-import { UnpurgedBlocks } from './unpurged-blocks.ts';
+import { UnpurgedBlockTracker } from './unpurged-blocks.ts';
 
 /** The components that exist from startup, even before the node belongs to a cluster. */
 export interface NodeContext {
@@ -75,8 +75,8 @@ export interface NodeContext {
   readonly tombstoneJournal: TombstoneJournal;
   readonly transport: Transport;
   readonly link: PeerLink;
-  readonly peers: Peers;
-  readonly addresses: MemberAddresses;
+  readonly peers: PeerRegistry;
+  readonly addresses: AddressBook;
   /** Stops the node with the given error. */
   readonly fatal: (error: Error) => void;
 }
@@ -85,9 +85,9 @@ export interface LogGroupOptions {
   readonly terms: readonly TermRun[];
   /** Log consumers in addition to the built-in ones. */
   readonly consumers: readonly LogConsumer[];
-  /** The scrub pauses while exports are backlogged. */
+  /** Reports whether exports are backlogged, in which case the scrub pauses. */
   readonly exports: { readonly isOverloaded: boolean };
-  /** Sends a report to all peers immediately. */
+  /** Sends this node's status report to all peers immediately. */
   readonly broadcastReport: () => void;
 }
 
@@ -96,23 +96,23 @@ const pollIntervalMs = 5;
 export class LogGroup {
   readonly replica: Replica;
   readonly index: TraceIndexer;
-  readonly membership: Membership;
-  readonly leadership: Leadership;
-  readonly leaderHealth: LeaderHealth;
-  readonly expiry: Expiry;
-  readonly scrub: Scrub;
-  readonly localWrites: LocalWrites;
+  readonly membership: MembershipManager;
+  readonly leadership: LeadershipManager;
+  readonly leaderHealth: LeaderHealthMonitor;
+  readonly expiry: ExpiryCoordinator;
+  readonly scrub: Scrubber;
+  readonly localWrites: LocalWriteService;
   readonly metadata: LogMetadataTracker;
   readonly tombstoneTracker: TombstoneTracker;
-  /** The blocks with deleted traces in the Raft log. `unpurgedLocal` tracks those in the local log. */
-  readonly unpurged: UnpurgedBlocks;
-  readonly unpurgedLocal: UnpurgedBlocks;
+  /** The blocks with deleted traces in the Raft log. `unpurgedLocalBlocks` tracks such blocks in the local log. */
+  readonly unpurgedBlocks: UnpurgedBlockTracker;
+  readonly unpurgedLocalBlocks: UnpurgedBlockTracker;
   readonly purger: TracePurger;
   readonly modeSwitch: ModeSwitch;
-  readonly stopPermits: StopPermits;
+  readonly stopCoordinator: StopCoordinator;
   readonly history: ClusterHistory;
   readonly #context: NodeContext;
-  readonly requests: LeaderRequests;
+  readonly requests: LeaderRequestRouter;
   readonly #consumers: readonly LogConsumer[];
   /** The commit index in the hard state when this group started. */
   readonly #initialCommit: LogIndex;
@@ -129,8 +129,8 @@ export class LogGroup {
       | 'localWrites'
       | 'metadata'
       | 'tombstoneTracker'
-      | 'unpurged'
-      | 'unpurgedLocal'
+      | 'unpurgedBlocks'
+      | 'unpurgedLocalBlocks'
       | 'history'
     > & {
       readonly consumers: readonly LogConsumer[];
@@ -138,8 +138,8 @@ export class LogGroup {
   ) {
     const { platform, limits, self, diskMonitor, log, link } = context;
     const { replica, index, expiry, localWrites, metadata, tombstoneTracker, history, consumers } = components;
-    this.unpurged = components.unpurged;
-    this.unpurgedLocal = components.unpurgedLocal;
+    this.unpurgedBlocks = components.unpurgedBlocks;
+    this.unpurgedLocalBlocks = components.unpurgedLocalBlocks;
     this.#context = context;
     this.replica = replica;
     this.index = index;
@@ -151,21 +151,21 @@ export class LogGroup {
     this.#consumers = consumers;
     this.#initialCommit = context.hardState.state?.commit ?? emptyLog.index;
     const sharedDeps = { ...context, ...platform, replica };
-    const requests = new LeaderRequests(sharedDeps);
+    const requests = new LeaderRequestRouter(sharedDeps);
     this.requests = requests;
-    this.membership = new Membership({ ...sharedDeps, localWrites, requests });
+    this.membership = new MembershipManager({ ...sharedDeps, localWrites, requests });
     this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata, requests });
-    this.leadership = new Leadership({ ...sharedDeps, requests });
+    this.leadership = new LeadershipManager({ ...sharedDeps, requests });
     const { leadership } = this;
-    this.stopPermits = new StopPermits({
+    this.stopCoordinator = new StopCoordinator({
       ...sharedDeps,
       leadership,
       requests,
       isReady: () => this.notReadyReason === null,
       broadcastReport,
     });
-    this.leaderHealth = new LeaderHealth({ ...sharedDeps, leadership, expiry });
-    this.scrub = Scrub.start({
+    this.leaderHealth = new LeaderHealthMonitor({ ...sharedDeps, leadership, expiry });
+    this.scrub = Scrubber.start({
       ...context,
       index,
       getAppliedIndex: () => replica.status.applied,
@@ -178,7 +178,7 @@ export class LogGroup {
       index,
       tombstones: this.tombstones,
       localLog: localWrites,
-      unpurged: this.unpurged,
+      unpurgedBlocks: this.unpurgedBlocks,
     });
     context.addresses.start(replica);
     expiry.start(replica);
@@ -217,35 +217,39 @@ export class LogGroup {
       metadata,
       ...computeWindowBounds(retention, limits.retentionWindowBytesMin),
     });
-    const localWrites = new LocalWrites({ ...context, metadata, isLowOnSpace: () => diskMonitor.level !== 'ample' });
+    const localWrites = new LocalWriteService({
+      ...context,
+      metadata,
+      isLowOnSpace: () => diskMonitor.level !== 'ample',
+    });
     await localWrites.open();
     const history = new ClusterHistory({ ...context, clock: platform.clock });
     // This consumer runs first, so that no other consumer sees deleted traces.
     const tombstoneTracker = new TombstoneTracker({ ...context, metadata });
     await tombstoneTracker.load();
     const sharedDeps = { platform, tombstones: tombstoneTracker.tombstones };
-    const unpurged = new UnpurgedBlocks({
+    const unpurgedBlocks = new UnpurgedBlockTracker({
       ...sharedDeps,
       readPurgedIndex: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
-      getFirstIndexed: () => index.first,
+      getFirstIndexedEntry: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,
     });
-    const unpurgedLocal = new UnpurgedBlocks({
+    const unpurgedLocalBlocks = new UnpurgedBlockTracker({
       ...sharedDeps,
       readPurgedIndex: async () => emptyLog.index,
-      getFirstIndexed: () => asIndex(1 + (localWrites.readSource?.replicatedTo ?? 0)),
+      getFirstIndexedEntry: () => asIndex(1 + (localWrites.readSource?.replicatedThrough ?? 0)),
       lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
     });
     const consumers: readonly LogConsumer[] = [
       tombstoneTracker,
       index,
-      unpurged,
+      unpurgedBlocks,
       localWrites,
       history,
       ...options.consumers,
     ];
-    const expiry = new Expiry({ ...context, clock: platform.clock, index, metadata });
+    const expiry = new ExpiryCoordinator({ ...context, clock: platform.clock, index, metadata });
     // The replica calls `onMembershipChange` once before `group` is set, so `LogGroupStarter` calls it again.
     let group: LogGroup | null = null;
     const replica = await Replica.start({
@@ -254,7 +258,7 @@ export class LogGroup {
       ...options,
       consumers,
       metadata,
-      getLocalLogEnd: () => localWrites.end,
+      getLocalLogEnd: () => localWrites.localLogEnd,
       onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
       // Reconnect, so that peers that cannot read the new level are rejected even if they are already connected.
@@ -263,7 +267,15 @@ export class LogGroup {
       canAcceptBlocks: () => group?.leaderHealth.canAcceptBlocks ?? false,
     });
     for (const { index: hole, reason } of log.opened.holes) entries.reportCorruption(hole, reason);
-    const components = { index, localWrites, tombstoneTracker, unpurged, unpurgedLocal, history, consumers };
+    const components = {
+      index,
+      localWrites,
+      tombstoneTracker,
+      unpurgedBlocks,
+      unpurgedLocalBlocks,
+      history,
+      consumers,
+    };
     group = new LogGroup(context, options, { replica, expiry, metadata, ...components });
     return group;
   }
@@ -317,7 +329,7 @@ export class LogGroup {
       rebuildingConsumer === undefined ? null : `this node is rebuilding its ${rebuildingConsumer.name}`;
     // In AP mode, a node needs only its own disk.
     if (this.localWrites.canAckLocally) return rebuildingReason ?? (this.#isReplayed ? null : catchingUpReason);
-    if (status.leader === null) return explainNoLeader(status, peers.recovering);
+    if (status.leader === null) return explainNoLeader(status, peers.recoveringNodes);
     if (!this.#canReach(status.leader))
       return `this node cannot reach the leader ${toNodeId(status.leader)}: check the network between them`;
     if (rebuildingReason !== null) return rebuildingReason;
@@ -354,7 +366,7 @@ export class LogGroup {
   /** Connects to new members, and offers the bootstrap record to those that are waiting for it. */
   onMembershipChange(): void {
     const { addresses, peers, transport } = this.#context;
-    addresses.pruneAbsent(peers.connected);
+    addresses.pruneAbsentNodes(peers.connected);
     transport.setPeers(addresses.candidatesByNode);
     for (const hello of peers.connected) this.offerBootstrapRecord(hello);
   }
@@ -393,7 +405,7 @@ export class LogGroup {
     this.membership.replaceLostDisks();
     this.membership.recordAddressChanges();
     for (const hello of peers.connected) {
-      // An earlier offer may have been lost in transit.
+      // Repeat the offer, because an earlier one may have been lost in transit.
       this.offerBootstrapRecord(hello);
       this.#pauseRemovedNode(hello);
     }
@@ -451,7 +463,7 @@ export class LogGroup {
 
   /**
    * Marks this node as not ready, drains its local log if possible (rule H11), and then transfers leadership if it is
-   * the leader. See `Leadership.transferIfLeader`.
+   * the leader. See `LeadershipManager.transferIfLeader`.
    */
   async prepareToStop(): Promise<void> {
     if (this.#isShuttingDown) return;

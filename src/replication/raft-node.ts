@@ -11,9 +11,9 @@ import {
   type Tuning,
 } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
-import { AckTimes } from './membership/ack-times.ts';
-import { MemberAddresses } from './membership/member-addresses.ts';
-import { Peers, type PeerReport } from './membership/peers.ts';
+import { AckLatencyTracker } from './membership/ack-times.ts';
+import { AddressBook } from './membership/member-addresses.ts';
+import { PeerRegistry, type PeerReport } from './membership/peers.ts';
 import type { Platform } from '../platform/platform.ts';
 import { type FormatRange, supportedFormatLevels } from '../raft/format-level.ts';
 import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toReplicaId } from '../raft/types.ts';
@@ -68,7 +68,7 @@ const reportIntervalMs = 250;
 
 export class RaftNode {
   readonly context: NodeContext;
-  readonly ackTimes: AckTimes;
+  readonly ackLatency: AckLatencyTracker;
   readonly #options: RaftNodeOptions;
   readonly #starter: LogGroupStarter;
   #stopped = false;
@@ -86,8 +86,8 @@ export class RaftNode {
     const fatal = (error: Error): void => this.#fatal(error);
     log.onWriteFailure(fatal);
     const link = new PeerLink(transport);
-    const addresses = new MemberAddresses({ ...options, log, hardState });
-    const peers = new Peers({ node, clock, logger, addresses });
+    const addresses = new AddressBook({ ...options, log, hardState });
+    const peers = new PeerRegistry({ node, clock, logger, addresses });
     const peerAccess = {
       peers: () => [...addresses.preferredByNode.keys()].filter((peer) => peer !== node),
       sendFetch: (peer: NodeId, ref: EntryRef) => link.send(peer, { kind: 'fetch', ...ref }),
@@ -106,7 +106,7 @@ export class RaftNode {
       lacking: (ref, from) => entries.handleFetchMiss(from.node, ref),
       report: (report, from) => peers.recordReport(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
-    this.ackTimes = new AckTimes(clock);
+    this.ackLatency = new AckLatencyTracker(clock);
     this.context = {
       platform,
       logger,
@@ -150,9 +150,9 @@ export class RaftNode {
   }
 
   /** Connects to the other nodes. On failure, closes the node and rejects with a message for the operator. */
-  async start(exports: LogGroupOptions['exports']): Promise<void> {
+  async start(exportQueue: LogGroupOptions['exports']): Promise<void> {
     try {
-      const corruption = await this.#starter.start(exports);
+      const corruption = await this.#starter.start(exportQueue);
       this.#updatePeers();
       await this.#options.transport.start(() => this.hello, {
         admit: (hello) => this.#admit(hello),
@@ -176,8 +176,8 @@ export class RaftNode {
   }
 
   /**
-   * Null if this node has no log yet. Throws `not-ready` while tombstones are missing, because nothing may be served
-   * until then.
+   * The deleted traces, or null if this node has no log yet. Throws `not-ready` while some tombstones are missing,
+   * because a read could otherwise return a deleted trace.
    */
   get #tombstones(): TombstoneSet | null {
     const { tombstones = null, tombstoneTracker } = this.group ?? {};
@@ -237,7 +237,7 @@ export class RaftNode {
   #admit(hello: Hello): PeerRejection | null {
     const { peers, addresses } = this.context;
     const rejection = peers.admit(hello, this.#starter.clusterId);
-    if (rejection === null && addresses.recordAdvertised(hello)) this.#updatePeers();
+    if (rejection === null && addresses.recordAdvertisedAddress(hello)) this.#updatePeers();
     return rejection;
   }
 
@@ -332,7 +332,7 @@ export class RaftNode {
       modeEpoch: this.group?.localWrites.isOpen === true ? (hardState.state?.modeEpoch ?? 0) : 0,
       acksEarly: this.group?.localWrites.canAckLocally ?? false,
       uncopied: this.group?.localWrites.unreplicated ?? noUnreplicatedSpans,
-      mayStop: this.group?.stopPermits.hasPermit ?? false,
+      mayStop: this.group?.stopCoordinator.hasPermit ?? false,
       vitals: this.#stats,
       committed: hardState.state?.commit ?? asIndex(0),
       clean: this.group?.purger.state ?? unknownPurgeStatus,
@@ -349,7 +349,7 @@ export class RaftNode {
       freeBytes: Math.min(freeBytes, Number.MAX_SAFE_INTEGER),
       totalBytes: Math.min(totalBytes, Number.MAX_SAFE_INTEGER),
       leadsSinceMs: this.group?.history.leaderSinceMs ?? null,
-      acks: this.ackTimes.recent,
+      acks: this.ackLatency.recent,
       write: this.group?.replica.writeSampler.last ?? null,
     };
   }
@@ -375,9 +375,9 @@ export class RaftNode {
    */
   async prepareToStop(): Promise<void> {
     if (this.#stopped || this.group === null) return;
-    const prepared = this.group.prepareToStop();
+    const preparation = this.group.prepareToStop();
     this.#broadcastReport();
-    await prepared;
+    await preparation;
   }
 
   /**

@@ -14,13 +14,13 @@ import { mayContainTraces } from '../store/blocks/trace-removal.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 
-export interface UnpurgedBlocksOptions {
+export interface UnpurgedBlockTrackerOptions {
   readonly tombstones: TombstoneSet;
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
   /** Returns the last deletion that this node had purged before it started. */
   readonly readPurgedIndex: () => Promise<LogIndex>;
   /** Returns the first entry that the index covers. */
-  readonly getFirstIndexed: () => LogIndex;
+  readonly getFirstIndexedEntry: () => LogIndex;
   /** Returns the blocks that may contain a trace. */
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
   /** Allows a full index scan for large deletions. If absent, each trace is looked up individually. */
@@ -32,19 +32,19 @@ const lookupBatchSize = 8;
 /** The estimated number of lookups that cost as much as scanning one index window. */
 const lookupsPerWindow = 64;
 
-export class UnpurgedBlocks implements LogConsumer {
+export class UnpurgedBlockTracker implements LogConsumer {
   readonly name = 'list of blocks with deleted traces';
   readonly applied = null;
-  readonly #options: UnpurgedBlocksOptions;
+  readonly #options: UnpurgedBlockTrackerOptions;
   readonly #blocks = new Set<LogIndex>();
   /** The newest deletion whose traces have been looked up, or null if none has been since startup. */
-  #searchedTo: LogIndex | null = null;
+  #searchedThrough: LogIndex | null = null;
   #searching: Promise<void> | null = null;
   /** The search for traces that were purged before startup. */
   #recheck: Promise<void> | null = null;
   #stopped = false;
 
-  constructor(options: UnpurgedBlocksOptions) {
+  constructor(options: UnpurgedBlockTrackerOptions) {
     this.#options = options;
   }
 
@@ -59,7 +59,7 @@ export class UnpurgedBlocks implements LogConsumer {
    */
   async listBlocks(): Promise<readonly LogIndex[]> {
     await this.#searchNewDeletions();
-    this.#recheck ??= this.#recheckPurged().catch((error: unknown) => {
+    this.#recheck ??= this.#recheckPurgedTraces().catch((error: unknown) => {
       this.#recheck = null;
       throw error;
     });
@@ -74,14 +74,14 @@ export class UnpurgedBlocks implements LogConsumer {
   }
 
   get #sortedBlocks(): readonly LogIndex[] {
-    const first = this.#options.getFirstIndexed();
+    const first = this.#options.getFirstIndexedEntry();
     for (const block of this.#blocks) if (block < first) this.#blocks.delete(block);
     return [...this.#blocks].toSorted((a, b) => a - b);
   }
 
   async #searchNewDeletions(): Promise<void> {
     const { tombstones } = this.#options;
-    while (!tombstones.isEmpty && (this.#searchedTo ?? -1) < tombstones.newest) {
+    while (!tombstones.isEmpty && (this.#searchedThrough ?? -1) < tombstones.newest) {
       this.#searching ??= this.#searchOnce().finally(() => (this.#searching = null));
       await this.#searching;
     }
@@ -90,11 +90,11 @@ export class UnpurgedBlocks implements LogConsumer {
   async #searchOnce(): Promise<void> {
     const { tombstones, readPurgedIndex } = this.#options;
     const { newest } = tombstones;
-    await this.#search(tombstones, this.#searchedTo ?? (await readPurgedIndex()));
-    this.#searchedTo = newest;
+    await this.#search(tombstones, this.#searchedThrough ?? (await readPurgedIndex()));
+    this.#searchedThrough = newest;
   }
 
-  async #recheckPurged(): Promise<void> {
+  async #recheckPurgedTraces(): Promise<void> {
     const { tombstones, readPurgedIndex } = this.#options;
     await this.#search(tombstones.asOf(await readPurgedIndex()), emptyLog.index);
   }
@@ -137,10 +137,10 @@ export class UnpurgedBlocks implements LogConsumer {
   }
 
   trimTo(): void {
-    // The index may still list some of the expired blocks.
+    // Keep the expired blocks, because the index may still list some of them.
   }
   installBase(): void {
-    // As in `trimTo`, the index may still list them.
+    // Keep the blocks below the base, because the index may still list some of them.
   }
 
   stop(): void {

@@ -31,7 +31,7 @@ export interface IngestOptions {
   readonly propose: (blockId: string, payload: Uint8Array) => Promise<ProposalOutcome>;
   /** The cluster's current format level (rule B4). Blocks must use a format that all members can read. */
   readonly getFormatLevel: () => number;
-  /** Determines the outcome of an export whose blocks are only in the local log. See `LocalWrites.confirm`. */
+  /** Determines the outcome of an export whose blocks are only in the local log. See `LocalWriteService.confirm`. */
   readonly confirmLocalAck: () => ProposalOutcome | Promise<ProposalOutcome>;
   readonly limits: SpanLimits & Pick<Limits, 'blockRawBytesTarget'>;
   /** Null if redaction is disabled. */

@@ -158,8 +158,11 @@ export const createNodeBehindError = (): QuorateError =>
 /** The blocks that still hold deleted traces on disk. */
 type UnpurgedBlocks = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
 
-async function listUnpurged({ unpurged, unpurgedLocal }: LogGroup): Promise<UnpurgedBlocks> {
-  const [raft, local] = await Promise.all([unpurged.listBlocksForReads(), unpurgedLocal.listBlocksForReads()]);
+async function listUnpurged({ unpurgedBlocks, unpurgedLocalBlocks }: LogGroup): Promise<UnpurgedBlocks> {
+  const [raft, local] = await Promise.all([
+    unpurgedBlocks.listBlocksForReads(),
+    unpurgedLocalBlocks.listBlocksForReads(),
+  ]);
   return { raft, local };
 }
 
@@ -208,7 +211,7 @@ function pinRaftLog(
       }
     },
     lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
-    listUnpurgedBlocks: async () => unpurged?.raft ?? group.unpurged.listBlocksForReads(),
+    listUnpurgedBlocks: async () => unpurged?.raft ?? group.unpurgedBlocks.listBlocksForReads(),
   };
 }
 
@@ -219,11 +222,11 @@ function pinLocalLog(
 ): PinnedLog[] {
   const { readSource } = group.localWrites;
   if (readSource === null) return [];
-  const { localLog, replicatedTo, origin } = readSource;
+  const { localLog, replicatedThrough, origin } = readSource;
   const pin = localLog.pin();
   releases.push(() => pin.release());
-  const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, replicatedTo);
-  const windows = localLog.searchableAbove(replicatedTo).map((window) => ({
+  const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, replicatedThrough);
+  const windows = localLog.searchableAbove(replicatedThrough).map((window) => ({
     ...window,
     resentSpans: [
       ...window.resentSpans,
@@ -234,7 +237,7 @@ function pinLocalLog(
     {
       name: origin,
       windows,
-      afterIndex: replicatedTo,
+      afterIndex: replicatedThrough,
       lastIndex: localLog.end.index,
       // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.
       read: async (index) => {
@@ -242,7 +245,7 @@ function pinLocalLog(
         return entry && filteredLog.filter(entry);
       },
       lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
-      listUnpurgedBlocks: async () => unpurged?.local ?? group.unpurgedLocal.listBlocksForReads(),
+      listUnpurgedBlocks: async () => unpurged?.local ?? group.unpurgedLocalBlocks.listBlocksForReads(),
     },
   ];
 }

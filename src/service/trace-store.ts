@@ -122,7 +122,7 @@ export class TraceStore {
       getFormatLevel: () => node.group?.replica.status.formatLevel ?? supportedFormatLevels.oldest,
       confirmLocalAck: () => node.group?.localWrites.confirmAck() ?? 'unknown',
       createUnavailableError: () => this.unconfirmedWriteError,
-      onAcknowledged: node.ackTimes.add,
+      onAcknowledged: node.ackLatency.add,
     });
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new Deletions(node);
@@ -169,7 +169,7 @@ export class TraceStore {
    *
    * 1. by `write`, once the request has been read: this node has a log and disk space
    * 2. by `Replica.propose`, for each block: there is a leader
-   * 3. by `LeaderHealth.canAcceptBlocks`, on the leader: a majority has space, and the entry would get a correct time
+   * 3. by `LeaderHealthMonitor.canAcceptBlocks`, on the leader: a majority has space, and the entry would get a correct time
    * 4. by `DiskSpaceMonitor`, on each follower: there is space for the entry
    */
   get admissionError(): QuorateError | null {
@@ -314,7 +314,7 @@ const deletedTracePage: TracePage = {
 function getLocalSource({ localWrites }: LogGroup, limiter: Limiter): LocalLogSource | null {
   const { readSource } = localWrites;
   if (readSource === null) return null;
-  const { localLog, replicatedTo: replicatedIndex, origin } = readSource;
+  const { localLog, replicatedThrough: replicatedIndex, origin } = readSource;
   return {
     origin,
     replicatedIndex,

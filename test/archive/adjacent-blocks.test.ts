@@ -10,7 +10,7 @@ import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../.
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { getPosition, getEntryStats } from '../../src/store/log/entry.ts';
 import type { WindowInfo } from '../../src/store/index/window-list.ts';
-import { Retention } from '../../src/replication/maintenance/retention.ts';
+import { RetentionEnforcer } from '../../src/replication/maintenance/retention.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 
 const marginMs = 2_000;
@@ -63,7 +63,7 @@ class FakeLeader {
 
   async expire(): Promise<void> {
     const { archivedTo, base, read, windows } = this;
-    const retention = new Retention({
+    const retention = new RetentionEnforcer({
       limits: { ageMs: 1, bytes: null },
       trimIntervalMs: 0,
       clock: { monotonicMs: () => 0 },
@@ -80,7 +80,7 @@ class FakeLeader {
           },
         },
       },
-      expiryTimeMs: () => Infinity,
+      getExpiryTimeMs: () => Infinity,
       getTrimLimit: () => archivedTo,
       archiveAroundMs: marginMs,
     });

@@ -5,7 +5,7 @@ import { realCodec } from '../../src/platform/real/codec.ts';
 import type { Executor } from '../../src/platform/executor.ts';
 import type { ProposalOutcome } from '../../src/replication/replica/proposals.ts';
 import { QuorateError } from '../../src/common/errors.ts';
-import { formatLevelOfRollups } from '../../src/raft/format-level.ts';
+import { minFormatLevelForRollups } from '../../src/raft/format-level.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { Ingest } from '../../src/service/ingest.ts';
 import { encodeSpansAsExport, encodeSpanFields } from '../otlp/bytes.ts';
@@ -27,7 +27,7 @@ function setUp() {
   };
   const proposals: ((outcome: ProposalOutcome) => void)[] = [];
   const payloads: Uint8Array[] = [];
-  const cluster = { formatLevel: formatLevelOfRollups, isFetchingTombstones: false };
+  const cluster = { formatLevel: minFormatLevelForRollups, isFetchingTombstones: false };
   const ingest = new Ingest({
     clock,
     codec: realCodec,
@@ -135,7 +135,7 @@ test('writes rollups into blocks as soon as the format level is raised (invarian
   const { ingest, proposals, payloads, cluster } = setUp();
   // The export must span several frames, because single-frame blocks have no summary.
   const spans = Array.from({ length: 20 }, () => encodeSpanFields(bytesField(5, 'n'.repeat(10_000))));
-  for (const level of [formatLevelOfRollups - 1, formatLevelOfRollups]) {
+  for (const level of [minFormatLevelForRollups - 1, minFormatLevelForRollups]) {
     cluster.formatLevel = level;
     const written = ingest.write(encodeSpansAsExport(...spans));
     await runEventLoop();

@@ -43,7 +43,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
       ? null
       : {
           origin: 'own',
-          replicatedTo: local.getReplicatedIndex(),
+          replicatedThrough: local.getReplicatedIndex(),
           localLog: {
             pin: () => local.node.log.pin(),
             searchableAbove: (above: LogIndex) => local.node.indexer.searchableAbove(above),
@@ -60,8 +60,8 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
   const group = {
     index: indexer,
     localWrites: { readSource },
-    unpurged: noUnpurgedBlocks,
-    unpurgedLocal: noUnpurgedBlocks,
+    unpurgedBlocks: noUnpurgedBlocks,
+    unpurgedLocalBlocks: noUnpurgedBlocks,
   };
   const readContext = {
     group,

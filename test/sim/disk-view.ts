@@ -3,7 +3,7 @@
  * without relying on the node under test.
  */
 import { localStoreNames } from '../../src/replication/ap/local-log.ts';
-import { formatLevelOfRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
+import { minFormatLevelForRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
 import { asIndex, type Configuration, type Entry, type EntryKind, type LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { type BaseRecord, decodeBaseRecord } from '../../src/store/log/base-record.ts';
@@ -233,7 +233,7 @@ function parseIndex(key: ByteKey): LogIndex | null {
 /** Blocks list their exports since the format level that introduced rollups, so the list identifies that level. */
 function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
   const listsExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
-  return listsExports ? formatLevelOfRollups : getRequiredFormatLevel(entry);
+  return listsExports ? minFormatLevelForRollups : getRequiredFormatLevel(entry);
 }
 
 function tryDecodeEntry(index: LogIndex, record: Uint8Array): EntryOnDisk | null {

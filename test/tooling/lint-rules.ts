@@ -113,20 +113,20 @@ const pureCore = {
 const isNodeContext = (node?: Node | null): boolean =>
   ['context', 'nodeContext'].includes((node?.property ?? node)?.name ?? '');
 
-/** The stored log is reached through `NodeContext.entries` without an import, so `import-direction` cannot enforce this. */
+/** The stored log is reached through `NodeContext.logReader` without an import, so `import-direction` cannot enforce this. */
 const noRawLog = {
   create(context: Context) {
     const message =
-      'The stored log can contain deleted traces: read it through FilteredLog instead of context.entries.';
+      'The stored log can contain deleted traces: read it through FilteredLog instead of context.logReader.';
     return {
       MemberExpression: (node: Node): void => {
-        if (node.property?.name === 'entries' && isNodeContext(node.object)) context.report({ node, message });
+        if (node.property?.name === 'logReader' && isNodeContext(node.object)) context.report({ node, message });
       },
       ObjectPattern: (node: Node): void => {
         const isContext =
           isNodeContext(node.parent?.init) || node.typeAnnotation?.typeAnnotation?.typeName?.name === 'NodeContext';
-        const hasEntries = node.properties?.some(({ key }) => key?.name === 'entries') === true;
-        if (isContext && hasEntries) context.report({ node, message });
+        const hasLogReader = node.properties?.some(({ key }) => key?.name === 'logReader') === true;
+        if (isContext && hasLogReader) context.report({ node, message });
       },
     };
   },

@@ -172,17 +172,17 @@ const cases: Readonly<Record<string, Case>> = {
   'console in a command': { file: 'src/cli/good.ts', code: "console.log('x');\n" },
   'a search reads the stored log': {
     file: 'src/query/raw-member.ts',
-    code: 'export const read = (node: Node) => node.context.entries.read(1);\n',
+    code: 'export const read = (node: Node) => node.context.logReader.read(1);\n',
     rule: 'quorate(no-raw-log)',
   },
   'a lookup destructures the stored log': {
     file: 'src/service/raw-variable.ts',
-    code: 'export const { log, entries } = node.context;\n',
+    code: 'export const { log, logReader } = node.context;\n',
     rule: 'quorate(no-raw-log)',
   },
   'a route takes the stored log as a parameter': {
     file: 'src/api/raw-parameter.ts',
-    code: 'export const read = ({ entries }: NodeContext) => entries;\n',
+    code: 'export const read = ({ logReader }: NodeContext) => logReader;\n',
     rule: 'quorate(no-raw-log)',
   },
   'a default export': { file: 'src/api/default.ts', code: 'export default 1;\n', rule: 'import(no-default-export)' },

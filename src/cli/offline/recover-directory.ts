@@ -20,8 +20,8 @@ import { deriveRecoveredClusterId } from '../../raft/cluster-epoch.ts';
 import { createVoterConfiguration } from '../../raft/configuration.ts';
 import {
   encodeFormatLevel,
-  formatLevelOfDeletion,
-  formatLevelOfTakeOver,
+  minFormatLevelForDeletion,
+  minFormatLevelForTakeOver,
   getRequiredFormatLevel,
 } from '../../raft/format-level.ts';
 import {
@@ -136,8 +136,8 @@ function deriveNewClusterMetadata({ facts }: BaseRecord, { deletions }: CarriedS
 
 /** Returns the format level that the carried entries require. */
 function getCarriedFormatLevel({ archive, deletions }: CarriedState): number {
-  if (archive !== null) return formatLevelOfTakeOver;
-  return deletions === null ? 1 : formatLevelOfDeletion;
+  if (archive !== null) return minFormatLevelForTakeOver;
+  return deletions === null ? 1 : minFormatLevelForDeletion;
 }
 
 /**

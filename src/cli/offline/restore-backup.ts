@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { createVoterConfiguration } from '../../raft/configuration.ts';
-import { formatLevelOfDeletion, getRequiredFormatLevel } from '../../raft/format-level.ts';
+import { minFormatLevelForDeletion, getRequiredFormatLevel } from '../../raft/format-level.ts';
 import { type Entry, type LogIndex, type NodeId, toReplicaId } from '../../raft/types.ts';
 import { type BaseRecord, encodeBaseRecord } from '../../store/log/base-record.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
@@ -203,5 +203,5 @@ function prepareBase(base: BaseRecord, hasDeletionList: boolean): BaseRecord {
       'traces were deleted in this cluster, and the backup lacks its file `deletions`, so they would come back: put that file back, or give --deletions FILE',
     );
   const { erased: _, ...facts } = base.facts ?? { modeEpoch: 0, early: {} };
-  return { ...base, facts, formatLevel: Math.max(base.formatLevel, formatLevelOfDeletion) };
+  return { ...base, facts, formatLevel: Math.max(base.formatLevel, minFormatLevelForDeletion) };
 }

@@ -55,11 +55,11 @@ export class LocalLogReplicator {
   /** The newest block sent for each origin, which the next block names as its predecessor. */
   #predecessors = new Map<string, LocalPosition>();
   #nextIndex: LogIndex;
-  #replicatedTo: LogIndex;
+  #replicatedThrough: LogIndex;
   /** Blocks up to this index may be in the Raft log, because this process or an earlier one has sent them. */
-  #sentTo: LogIndex;
+  #sentThrough: LogIndex;
   /** The newest block that was found to be unreplicated when it was read or scheduled for retransmission. */
-  #knownUnreplicated: SentBlock | null = null;
+  #lastKnownUnreplicatedBlock: SentBlock | null = null;
   #lastProgressMs: number;
   #isSending = false;
   /** Whether there may be blocks to send that the running loop has not seen. */
@@ -71,7 +71,7 @@ export class LocalLogReplicator {
   /** Totals of the unreplicated blocks that have been counted so far. */
   #backlog: BlockTotals = { blocks: 0, spans: 0, bytes: 0 };
   /** The blocks that the local log held at startup have been counted up to this index. */
-  #countedTo: LogIndex;
+  #countedThrough: LogIndex;
   readonly #endAtStartup: LogIndex;
   /** The wall-clock time at which the oldest unreplicated block was acknowledged. */
   #oldestUnreplicatedMs: number | null = null;
@@ -79,35 +79,35 @@ export class LocalLogReplicator {
   constructor(options: LocalLogReplicatorOptions) {
     this.#options = options;
     const { localLog, clock } = options;
-    this.#replicatedTo = localLog.base;
-    this.#countedTo = localLog.base;
+    this.#replicatedThrough = localLog.base;
+    this.#countedThrough = localLog.base;
     this.#endAtStartup = localLog.end.index;
-    this.#sentTo = localLog.end.index;
+    this.#sentThrough = localLog.end.index;
     this.#nextIndex = asIndex(localLog.base + 1);
     this.#lastProgressMs = clock.monotonicMs();
     void this.#failOnError(this.#countInitialBacklog());
   }
 
   /** Every block up to this index is in the Raft log and has been applied by this node. */
-  get replicatedTo(): LogIndex {
-    return this.#replicatedTo;
+  get replicatedThrough(): LogIndex {
+    return this.#replicatedThrough;
   }
 
   /**
-   * Whether `replicatedTo` covers all local blocks that are in the Raft log. After startup, this requires reading the
-   * local log. From then on, `replicatedTo` advances synchronously when this node applies a block.
+   * Whether `replicatedThrough` covers all local blocks that are in the Raft log. After startup, this requires reading
+   * the local log. From then on, `replicatedThrough` advances synchronously when this node applies a block.
    */
   get isProgressKnown(): boolean {
     return (
-      this.#replicatedTo >= this.#sentTo ||
+      this.#replicatedThrough >= this.#sentThrough ||
       this.#inFlight.length > 0 ||
-      this.#knownUnreplicated?.blockIndex === this.#replicatedTo + 1
+      this.#lastKnownUnreplicatedBlock?.blockIndex === this.#replicatedThrough + 1
     );
   }
 
   /** The spans that only this node has. After a restart with a large backlog, counting them takes some time. */
   get unreplicated(): UnreplicatedSpans {
-    const isEmpty = this.#replicatedTo >= this.#options.localLog.end.index;
+    const isEmpty = this.#replicatedThrough >= this.#options.localLog.end.index;
     const ageMs =
       isEmpty || this.#oldestUnreplicatedMs === null
         ? 0
@@ -128,7 +128,7 @@ export class LocalLogReplicator {
 
   /** Resolves with true once all blocks up to `blockIndex` are replicated, or with false if one of them is lost. */
   waitUntilReplicated(blockIndex: LogIndex): Promise<boolean> {
-    if (blockIndex <= this.#replicatedTo) return Promise.resolve(true);
+    if (blockIndex <= this.#replicatedThrough) return Promise.resolve(true);
     return new Promise((resolve) => {
       this.#waiters.push({ blockIndex, resolve });
     });
@@ -136,30 +136,30 @@ export class LocalLogReplicator {
 
   /** Called when this node has applied more of the Raft log. */
   onApplied(): void {
-    const previousReplicatedTo = this.#replicatedTo;
-    const candidate = this.#knownUnreplicated;
-    // This block was sent before the last `resend`, or before startup.
+    const previousReplicatedThrough = this.#replicatedThrough;
+    const candidate = this.#lastKnownUnreplicatedBlock;
+    // The next block is already replicated, because it was sent before the last `resend` or before startup.
     if (this.#inFlight.length === 0 && candidate?.blockIndex === this.#nextIndex && this.#isReplicated(candidate))
       this.#recordSent(candidate);
     for (let [oldest] = this.#inFlight; oldest !== undefined && this.#isReplicated(oldest); [oldest] = this.#inFlight) {
       this.#inFlight.shift();
       this.#inFlightBytes -= oldest.bytes;
-      this.#replicatedTo = oldest.blockIndex;
-      if (oldest.blockIndex > this.#endAtStartup || oldest.blockIndex <= this.#countedTo)
+      this.#replicatedThrough = oldest.blockIndex;
+      if (oldest.blockIndex > this.#endAtStartup || oldest.blockIndex <= this.#countedThrough)
         this.#adjustBacklog(oldest, -1);
     }
-    if (this.#replicatedTo === previousReplicatedTo) return;
+    if (this.#replicatedThrough === previousReplicatedThrough) return;
     this.#lastProgressMs = this.#options.clock.monotonicMs();
     this.#oldestUnreplicatedMs = this.#inFlight[0]?.timeMs ?? null;
-    while (this.#waiters[0] !== undefined && this.#waiters[0].blockIndex <= this.#replicatedTo)
+    while (this.#waiters[0] !== undefined && this.#waiters[0].blockIndex <= this.#replicatedThrough)
       this.#waiters.shift()?.resolve(true);
     this.#wake();
   }
 
   /** Retransmits all unreplicated blocks, because a new leader has started its term or the blocks appear lost. */
   resend(): void {
-    this.#nextIndex = asIndex(this.#replicatedTo + 1);
-    this.#knownUnreplicated = this.#inFlight[0] ?? this.#knownUnreplicated;
+    this.#nextIndex = asIndex(this.#replicatedThrough + 1);
+    this.#lastKnownUnreplicatedBlock = this.#inFlight[0] ?? this.#lastKnownUnreplicatedBlock;
     this.#inFlight = [];
     this.#inFlightBytes = 0;
     this.#predecessors = new Map();
@@ -218,7 +218,7 @@ export class LocalLogReplicator {
         const predecessor = this.#predecessors.get(id.origin) ?? null;
         if (this.#inFlight.length === 0) this.#oldestUnreplicatedMs = entry.timeMs;
         if (!this.#isReplicated(sentBlock)) {
-          this.#knownUnreplicated = sentBlock;
+          this.#lastKnownUnreplicatedBlock = sentBlock;
           if (!replica.sendLocalBlock(entry.payload, predecessor)) return;
         }
         this.#recordSent(sentBlock);
@@ -233,21 +233,21 @@ export class LocalLogReplicator {
     this.#inFlight.push(sentBlock);
     this.#inFlightBytes += sentBlock.bytes;
     this.#nextIndex = asIndex(sentBlock.blockIndex + 1);
-    if (sentBlock.blockIndex > this.#sentTo) this.#sentTo = sentBlock.blockIndex;
+    if (sentBlock.blockIndex > this.#sentThrough) this.#sentThrough = sentBlock.blockIndex;
   }
 
   /** Counts the backlog that an earlier process left behind. */
   async #countInitialBacklog(): Promise<void> {
     const { localLog, executor } = this.#options;
-    while (this.#countedTo < this.#endAtStartup && !this.#stopped) {
-      const blockIndex = asIndex(Math.max(this.#countedTo, this.#replicatedTo) + 1);
+    while (this.#countedThrough < this.#endAtStartup && !this.#stopped) {
+      const blockIndex = asIndex(Math.max(this.#countedThrough, this.#replicatedThrough) + 1);
       if (blockIndex > this.#endAtStartup) break;
       const entry = await localLog.tryRead(blockIndex).catch(() => null);
-      if (blockIndex > this.#replicatedTo && entry !== null) {
+      if (blockIndex > this.#replicatedThrough && entry !== null) {
         this.#adjustBacklog(getBlockTotals(entry), 1);
         this.#oldestUnreplicatedMs = Math.min(this.#oldestUnreplicatedMs ?? Infinity, entry.timeMs);
       }
-      this.#countedTo = blockIndex;
+      this.#countedThrough = blockIndex;
       await executor.nextTurn();
     }
   }

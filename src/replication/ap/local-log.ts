@@ -28,7 +28,7 @@ import { decodeEntry, findHashError, hashPayload, getPosition, sealEntry } from 
 import { entriesEnd, entryKey, parseEntryKey } from '../../store/log/log-keys.ts';
 import { TrimmedEntryDeleter } from '../maintenance/trimmed-entry-deleter.ts';
 
-/** The names of the two stores in the data directory. */
+/** The directory names of the local log and its index, within the data directory. */
 export const localStoreNames = { log: 'log-own', index: 'index-own' } as const;
 
 export interface LocalLogOptions {
@@ -72,7 +72,7 @@ export class LocalLog {
   readonly #index: TraceIndexer;
   readonly #deleter: TrimmedEntryDeleter;
   /** The entries that are being written, oldest first. */
-  #writing: { readonly entry: Entry; readonly onSynced: () => void }[] = [];
+  #pendingWrites: { readonly entry: Entry; readonly onSynced: () => void }[] = [];
   #flushing: Promise<void> | null = null;
   #sequence = 0;
   #stopped = false;
@@ -95,8 +95,8 @@ export class LocalLog {
   /** Opens or creates the local log, and brings its index up to date. */
   static async open(options: LocalLogOptions): Promise<LocalLog> {
     const { platform, logger, recordedEnd } = options;
-    const keyValue = await platform.disk.openKeyValue(localStoreNames.log).catch(rethrowWithRecoveryHint);
-    const log = await openLocalBlockLog(keyValue);
+    const kvStore = await platform.disk.openKeyValue(localStoreNames.log).catch(rethrowWithRecoveryHint);
+    const log = await openLocalBlockLog(kvStore);
     if (log.base === null)
       await log.bootstrap({ clusterId: placeholderId, configuration: createVoterConfiguration([]), formatLevel: 2 });
     const missingBlockCount = Math.max(0, (recordedEnd?.index ?? 0) - log.last.index);
@@ -143,7 +143,7 @@ export class LocalLog {
   }
 
   /** Whether the files of the local log contain no data from the blocks up to `blockIndex`. */
-  isPurgedTo(blockIndex: LogIndex): boolean {
+  isPurgedThrough(blockIndex: LogIndex): boolean {
     return this.#log.compactor.hasDeletedTo(blockIndex) && this.#index.hasDeletedTo(blockIndex);
   }
 
@@ -151,7 +151,7 @@ export class LocalLog {
    * Compacts the trimmed entries and their index windows, which a crash may have left deleted but still on disk.
    * Resolves with false while some windows are still being deleted.
    */
-  async compactTrimmed(): Promise<boolean> {
+  async compactTrimmedEntries(): Promise<boolean> {
     if (this.base > emptyLog.index) await this.#log.compactor.compactRange(emptyLog.index, this.base);
     return this.#index.compactDropped();
   }
@@ -174,7 +174,7 @@ export class LocalLog {
     this.#sequence += 1;
     this.#log.stage({ sequence: this.#sequence, truncateFrom: null, entries: [entry] });
     await new Promise<void>((onSynced) => {
-      this.#writing.push({ entry, onSynced });
+      this.#pendingWrites.push({ entry, onSynced });
       this.#flush();
     });
     return index;
@@ -193,9 +193,9 @@ export class LocalLog {
   async #writeStaged(): Promise<void> {
     while (this.#log.hasStaged && !this.#stopped) {
       const { position } = await this.#log.flush();
-      while (this.#writing[0] !== undefined && this.#writing[0].entry.index <= position.index) {
-        const { entry, onSynced } = this.#writing[0];
-        this.#writing.shift();
+      while (this.#pendingWrites[0] !== undefined && this.#pendingWrites[0].entry.index <= position.index) {
+        const { entry, onSynced } = this.#pendingWrites[0];
+        this.#pendingWrites.shift();
         this.#index.apply(entry);
         onSynced();
       }
@@ -228,12 +228,12 @@ export class LocalLog {
     return this.#index.lookup(fingerprint, limiter);
   }
 
-  /** Returns the index windows above an entry. */
-  searchableAbove(above: LogIndex): readonly SearchableWindow[] {
-    return this.#index.searchableAbove(above);
+  /** Returns the index windows that cover the entries after `afterIndex`. */
+  searchableAbove(afterIndex: LogIndex): readonly SearchableWindow[] {
+    return this.#index.searchableAbove(afterIndex);
   }
 
-  /** The exports of the last few minutes, for duplicate detection. */
+  /** The exports of the last few minutes, which are used to detect resent exports. */
   get exports(): RecentExports {
     return this.#index.exports;
   }
@@ -249,7 +249,8 @@ export class LocalLog {
   async trimTo(blockIndex: LogIndex): Promise<void> {
     if (blockIndex <= this.base || this.#stopped) return;
     const expectedEntry = await this.#log.getExpectedHash(blockIndex).catch(() => null);
-    // If the following entry is corrupt, a later trim will skip past it.
+    // The expected hash is unknown if the following entry is corrupt. Skip this trim; a later one will cover these
+    // entries.
     if (expectedEntry === null || blockIndex <= this.base || this.#stopped) return;
     const base = {
       position: { index: blockIndex, term: emptyLog.term, hash: expectedEntry.hash },
@@ -280,7 +281,8 @@ export class LocalLog {
 }
 
 /**
- * Explains how to start without a corrupt local log. No other node has a copy, so only the operator can decide that.
+ * Rethrows a corruption error with instructions for starting without the local log. No other node may have its spans,
+ * so only the operator can decide to discard them.
  */
 function rethrowWithRecoveryHint(error: unknown): never {
   if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
@@ -294,20 +296,20 @@ function rethrowWithRecoveryHint(error: unknown): never {
  * Opens a local log's entries, for a node or an offline tool. The result's `base` is null if the log does not exist
  * yet.
  */
-export async function openLocalBlockLog(keyValue: KeyValueStore): Promise<BlockLog> {
-  const tail = await findNewestIntactEntry(keyValue);
-  return BlockLog.open({ keyValue, durableTail: tail && { tail, commit: tail.index } });
+export async function openLocalBlockLog(kvStore: KeyValueStore): Promise<BlockLog> {
+  const tail = await findNewestIntactEntry(kvStore);
+  return BlockLog.open({ keyValue: kvStore, durableTail: tail && { tail, commit: tail.index } });
 }
 
 /**
  * Finds the newest intact entry. Using it as the durable tail turns corrupt entries into holes instead of truncating
  * the log.
  */
-async function findNewestIntactEntry(keyValue: KeyValueStore): Promise<LogPosition | null> {
-  const keys = await keyValue.keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: maxScannedEntries });
+async function findNewestIntactEntry(kvStore: KeyValueStore): Promise<LogPosition | null> {
+  const keys = await kvStore.keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: maxScannedEntries });
   for (const key of keys) {
     const index = parseEntryKey(key);
-    const record = index === null ? undefined : await keyValue.get(key).catch(() => undefined);
+    const record = index === null ? undefined : await kvStore.get(key).catch(() => undefined);
     if (record === undefined || index === null) continue;
     try {
       const entry = decodeEntry(record, asIndex(index));

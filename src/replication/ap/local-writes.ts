@@ -19,7 +19,7 @@ import { noUnreplicatedSpans, type UnreplicatedSpans } from '../transport/transp
 import { LocalLogReplicator } from './local-log-replicator.ts';
 import { LocalLog } from './local-log.ts';
 
-export interface LocalWritesOptions {
+export interface LocalWriteServiceOptions {
   readonly self: ReplicaId;
   readonly platform: Platform;
   readonly logger: Logger;
@@ -40,16 +40,19 @@ interface PendingTrim {
   readonly commit: LogIndex;
 }
 
-/** How long `pauseLocalAcks` suspends local acknowledgements. A departing node is paused again before this expires. */
+/**
+ * How long `pauseLocalAcks` suspends local acknowledgements. For a departing node, the pause is renewed before it
+ * expires.
+ */
 const pauseMs = 10_000;
 const pollIntervalMs = 5;
 /** Each trim costs a compaction, so local blocks are deleted in batches. */
 const trimIntervalMs = 5_000;
 
-export class LocalWrites implements LogConsumer {
+export class LocalWriteService implements LogConsumer {
   readonly name = 'own log';
   readonly applied = null;
-  readonly #options: LocalWritesOptions;
+  readonly #options: LocalWriteServiceOptions;
   /** Identifies this disk in block IDs. */
   readonly #origin: string;
   #replica: Replica | null = null;
@@ -63,7 +66,7 @@ export class LocalWrites implements LogConsumer {
   #isShuttingDown = false;
   #stopped = false;
 
-  constructor(options: LocalWritesOptions) {
+  constructor(options: LocalWriteServiceOptions) {
     this.#options = options;
     this.#origin = getOrigin(options.self.slice(options.self.indexOf('#') + 1));
   }
@@ -105,18 +108,18 @@ export class LocalWrites implements LogConsumer {
   }
 
   /** The durable end of the local log, for the hard state (rule H12). */
-  get end(): LogPosition | null {
+  get localLogEnd(): LogPosition | null {
     return this.#localLog?.end ?? null;
   }
 
-  /** See `LocalLog.isPurgedTo`. */
-  isPurgedTo(blockIndex: LogIndex): boolean {
-    return this.#localLog?.isPurgedTo(blockIndex) ?? true;
+  /** See `LocalLog.isPurgedThrough`. */
+  isPurgedThrough(blockIndex: LogIndex): boolean {
+    return this.#localLog?.isPurgedThrough(blockIndex) ?? true;
   }
 
-  /** See `LocalLog.compactTrimmed`. */
-  async compactTrimmed(): Promise<boolean> {
-    return this.#localLog?.compactTrimmed() ?? true;
+  /** See `LocalLog.compactTrimmedEntries`. */
+  async compactTrimmedEntries(): Promise<boolean> {
+    return this.#localLog?.compactTrimmedEntries() ?? true;
   }
 
   /** The mode in which this node acknowledges. It comes from the hard state, so it survives a crash (rule H6). */
@@ -180,7 +183,7 @@ export class LocalWrites implements LogConsumer {
     return this.#replicator !== null;
   }
 
-  /** The spans that only this node has (rule H11). */
+  /** The acknowledged spans that exist only on this node's disk (rule H11). */
   get unreplicated(): UnreplicatedSpans {
     return this.#replicator?.unreplicated ?? noUnreplicatedSpans;
   }
@@ -216,13 +219,17 @@ export class LocalWrites implements LogConsumer {
   }
 
   /**
-   * The local log for reads, or null if there is none. The blocks up to `replicatedTo` are also in the Raft log's
+   * The local log for reads, or null if there is none. The blocks up to `replicatedThrough` are also in the Raft log's
    * index.
    */
-  get readSource(): { readonly localLog: LocalLog; readonly replicatedTo: LogIndex; readonly origin: string } | null {
+  get readSource(): {
+    readonly localLog: LocalLog;
+    readonly replicatedThrough: LogIndex;
+    readonly origin: string;
+  } | null {
     if (this.#localLog === null) return null;
-    const replicatedTo = this.#replicator?.replicatedTo ?? emptyLog.index;
-    return { localLog: this.#localLog, replicatedTo, origin: this.#origin };
+    const replicatedThrough = this.#replicator?.replicatedThrough ?? emptyLog.index;
+    return { localLog: this.#localLog, replicatedThrough, origin: this.#origin };
   }
 
   get isRebuilding(): boolean {
@@ -255,13 +262,13 @@ export class LocalWrites implements LogConsumer {
     if (entry.kind === 'mode') this.#openInBackground();
     const replicator = this.#replicator;
     if (replicator === null) return;
-    // This is the first entry of a term, so its leader now accepts local blocks.
+    // A no-op starts a leader's term, and the leader accepts local blocks only after applying it.
     if (entry.kind === 'noop') replicator.resend();
     else if (entry.kind === 'block' && readLocalBlockId(entry.payload) !== null) replicator.onApplied();
   }
 
   trimTo(): void {
-    // The local log is trimmed according to what this disk has replicated, not by age (rule H10).
+    // Retention does not affect the local log, which is trimmed only after its blocks are replicated (rule H10).
   }
 
   installBase(): void {
@@ -278,7 +285,7 @@ export class LocalWrites implements LogConsumer {
     // Without a leader, this node would not learn that it has been removed, so extend the pause.
     const isPaused = this.#options.platform.clock.monotonicMs() < this.#pausedUntilMs;
     if (isPaused && replica.status.leader === null) this.pauseLocalAcks();
-    this.#trim(localLog, replicator, replica);
+    this.#trimLocalLog(localLog, replicator, replica);
     // An idle Raft log does not write the hard state, but a pending trim has to wait for such a write.
     const { own: recordedEnd = null } = this.#options.hardState.requested ?? {};
     if (this.#pendingTrim !== null || localLog.end.index > (recordedEnd?.index ?? 0)) replica.saveHardState();
@@ -288,7 +295,7 @@ export class LocalWrites implements LogConsumer {
    * Deletes local blocks once this node could serve them from its own copy of the Raft log, even after restarting
    * without its peers. Being applied is not enough, because the entry may be durable only on other nodes (rule H5).
    */
-  #trim(localLog: LocalLog, replicator: LocalLogReplicator, replica: Replica): void {
+  #trimLocalLog(localLog: LocalLog, replicator: LocalLogReplicator, replica: Replica): void {
     const { hardState, log } = this.#options;
     const durableCommit = Math.max(hardState.state?.commit ?? 0, log.durableBase);
     if (this.#pendingTrim !== null && this.#pendingTrim.commit <= durableCommit) {
@@ -299,12 +306,12 @@ export class LocalWrites implements LogConsumer {
     const nowMs = this.#options.platform.clock.monotonicMs();
     if (
       this.#pendingTrim !== null ||
-      replicator.replicatedTo <= localLog.base ||
+      replicator.replicatedThrough <= localLog.base ||
       nowMs - this.#lastTrimMs < trimIntervalMs
     )
       return;
     this.#lastTrimMs = nowMs;
-    this.#pendingTrim = { localIndex: replicator.replicatedTo, commit: replica.status.applied };
+    this.#pendingTrim = { localIndex: replicator.replicatedThrough, commit: replica.status.applied };
   }
 
   stop(): void {

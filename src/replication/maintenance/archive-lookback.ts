@@ -6,17 +6,18 @@
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 
 /**
- * Whether a block appears within `withinMs` of the entry `first`. Null if the log up to `last` is too short to decide.
+ * Whether a block was appended within `withinMs` of the entry at `firstIndex`. Null if the log up to `lastIndex` is too
+ * short to decide.
  */
 export async function hasBlockWithin(
-  first: LogIndex,
-  last: LogIndex,
+  firstIndex: LogIndex,
+  lastIndex: LogIndex,
   withinMs: number,
-  readRange: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>,
+  readRange: (firstIndex: LogIndex, lastIndex: LogIndex) => Promise<readonly Entry[]>,
 ): Promise<boolean | null> {
   let deadlineMs: number | null = null;
-  for (let nextIndex = first; nextIndex <= last;) {
-    for (const { index, kind, timeMs } of await readRange(nextIndex, last)) {
+  for (let nextIndex = firstIndex; nextIndex <= lastIndex;) {
+    for (const { index, kind, timeMs } of await readRange(nextIndex, lastIndex)) {
       deadlineMs ??= timeMs + withinMs;
       if (timeMs >= deadlineMs) return false;
       if (kind === 'block') return true;

@@ -17,17 +17,17 @@ export interface BuildBaseOptions {
 }
 
 /**
- * `index` must be applied and above the current base. Rejects with `NotInLogError` if it has been trimmed in the
- * meantime.
+ * Builds the base for a trim up to `index`, which must be applied and above the current base. Rejects with
+ * `NotInLogError` if that entry has been trimmed in the meantime.
  */
 export async function buildBase(index: LogIndex, options: BuildBaseOptions): Promise<LogBase> {
   const entry = await options.read(index);
-  const effective = await findConfiguration(index, options);
+  const effectiveConfiguration = await findConfiguration(index, options);
   return {
     position: getPosition(entry),
     timeMs: entry.timeMs,
-    configuration: effective.configuration,
-    configurationIndex: effective.index,
+    configuration: effectiveConfiguration.configuration,
+    configurationIndex: effectiveConfiguration.index,
     formatLevel: options.formatLevel,
   };
 }

@@ -39,7 +39,7 @@ export interface ClockGuardOptions {
 }
 
 /** The state that `update` needs while this node is the leader. */
-export interface LeaderState {
+export interface LeaderExpiryState {
   /**
    * The entry time up to which everything has expired. This is the time of the base or, if nothing has been trimmed, of
    * the end of the oldest index window. Null if there is nothing that could expire.
@@ -48,36 +48,37 @@ export interface LeaderState {
 }
 
 export interface MedianBounds {
-  readonly lower: number;
-  readonly upper: number;
+  readonly lowerMs: number;
+  readonly upperMs: number;
 }
 
 /**
  * Bounds the median of `voterCount` clocks, given that the unreported ones may have any value. Null if it is unbounded.
  */
-export function computeMedianBounds(reported: readonly number[], voterCount: number): MedianBounds | null {
-  const clocks = reported.toSorted((a, b) => a - b);
-  const unreportedCount = voterCount - reported.length;
+export function computeMedianBounds(reportedClocksMs: readonly number[], voterCount: number): MedianBounds | null {
+  const clocks = reportedClocksMs.toSorted((a, b) => a - b);
+  const unreportedCount = voterCount - reportedClocksMs.length;
   // With an even number of clocks, the median lies between the middle two. Without a majority of readings, the lower
   // one may be an unreported clock.
-  const lower = clocks[Math.ceil(voterCount / 2) - 1 - unreportedCount];
-  const upper = clocks[Math.floor(voterCount / 2)];
-  return lower === undefined || upper === undefined ? null : { lower, upper };
+  const lowerMs = clocks[Math.ceil(voterCount / 2) - 1 - unreportedCount];
+  const upperMs = clocks[Math.floor(voterCount / 2)];
+  return lowerMs === undefined || upperMs === undefined ? null : { lowerMs, upperMs };
 }
 
 /**
  * Whether a majority of `voterCount` clocks can be within `spreadMs` of each other. Unreported clocks may have any
  * value.
  */
-function canMajorityAgree(reported: readonly number[], voterCount: number, spreadMs: number): boolean {
-  const neededCount = Math.floor(voterCount / 2) + 1 - (voterCount - reported.length);
-  const countFrom = (fromMs: number): number => reported.filter((ms) => ms >= fromMs && ms <= fromMs + spreadMs).length;
-  return neededCount <= 1 || reported.some((fromMs) => countFrom(fromMs) >= neededCount);
+function canMajorityAgree(reportedClocksMs: readonly number[], voterCount: number, spreadMs: number): boolean {
+  const neededCount = Math.floor(voterCount / 2) + 1 - (voterCount - reportedClocksMs.length);
+  const countClocksNear = (fromMs: number): number =>
+    reportedClocksMs.filter((ms) => ms >= fromMs && ms <= fromMs + spreadMs).length;
+  return neededCount <= 1 || reportedClocksMs.some((fromMs) => countClocksNear(fromMs) >= neededCount);
 }
 
 /** Returns how far a time lies outside the bounds: positive if it is later, and negative if it is earlier. */
-function getDistanceFromBounds(timeMs: number, { lower, upper }: MedianBounds): number {
-  return timeMs < lower ? timeMs - lower : Math.max(0, timeMs - upper);
+function getDistanceFromBounds(timeMs: number, { lowerMs, upperMs }: MedianBounds): number {
+  return timeMs < lowerMs ? timeMs - lowerMs : Math.max(0, timeMs - upperMs);
 }
 
 const noMajorityAlarm =
@@ -113,7 +114,9 @@ export class ClockGuard {
     return this.#alarm;
   }
 
-  /** Whether a majority of the voters have reported their clocks. Until then, this node cannot validate its own. */
+  /**
+   * Whether a majority of the voters have reported their clocks. Until then, this node cannot validate its own clock.
+   */
   hasQuorumOfReadings(now: ClockReading): boolean {
     return this.#computeBounds(now) !== null;
   }
@@ -127,13 +130,13 @@ export class ClockGuard {
     const bounds = this.#computeBounds(now);
     // No majority confirms this clock, so freeze the entry time. A wrong time could affect the log for days.
     if (bounds === null) return lastEntryMs > 0 ? lastEntryMs : now.wallMs;
-    const { lower, upper } = bounds;
+    const { lowerMs, upperMs } = bounds;
     const { toleranceMs } = this.#options;
-    const localMs = Math.round(Math.min(Math.max(now.wallMs, lower - toleranceMs), upper + toleranceMs));
+    const localMs = Math.round(Math.min(Math.max(now.wallMs, lowerMs - toleranceMs), upperMs + toleranceMs));
     if (localMs >= lastEntryMs) return localMs;
-    // If the median is far behind the log and no majority agrees with it, it comes from a wrong clock, so it must not
-    // limit the time.
-    const latestMs = lastEntryMs > upper + toleranceMs && !this.#hasAgreement(now) ? Infinity : upper;
+    // If the median is far behind the last entry's timestamp and no majority agrees with it, the median comes from a
+    // wrong clock, so it must not cap the new timestamp.
+    const latestMs = lastEntryMs > upperMs + toleranceMs && !this.#hasAgreement(now) ? Infinity : upperMs;
     const laterClocksMs = this.#estimateClocks(this.#voters, now).filter(
       (clockMs) => clockMs >= lastEntryMs && clockMs <= latestMs,
     );
@@ -143,24 +146,24 @@ export class ClockGuard {
   /** Returns a time that no minority of wrong clocks can advance, or null if no majority is known to agree. */
   computeSafeTimeMs(now: ClockReading): number | null {
     const bounds = this.#computeBounds(now);
-    return bounds === null || !this.#hasAgreement(now) ? null : Math.min(now.wallMs, bounds.lower);
+    return bounds === null || !this.#hasAgreement(now) ? null : Math.min(now.wallMs, bounds.lowerMs);
   }
 
   /** Reevaluates the clocks. `leaderState` is null unless this node is the leader. */
-  update(now: ClockReading, leaderState: LeaderState | null): void {
+  update(now: ClockReading, leaderState: LeaderExpiryState | null): void {
     this.#detectJump(now);
     const bounds = this.#computeBounds(now);
     if (leaderState === null) this.#leaderSinceMs = null;
     else this.#leaderSinceMs ??= now.monotonicMs;
     this.#setAlarm(this.#computeAlarm(now, bounds));
     const isTrusted = bounds !== null && this.#alarm === null;
-    const trustedMs = isTrusted ? Math.min(now.wallMs, bounds.lower) : null;
+    const trustedMs = isTrusted ? Math.min(now.wallMs, bounds.lowerMs) : null;
     this.#expiryTimeMs = this.#limitExpiryRate(now, leaderState?.expiredMs ?? null, trustedMs);
   }
 
   /**
-   * Limits how fast the expiry time advances. Unused allowance does not accumulate, so a later clock jump cannot spend
-   * it.
+   * Limits how fast the expiry time advances. Unused allowance does not accumulate, so a later clock jump cannot expire
+   * much data at once.
    */
   #limitExpiryRate(now: ClockReading, expiredMs: number | null, trustedMs: number | null): number | null {
     const { ageMs } = this.#options;
@@ -208,7 +211,10 @@ export class ClockGuard {
     this.#alarm = alarm;
   }
 
-  /** During joint consensus, the bounds enclose the medians of both voter sets. */
+  /**
+   * Returns the bounds on the median of the voters' clocks, or null without a majority of readings. During joint
+   * consensus, the bounds enclose the medians of both voter sets.
+   */
   #computeBounds(now: ClockReading): MedianBounds | null {
     const configuration = this.#options.getConfiguration();
     if (configuration === null) return null;
@@ -218,14 +224,14 @@ export class ClockGuard {
     const knownBounds = boundsPerSet.filter((setBounds) => setBounds !== null);
     if (knownBounds.length < boundsPerSet.length) return null;
     return {
-      lower: Math.min(...knownBounds.map(({ lower }) => lower)),
-      upper: Math.max(...knownBounds.map(({ upper }) => upper)),
+      lowerMs: Math.min(...knownBounds.map(({ lowerMs }) => lowerMs)),
+      upperMs: Math.max(...knownBounds.map(({ upperMs }) => upperMs)),
     };
   }
 
   /**
-   * Two clocks agree if both can be within the tolerance of the median. During joint consensus, both voter sets must
-   * agree.
+   * Whether a majority of the voters' clocks can agree, which means that they are all within the tolerance of one point
+   * in time. During joint consensus, both voter sets need such a majority.
    */
   #hasAgreement(now: ClockReading): boolean {
     const configuration = this.#options.getConfiguration();
@@ -251,8 +257,8 @@ export class ClockGuard {
 
   /** Whether this node has no clock reading from any other voter. */
   #hasNoPeerReadings(now: ClockReading): boolean {
-    const others = this.#voters.filter((voter) => voter !== this.#options.self);
-    return this.#estimateClocks(others, now).length === 0;
+    const otherVoters = this.#voters.filter((voter) => voter !== this.#options.self);
+    return this.#estimateClocks(otherVoters, now).length === 0;
   }
 }
 

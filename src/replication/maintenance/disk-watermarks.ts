@@ -11,8 +11,8 @@
  *
  * The space above the reserve must fit the tables that LevelDB rewrites and the data that arrives between two checks.
  * Neither grows with the disk, so 5% of a large disk would be excessive. Below 1.25 GiB, 5% would be too little, so the
- * watermarks are absolute, and below 512 MiB they are proportional again. The low watermark is never below the reserve
- * watermark, whatever the configuration.
+ * watermarks are absolute, and below 512 MiB they are proportional again. No configuration can put the low watermark
+ * below the reserve watermark.
  */
 import { defaultFreeSpaceThreshold, type FreeSpaceThreshold, limits } from '../../common/limits.ts';
 import { type SpaceLevel, spaceLevels, type DiskUsage } from '../../platform/disk-space.ts';
@@ -46,7 +46,7 @@ function getUsableBytes({ freeBytes, totalBytes, ballastBytes }: DiskUsage): num
   return freeBytes - Math.max(0, getBallastBytes(totalBytes) - ballastBytes);
 }
 
-/** @param previous the current level, for hysteresis */
+/** Returns the space level for this disk usage. `previous` is the current level, which is needed for hysteresis. */
 export function computeSpaceLevel(
   usage: DiskUsage,
   previous: SpaceLevel,

@@ -14,15 +14,15 @@ import type { BlockLog } from '../../store/log/block-log.ts';
 import { getTrimLimit, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { ClockGuard } from './clock-guard.ts';
 import { TrimmedEntryDeleter } from './trimmed-entry-deleter.ts';
-import { Retention, type RetentionOptions } from './retention.ts';
+import { RetentionEnforcer, type RetentionEnforcerOptions } from './retention.ts';
 
-export interface ExpiryOptions {
+export interface ExpiryCoordinatorOptions {
   readonly self: ReplicaId;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: BlockLog;
   readonly entries: Pick<LogReader, 'tryReadRange'>;
-  readonly index: RetentionOptions['index'];
+  readonly index: RetentionEnforcerOptions['index'];
   readonly retention: RetentionLimits;
   readonly limits: Pick<Limits, 'archiveAroundMs' | 'trimEveryMs' | 'clockToleranceMs'>;
   /** Provides each peer's last clock reading, or null if it has not reported one. */
@@ -46,15 +46,15 @@ export function getRetentionStatus(retention: RetentionLimits, { base }: Pick<Bl
   return { ...retention, trimmedTo, trimmedToMs: trimmedTo === emptyLog.index ? null : (base?.timeMs ?? null) };
 }
 
-export class Expiry {
-  readonly #options: ExpiryOptions;
+export class ExpiryCoordinator {
+  readonly #options: ExpiryCoordinatorOptions;
   readonly #clockGuard: ClockGuard;
   readonly #deleter: TrimmedEntryDeleter;
   #replica: Replica | null = null;
-  #retention: Retention | null = null;
+  #retention: RetentionEnforcer | null = null;
   #stopped = false;
 
-  constructor(options: ExpiryOptions) {
+  constructor(options: ExpiryCoordinatorOptions) {
     const { self, clock, logger, log, peers, retention, limits, diskMonitor, fatal } = options;
     this.#options = options;
     this.#clockGuard = new ClockGuard({
@@ -78,7 +78,7 @@ export class Expiry {
   start(replica: Replica): void {
     const { clock, entries, metadata, index, log, retention, limits } = this.#options;
     this.#replica = replica;
-    this.#retention = new Retention({
+    this.#retention = new RetentionEnforcer({
       limits: retention,
       trimIntervalMs: limits.trimEveryMs,
       archiveAroundMs: limits.archiveAroundMs,
@@ -87,7 +87,7 @@ export class Expiry {
       // Do not wait for a corrupt entry to be repaired. A later poll reads it again.
       log: { readRange: (first, last, maxBytes) => entries.tryReadRange(first, last, maxBytes) },
       replica,
-      expiryTimeMs: () => this.#clockGuard.expiryTimeMs,
+      getExpiryTimeMs: () => this.#clockGuard.expiryTimeMs,
       getTrimLimit: () => getTrimLimit(metadata.current, log.clusterId),
     });
     // A crash may have left trimmed entries on disk.
@@ -119,7 +119,7 @@ export class Expiry {
   /** Called a few times per second on every node. */
   poll(): void {
     const { log, index, retention } = this.#options;
-    // The log was trimmed, or a reader of trimmed entries has finished.
+    // Entries become deletable when the log is trimmed, or when a reader that had pinned trimmed entries finishes.
     if (log.compactor.hasTrimmed) this.#deleter.wake();
     const isLeader = this.#replica?.status.role === 'leader';
     const expiredMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;

@@ -26,7 +26,7 @@ import type { WindowInfo } from '../../store/index/window-list.ts';
 import { buildBase } from './build-base.ts';
 import { hasBlockWithin } from './archive-lookback.ts';
 
-export interface RetentionOptions {
+export interface RetentionEnforcerOptions {
   readonly limits: RetentionLimits;
   /** The minimum interval between trims. */
   readonly trimIntervalMs: number;
@@ -39,7 +39,7 @@ export interface RetentionOptions {
     readonly status: Pick<ReplicaStatus, 'role' | 'applied' | 'formatLevel'>;
   };
   /** Returns the time against which age is measured, or null while the clock guard blocks expiry. */
-  readonly expiryTimeMs: () => number | null;
+  readonly getExpiryTimeMs: () => number | null;
   /** Returns the last entry that may expire. Later entries have not been archived yet. */
   readonly getTrimLimit: () => LogIndex;
   /**
@@ -49,14 +49,14 @@ export interface RetentionOptions {
   readonly archiveAroundMs: number;
 }
 
-export class Retention {
-  readonly #options: RetentionOptions;
+export class RetentionEnforcer {
+  readonly #options: RetentionEnforcerOptions;
   #isPolling = false;
   #proposedAtMs = -Infinity;
   /** The value of `getTrimLimit` for which the next archive file is already known to need a lookback. */
-  #lookbackAfter = emptyLog.index;
+  #trimLimitWithLookback = emptyLog.index;
 
-  constructor(options: RetentionOptions) {
+  constructor(options: RetentionEnforcerOptions) {
     this.#options = options;
   }
 
@@ -93,41 +93,48 @@ export class Retention {
     const baseIndex = this.#baseIndex;
     const { applied } = replica.status;
     const windows = index.windows.filter(({ last }) => last > baseIndex && last <= applied);
-    const expiredTo = Math.max(this.#findExpiredByAge(windows), this.#findExpiredBySize(windows));
-    if (expiredTo <= baseIndex || clock.monotonicMs() - this.#proposedAtMs < this.#options.trimIntervalMs) return null;
-    const end = await this.#limitToArchived(expiredTo, windows);
-    return end <= baseIndex ? null : this.#propose(asIndex(end));
+    const expiredThrough = Math.max(this.#findExpiredByAge(windows), this.#findExpiredBySize(windows));
+    if (expiredThrough <= baseIndex || clock.monotonicMs() - this.#proposedAtMs < this.#options.trimIntervalMs)
+      return null;
+    const endIndex = await this.#limitToArchived(expiredThrough, windows);
+    return endIndex <= baseIndex ? null : this.#proposeTrim(asIndex(endIndex));
   }
 
   /**
-   * Returns the last entry up to `expiredTo` that is archived and outside the lookback of the next archive file, or 0
-   * if there is none.
+   * Returns the last entry up to `expiredThrough` that is archived and outside the lookback of the next archive file,
+   * or 0 if there is none.
    */
-  async #limitToArchived(expiredTo: number, windows: readonly WindowInfo[]): Promise<number> {
+  async #limitToArchived(expiredThrough: number, windows: readonly WindowInfo[]): Promise<number> {
     const { archiveAroundMs, log, replica } = this.#options;
-    const archivedTo = this.#options.getTrimLimit();
-    const end = Math.min(expiredTo, archivedTo);
-    if (archivedTo === noTrimLimit || end <= this.#baseIndex) return end;
-    if (this.#lookbackAfter !== archivedTo) {
+    const archivedThrough = this.#options.getTrimLimit();
+    const endIndex = Math.min(expiredThrough, archivedThrough);
+    if (archivedThrough === noTrimLimit || endIndex <= this.#baseIndex) return endIndex;
+    if (this.#trimLimitWithLookback !== archivedThrough) {
       const read = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, lookbackReadBytes);
-      const hasLookback = await hasBlockWithin(asIndex(archivedTo + 1), replica.status.applied, archiveAroundMs, read);
-      if (hasLookback === false) return end;
-      if (hasLookback === true) this.#lookbackAfter = archivedTo;
+      const hasLookback = await hasBlockWithin(
+        asIndex(archivedThrough + 1),
+        replica.status.applied,
+        archiveAroundMs,
+        read,
+      );
+      if (hasLookback === false) return endIndex;
+      if (hasLookback === true) this.#trimLimitWithLookback = archivedThrough;
     }
-    const newestMs = windows.findLast(({ last }) => last <= archivedTo)?.timeMs ?? 0;
-    return windows.findLast(({ last, timeMs }) => last <= end && timeMs <= newestMs - archiveAroundMs)?.last ?? 0;
+    const newestMs = windows.findLast(({ last }) => last <= archivedThrough)?.timeMs ?? 0;
+    return windows.findLast(({ last, timeMs }) => last <= endIndex && timeMs <= newestMs - archiveAroundMs)?.last ?? 0;
   }
 
   /** Returns the end of the newest window that is too old, or 0 if there is none. */
   #findExpiredByAge(windows: readonly WindowInfo[]): number {
     const { ageMs } = this.#options.limits;
-    const nowMs = ageMs === null ? null : this.#options.expiryTimeMs();
+    const nowMs = ageMs === null ? null : this.#options.getExpiryTimeMs();
     if (ageMs === null || nowMs === null) return 0;
     return windows.findLast(({ timeMs }) => timeMs < nowMs - ageMs)?.last ?? 0;
   }
 
   /**
-   * Returns the end of the newest window that exceeds the limit together with all newer ones, or 0 if there is none.
+   * Sums window sizes from newest to oldest, and returns the end of the window at which the sum exceeds the limit, or 0
+   * if it never does. The newest window is exempt.
    */
   #findExpiredBySize(windows: readonly WindowInfo[]): number {
     const { bytes } = this.#options.limits;
@@ -141,33 +148,34 @@ export class Retention {
   }
 
   /**
-   * Whether a trim up to `end` would remove a block. A long range is assumed to contain one, so only short ranges are
-   * read.
+   * Whether a trim up to `endIndex` would remove a block. A long range is assumed to contain one, so only short ranges
+   * are read.
    */
-  async #wouldRemoveBlock(end: LogIndex): Promise<boolean> {
+  async #wouldRemoveBlock(endIndex: LogIndex): Promise<boolean> {
     const first = asIndex(this.#baseIndex + 1);
-    if (end - first >= maxInspectedEntries) return true;
-    for (let next = first; next <= end;) {
-      const entries = await this.#options.log.readRange(next, end, limits.appendBytesMax);
+    if (endIndex - first >= maxInspectedEntries) return true;
+    for (let next = first; next <= endIndex;) {
+      const entries = await this.#options.log.readRange(next, endIndex, limits.appendBytesMax);
       if (entries.some(({ kind }) => kind === 'block')) return true;
       next = asIndex(next + entries.length);
     }
     return false;
   }
 
-  async #propose(end: LogIndex): Promise<LogIndex | null> {
+  async #proposeTrim(endIndex: LogIndex): Promise<LogIndex | null> {
     const { clock, log, replica } = this.#options;
     const read = async (index: LogIndex): Promise<Entry> => {
       const [entry] = await log.readRange(index, index, 0);
       if (entry === undefined) throw new NotInLogError(`entry ${index} is not in the log any more`);
       return entry;
     };
-    if (!(await this.#wouldRemoveBlock(end))) return null;
+    if (!(await this.#wouldRemoveBlock(endIndex))) return null;
     const { base, configuration, status } = replica;
-    const proposed = await buildBase(end, { read, base, configuration, formatLevel: status.formatLevel });
-    if (!this.#isLeader || end <= this.#baseIndex || replica.control.proposeTrim(proposed) !== 'appended') return null;
+    const newBase = await buildBase(endIndex, { read, base, configuration, formatLevel: status.formatLevel });
+    if (!this.#isLeader || endIndex <= this.#baseIndex || replica.control.proposeTrim(newBase) !== 'appended')
+      return null;
     this.#proposedAtMs = clock.monotonicMs();
-    return end;
+    return endIndex;
   }
 }
 

@@ -21,7 +21,7 @@ import { Summarizer } from '../../store/blocks/summarizer.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 
-export interface ScrubOptions {
+export interface ScrubberOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly log: Pick<BlockLog, 'base'>;
   readonly entries: Pick<LogReader, 'readStored'>;
@@ -46,8 +46,8 @@ export interface ScrubStatus {
   readonly lastPassMs: number | null;
 }
 
-export class Scrub {
-  readonly #options: ScrubOptions;
+export class Scrubber {
+  readonly #options: ScrubberOptions;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
   #entryCount = 0;
@@ -57,15 +57,15 @@ export class Scrub {
   #stopped = false;
   #running: Promise<void> = Promise.resolve();
 
-  private constructor(options: ScrubOptions) {
+  private constructor(options: ScrubberOptions) {
     this.#options = options;
     this.#sleeper = new Sleeper(options.platform.clock);
   }
 
-  static start(options: ScrubOptions): Scrub {
-    const scrub = new Scrub(options);
-    if (options.bytesPerSecond > 0) scrub.#running = scrub.#run();
-    return scrub;
+  static start(options: ScrubberOptions): Scrubber {
+    const scrubber = new Scrubber(options);
+    if (options.bytesPerSecond > 0) scrubber.#running = scrubber.#run();
+    return scrubber;
   }
 
   get status(): ScrubStatus {
@@ -98,19 +98,19 @@ export class Scrub {
   async #runPass(): Promise<void> {
     const { getAppliedIndex, bytesPerSecond, isBusy, log, platform } = this.#options;
     const bytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
-    const last = getAppliedIndex();
+    const lastIndex = getAppliedIndex();
     let budgetBytes = 0;
-    for (let next = 1; next <= last && !this.#stopped;) {
+    for (let nextIndex = 1; nextIndex <= lastIndex && !this.#stopped;) {
       await this.#sleeper.sleep(limits.scrubTickMs);
       if (isBusy()) continue;
       // If a large entry exceeds the tick's budget, the following ticks read less.
       for (
         budgetBytes = Math.min(0, budgetBytes) + bytesPerTick;
-        budgetBytes > 0 && next <= last && !this.#stopped;
-        next += 1
+        budgetBytes > 0 && nextIndex <= lastIndex && !this.#stopped;
+        nextIndex += 1
       ) {
-        next = Math.max(next, (log.base?.position.index ?? 0) + 1);
-        budgetBytes -= await this.#checkEntry(asIndex(next));
+        nextIndex = Math.max(nextIndex, (log.base?.position.index ?? 0) + 1);
+        budgetBytes -= await this.#checkEntry(asIndex(nextIndex));
         await platform.executor.nextTurn();
       }
     }

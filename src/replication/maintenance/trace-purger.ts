@@ -7,8 +7,8 @@
  *
  * - The hash chain is preserved, because entry headers do not change (`withPurgedPayload`).
  * - A deleted trace can reappear, resent by a client or by a node that has not purged it, so the purger keeps checking.
- * - A block is recorded on disk from before it is rewritten until its old version is compacted away, so a crash in
- *   between leaves no data behind.
+ * - A block is listed in the on-disk purge record before it is rewritten, and stays listed until its old version is
+ *   compacted away, so a purge that a crash interrupts is completed after the restart.
  */
 import { Backoff } from '../../platform/backoff.ts';
 import { toError } from '../../common/errors.ts';
@@ -41,11 +41,11 @@ export interface TracePurgerOptions {
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
   readonly localLog: {
     readonly end: LogPosition | null;
-    isPurgedTo(index: LogIndex): boolean;
-    compactTrimmed(): Promise<boolean>;
+    isPurgedThrough(index: LogIndex): boolean;
+    compactTrimmedEntries(): Promise<boolean>;
   };
   /** The blocks that the index lists for deleted traces, in ascending order. */
-  readonly unpurged: {
+  readonly unpurgedBlocks: {
     readonly isEmpty: boolean;
     listBlocks(): Promise<readonly LogIndex[]>;
     markPurged(block: LogIndex): void;
@@ -62,15 +62,15 @@ export interface PurgeState {
 }
 
 /**
- * Data that may contain deleted traces, and that will be removed entirely rather than rewritten. `newest` is the index
- * of the latest `erase` entry at the time.
+ * Data that may contain deleted traces, and that will be removed entirely rather than rewritten. `tombstoneIndex` is
+ * the index of the latest `erase` entry when this data was identified.
  */
 interface PendingRemoval {
   readonly newest: LogIndex;
-  /** The end of the expired entries. */
+  /** The last expired entry. */
   readonly base: LogIndex;
   /** The end of the local log. */
-  readonly localEnd: LogIndex;
+  readonly localLogEndIndex: LogIndex;
 }
 
 const unpurgedState: PurgeState = { cleanTo: emptyLog.index, sinceMs: null };
@@ -95,8 +95,8 @@ export class TracePurger {
   }
 
   get state(): PurgeState {
-    const { log, unpurged } = this.#options;
-    return unpurged.isEmpty && !log.compactor.hasReplaced ? this.#state : unpurgedState;
+    const { log, unpurgedBlocks } = this.#options;
+    return unpurgedBlocks.isEmpty && !log.compactor.hasReplaced ? this.#state : unpurgedState;
   }
 
   /** Called several times per second. */
@@ -129,21 +129,21 @@ export class TracePurger {
   }
 
   async #run(): Promise<void> {
-    const { tombstones, index, log, localLog, unpurged, platform } = this.#options;
+    const { tombstones, index, log, localLog, unpurgedBlocks, platform } = this.#options;
     let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
     const { newest } = tombstones;
-    // After a restart, the node knows of deletions that it has not applied yet. Until then, the index may miss affected
+    // After a restart, the tombstones can be ahead of the index. Until the index catches up, it may miss affected
     // blocks.
     const isIndexComplete = index.applied >= newest;
     if (this.#pendingRemoval?.newest !== newest) {
       const [base, end] = [log.base?.position ?? emptyLog, localLog.end ?? emptyLog];
-      this.#pendingRemoval = { newest, base: base.index, localEnd: end.index };
+      this.#pendingRemoval = { newest, base: base.index, localLogEndIndex: end.index };
     }
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
       const newestAtStart = tombstones.newest;
-      const candidates = (await unpurged.listBlocks())
+      const candidates = (await unpurgedBlocks.listBlocks())
         .filter((block) => !failedBlocks.has(block))
         .slice(0, limits.cleanedAtOnce);
       if (this.#stopped) return;
@@ -157,7 +157,7 @@ export class TracePurger {
       record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys()] });
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
       if (tombstones.newest === newestAtStart)
-        for (const block of candidates) if (!failedBlocks.has(block)) unpurged.markPurged(block);
+        for (const block of candidates) if (!failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
     }
     const [failure] = failedBlocks.values();
     if (failure !== undefined) throw failure;
@@ -167,14 +167,14 @@ export class TracePurger {
     if (
       !isIndexComplete ||
       !log.compactor.hasDeletedTo(pendingRemoval.base) ||
-      !localLog.isPurgedTo(pendingRemoval.localEnd)
+      !localLog.isPurgedThrough(pendingRemoval.localLogEndIndex)
     )
       return;
     if (record.cleanTo < newest) {
       if (!(await index.compactDropped())) return;
       // A crash may have occurred between deleting the expired entries and compacting them.
       if (pendingRemoval.base > emptyLog.index) await log.compactor.compactRange(emptyLog.index, pendingRemoval.base);
-      if (!(await localLog.compactTrimmed())) return;
+      if (!(await localLog.compactTrimmedEntries())) return;
       record = await this.#saveRecord({ cleanTo: newest, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
     this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
@@ -239,7 +239,10 @@ export class TracePurger {
   }
 }
 
-/** Compacting each block separately would rewrite the same neighboring entries repeatedly. */
+/**
+ * The maximum span of one compaction range. Compacting each block separately would rewrite the same neighboring entries
+ * repeatedly.
+ */
 const maxCompactionEntries = 64;
 
 /** Groups nearby blocks into ranges. */

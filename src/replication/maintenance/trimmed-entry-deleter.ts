@@ -58,8 +58,8 @@ export class TrimmedEntryDeleter {
     while (this.#hasPendingWork && !this.#stopped) {
       this.#hasPendingWork = false;
       const startMs = clock.monotonicMs();
-      const deleted = await compactor.deleteTrimmed();
-      if (deleted === 0) continue;
+      const deletedCount = await compactor.deleteTrimmed();
+      if (deletedCount === 0) continue;
       this.#hasPendingWork = true;
       if (this.#stopped || isLowOnSpace()) continue;
       const elapsedMs = Math.max(1, clock.monotonicMs() - startMs);

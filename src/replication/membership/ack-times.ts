@@ -7,7 +7,7 @@ import type { Clock } from '../../platform/clock.ts';
 /**
  * One node's latency histogram. `overMs` is the length of the window that it covers. See `toBucket` for the buckets.
  */
-export interface AckCounts {
+export interface AckHistogram {
   readonly overMs: number;
   readonly counts: readonly number[];
 }
@@ -28,7 +28,7 @@ const halfWindowMs = 5_000;
 const toBucket = (durationMs: number): number =>
   Math.min(bucketCount - 1, Math.max(0, Math.ceil(bucketsPerDoubling * Math.log2(durationMs / firstBucketMs))));
 
-export class AckTimes {
+export class AckLatencyTracker {
   readonly #clock: Clock;
   #previousCounts = new Uint32Array(bucketCount);
   #previousSinceMs: number;
@@ -47,7 +47,7 @@ export class AckTimes {
   };
 
   /** Covers the last five to ten seconds. It also rotates the window, so it must be read several times per second. */
-  get recent(): AckCounts {
+  get recent(): AckHistogram {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs >= halfWindowMs) {
       this.#previousCounts = this.#counts;
@@ -63,7 +63,7 @@ export class AckTimes {
 }
 
 /** Returns null if nothing was acknowledged. */
-export function summarizeAcks(histograms: readonly AckCounts[]): AckSummary | null {
+export function summarizeAcks(histograms: readonly AckHistogram[]): AckSummary | null {
   const sumCounts = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
   const counts = Array.from({ length: bucketCount }, (_, bucket) =>
     sumCounts(histograms.map((histogram) => histogram.counts[bucket] ?? 0)),

@@ -13,7 +13,7 @@ import type { Random } from '../../platform/random.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { BootstrapRecord, Hello, PeerMessage } from '../transport/transport.ts';
 import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
-import { type FormatRange, formatLevelOfModes } from '../../raft/format-level.ts';
+import { type FormatRange, minFormatLevelForApMode } from '../../raft/format-level.ts';
 import { getManualPagePath } from '../../common/program-files.ts';
 
 export interface BootstrapperOptions {
@@ -47,7 +47,7 @@ export class Bootstrapper {
   constructor(options: BootstrapperOptions) {
     this.#options = options;
     this.#members = [...options.members.keys()];
-    options.link.register({ found: (offer) => void this.#receive(offer) });
+    options.link.register({ found: (offer) => void this.#onBootstrapOffer(offer) });
     this.#tryBootstrap();
   }
 
@@ -69,7 +69,7 @@ export class Bootstrapper {
    * Handles a bootstrap record from a member. This node accepts it if it lists this exact incarnation, or if the member
    * confirms that this incarnation was added later.
    */
-  async #receive(message: PeerMessage & { readonly kind: 'found' }): Promise<void> {
+  async #onBootstrapOffer(message: PeerMessage & { readonly kind: 'found' }): Promise<void> {
     const { founding: record, admits: admittedReplica } = message;
     const { self, clusterId, logger } = this.#options;
     if (this.#isJoining || !(record.voters.includes(self) || admittedReplica === self)) return;
@@ -108,9 +108,9 @@ export class Bootstrapper {
       this.#setNotReadyReason('waiting for the node at --join: start it, or correct the address');
       return;
     }
-    if (!otherMembers.every((other) => this.#connectedPeers.has(other))) return;
+    if (!otherMembers.every((member) => this.#connectedPeers.has(member))) return;
     const mode = this.#options.mode ?? 'cp';
-    const mismatchedNode = otherMembers.find((other) => (this.#connectedPeers.get(other)?.mode ?? 'cp') !== mode);
+    const mismatchedNode = otherMembers.find((member) => (this.#connectedPeers.get(member)?.mode ?? 'cp') !== mode);
     if (mismatchedNode !== undefined) {
       this.#setNotReadyReason(
         `this node has --mode ${mode}, but ${mismatchedNode} has --mode ${mode === 'ap' ? 'cp' : 'ap'}: give the same --mode to all nodes of the new cluster`,
@@ -119,10 +119,10 @@ export class Bootstrapper {
     }
     const formats = [
       this.#options.formats,
-      ...otherMembers.flatMap((other) => this.#connectedPeers.get(other)?.formats ?? []),
+      ...otherMembers.flatMap((member) => this.#connectedPeers.get(member)?.formats ?? []),
     ];
     const formatLevel = Math.min(...formats.map(({ newest }) => newest));
-    if (mode === 'ap' && formatLevel < formatLevelOfModes) {
+    if (mode === 'ap' && formatLevel < minFormatLevelForApMode) {
       this.#setNotReadyReason(
         'mode ap needs Quorate 0.3 or newer on every node of the new cluster: upgrade them, or use --mode cp',
       );
@@ -132,7 +132,7 @@ export class Bootstrapper {
     this.#isJoining = true;
     const voters = [
       self,
-      ...otherMembers.flatMap((other) => this.#connectedPeers.get(other)?.replica ?? []),
+      ...otherMembers.flatMap((member) => this.#connectedPeers.get(member)?.replica ?? []),
     ].toSorted();
     const record: BootstrapRecord = {
       clusterId: Buffer.from(random.bytes(16)).toString('hex'),

@@ -34,7 +34,7 @@ export interface LeaderRecord {
 }
 
 /** A stored `LeaderRecord`. The reason for a transfer may be reported later, so it is looked up by `previousTerm`. */
-interface KnownLeader extends Omit<LeaderRecord, 'why'> {
+interface StoredLeaderRecord extends Omit<LeaderRecord, 'why'> {
   readonly previousTerm: Term | null;
 }
 
@@ -71,13 +71,13 @@ export class ClusterHistory implements LogConsumer {
   readonly applied = null;
   readonly #clock: Clock;
   readonly #self: ReplicaId;
-  readonly #sinceMs: number;
-  /** `#sinceMs` on the monotonic clock. */
-  readonly #startedMs: number;
-  /** A ring buffer of span counts per wall-clock second. `#seconds` holds the second that each slot represents. */
+  readonly #startWallMs: number;
+  /** `#startWallMs` on the monotonic clock. */
+  readonly #startMonotonicMs: number;
+  /** A ring buffer of span counts per wall-clock second. `#slotSeconds` holds the second that each slot represents. */
   readonly #spanCounts = new Float64Array(stepCount);
   readonly #slotSeconds = new Float64Array(stepCount);
-  #leaders: KnownLeader[] = [];
+  #leaders: StoredLeaderRecord[] = [];
   #transfers: LeadershipTransfer[] = [];
   #changes: ObservationChange[] = [];
   #observations: ReadonlyMap<string, Observation> | null = null;
@@ -91,16 +91,16 @@ export class ClusterHistory implements LogConsumer {
   constructor({ clock, self }: { readonly clock: Clock; readonly self: ReplicaId }) {
     this.#clock = clock;
     this.#self = self;
-    this.#sinceMs = clock.nowMs();
+    this.#startWallMs = clock.nowMs();
     this.#lastProgressMs = clock.monotonicMs();
-    this.#startedMs = this.#lastProgressMs;
+    this.#startMonotonicMs = this.#lastProgressMs;
   }
 
   /** Called when the leader changes or is lost. */
   readonly onLeaderChange = (leader: ReplicaId | null, term: Term): void => {
     this.#knownLeader = { leader, term };
     this.#isProgressing = false;
-    this.#checkResumed();
+    this.#recordLeaderIfWritesResumed();
   };
 
   /** Called for each Raft message. Heartbeats show that commits are possible even when there are no writes. */
@@ -114,7 +114,7 @@ export class ClusterHistory implements LogConsumer {
     this.#appliedTerm = entry.term;
     if (entry.kind === 'block') this.#countSpans(entry);
     if (this.#isProgressing) this.#lastProgressMs = this.#clock.monotonicMs();
-    else this.#checkResumed();
+    else this.#recordLeaderIfWritesResumed();
   }
 
   /** Uses the entry's timestamp, so an entry that is applied late counts toward the second in which it was written. */
@@ -128,7 +128,7 @@ export class ClusterHistory implements LogConsumer {
   }
 
   /** A newly elected leader must commit an entry of its own term before writes resume (thesis 3.6.2). */
-  #checkResumed(): void {
+  #recordLeaderIfWritesResumed(): void {
     if (this.#knownLeader === null) return;
     const { leader, term } = this.#knownLeader;
     const last = this.#leaders.at(-1);
@@ -163,7 +163,7 @@ export class ClusterHistory implements LogConsumer {
       if (subject !== 'member' && (from === null || to === null)) continue;
       // Ignore connection churn at startup: connecting takes a moment, and two nodes that dial each other
       // simultaneously drop one connection.
-      if (to === 'up' && this.#clock.monotonicMs() - this.#startedMs < startupGraceMs)
+      if (to === 'up' && this.#clock.monotonicMs() - this.#startMonotonicMs < startupGraceMs)
         this.#changes = this.#changes.filter((change) => change.about !== subject || change.node !== node);
       else this.#changes.push({ atMs, about: subject, node, from, to });
     }
@@ -207,7 +207,7 @@ export class ClusterHistory implements LogConsumer {
       const transfer = this.#transfers.find(({ term, to }) => term === previousTerm && to === record.leader);
       return { ...record, why: transfer?.why ?? null };
     });
-    return { sinceMs: Math.round(this.#sinceMs), toMs, stepMs, spans, leaders, changes: this.#changes };
+    return { sinceMs: Math.round(this.#startWallMs), toMs, stepMs, spans, leaders, changes: this.#changes };
   }
 
   trimTo(_base: LogIndex): void {

@@ -8,7 +8,7 @@ import { listReplicas } from '../../raft/configuration.ts';
 import { type Configuration, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Hello } from '../transport/transport.ts';
-import type { Peers } from './peers.ts';
+import type { PeerRegistry } from './peers.ts';
 
 export type FormatAnnouncement = Pick<Hello, 'replica' | 'version' | 'formats'>;
 
@@ -18,9 +18,9 @@ export type FormatAnnouncement = Pick<Hello, 'replica' | 'version' | 'formats'>;
  */
 export function collectAnnouncements(
   configuration: Configuration,
-  connected: readonly FormatAnnouncement[],
+  announcements: readonly FormatAnnouncement[],
 ): ReadonlyMap<ReplicaId, FormatAnnouncement | null> {
-  const byNode = new Map(connected.map((announcement) => [toNodeId(announcement.replica), announcement]));
+  const byNode = new Map(announcements.map((announcement) => [toNodeId(announcement.replica), announcement]));
   return new Map(listReplicas(configuration).map((member) => [member, byNode.get(toNodeId(member)) ?? null]));
 }
 
@@ -36,7 +36,7 @@ export function findUpgradeLevel(
 /** Raises the level if this node is the leader and all members support a higher one. Called periodically. */
 export function raiseFormatLevel(
   replica: Replica,
-  { self, peers, logger }: { readonly self: FormatAnnouncement; readonly peers: Peers; readonly logger: Logger },
+  { self, peers, logger }: { readonly self: FormatAnnouncement; readonly peers: PeerRegistry; readonly logger: Logger },
 ): void {
   if (replica.status.role !== 'leader') return;
   const members = collectAnnouncements(replica.configuration.configuration, [self, ...peers.connected]);

@@ -10,23 +10,23 @@ import type { Clock } from '../../platform/clock.ts';
 import { getQuorumSize } from '../../raft/quorum.ts';
 import { toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { Expiry } from '../maintenance/expiry.ts';
+import type { ExpiryCoordinator } from '../maintenance/expiry.ts';
 import type { DiskSpaceMonitor } from '../maintenance/disk-space-monitor.ts';
-import type { Leadership } from './leadership.ts';
+import type { LeadershipManager } from './leadership.ts';
 import type { PeerReport } from './peers.ts';
 import { type DiskHealth, type HealthTransfer, chooseHealthTransfer } from './health-transfer.ts';
 
-export interface LeaderHealthOptions {
+export interface LeaderHealthMonitorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly leadership: Leadership;
-  readonly replica: Pick<Replica, 'status' | 'writeTimes'>;
+  readonly leadership: LeadershipManager;
+  readonly replica: Pick<Replica, 'status' | 'writeLatency'>;
   readonly diskMonitor: DiskSpaceMonitor;
-  readonly expiry: Pick<Expiry, 'hasTrustedClock'>;
+  readonly expiry: Pick<ExpiryCoordinator, 'hasTrustedClock'>;
 }
 
-export class LeaderHealth {
-  readonly #options: LeaderHealthOptions;
+export class LeaderHealthMonitor {
+  readonly #options: LeaderHealthMonitorOptions;
   /** The current disk problem, with the time and term in which it started. */
   #problem: { readonly reason: HealthTransfer['reason']; readonly sinceMs: number; readonly term: Term } | null = null;
   /** Voters to which a transfer has failed. */
@@ -34,13 +34,13 @@ export class LeaderHealth {
   #nextAttemptMs = 0;
   #isTransferring = false;
 
-  constructor(options: LeaderHealthOptions) {
+  constructor(options: LeaderHealthMonitorOptions) {
     this.#options = options;
   }
 
   get #localDisk(): DiskHealth {
     const { replica, diskMonitor } = this.#options;
-    return { writeMs: replica.writeTimes.recent?.syncP50Ms ?? null, space: diskMonitor.level };
+    return { writeMs: replica.writeLatency.recent?.syncP50Ms ?? null, space: diskMonitor.level };
   }
 
   /**

@@ -18,7 +18,7 @@ import type {
   PeerMessage,
 } from '../transport/transport.ts';
 
-export interface LeaderRequestsOptions {
+export interface LeaderRequestRouterOptions {
   readonly self: ReplicaId;
   readonly clock: Clock;
   readonly random: Random;
@@ -43,12 +43,12 @@ export interface LeaderRequest<Reply> {
 
 const pollIntervalMs = 20;
 
-export class LeaderRequests {
-  readonly #options: LeaderRequestsOptions;
+export class LeaderRequestRouter {
+  readonly #options: LeaderRequestRouterOptions;
   /** Callbacks that settle the pending requests, by ID. Without an argument, they resolve with `timeoutResult`. */
   readonly #pending = new Map<string, (response?: unknown) => void>();
 
-  constructor(options: LeaderRequestsOptions) {
+  constructor(options: LeaderRequestRouterOptions) {
     this.#options = options;
     options.link.register({
       'members-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
@@ -84,9 +84,9 @@ export class LeaderRequests {
   }
 
   /**
-   * Asks the leader to start a change, and resolves once `isApplied` observes it on this node. Retries while the leader
-   * reports `waits`. Rejects with the leader's error, or with `unavailable` and `timeoutMessage`, in which case the
-   * change may still take effect.
+   * Requests a change from the leader, and resolves once `isApplied` observes it on this node. Retries while the leader
+   * responds with `waits`. Rejects with the leader's error, or with `unavailable` and `timeoutMessage`, in which case
+   * the change may still take effect.
    */
   async requestChange<Result extends MemberChangeResult | ModeChangeResult | ArchiveChangeResult>(
     request: LeaderRequest<Result>,

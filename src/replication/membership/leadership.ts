@@ -14,20 +14,20 @@ import type { ElectedLeader } from '../replica/leader-changes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import { transferErrorCodes, type TransferReason, type PeerMessage } from '../transport/transport.ts';
-import type { LeaderRequests } from './leader-requests.ts';
-import type { LeadershipTransfer, Peers, PeerReport } from './peers.ts';
+import type { LeaderRequestRouter } from './leader-requests.ts';
+import type { LeadershipTransfer, PeerRegistry, PeerReport } from './peers.ts';
 import type { DiskHealth, TransferCandidate } from './health-transfer.ts';
 import { chooseSuccessor } from './successor.ts';
 
-export interface LeadershipOptions {
+export interface LeadershipManagerOptions {
   readonly self: ReplicaId;
   readonly boot: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: Replica;
-  readonly peers: Peers;
+  readonly peers: PeerRegistry;
   readonly link: PeerLink;
-  readonly requests: LeaderRequests;
+  readonly requests: LeaderRequestRouter;
 }
 
 export interface LeaderInfo {
@@ -35,17 +35,17 @@ export interface LeaderInfo {
   readonly term: Term;
 }
 
-export class Leadership {
-  readonly #options: LeadershipOptions;
+export class LeadershipManager {
+  readonly #options: LeadershipManagerOptions;
   /** The last request ID from each peer, so that a duplicate message is executed only once. */
   readonly #lastRequestIds = new Map<NodeId, string>();
   #requestCount = 0;
   #lastLocalTransfer: LeadershipTransfer | null = null;
   #lastHealthTransfer: LeadershipTransfer | null = null;
 
-  constructor(options: LeadershipOptions) {
+  constructor(options: LeadershipManagerOptions) {
     this.#options = options;
-    options.link.register({ 'hand-over': (request, sender) => void this.#receive(sender.node, request) });
+    options.link.register({ 'hand-over': (request, sender) => void this.#onTransferRequest(sender.node, request) });
   }
 
   get #voters(): readonly ReplicaId[] {
@@ -63,9 +63,11 @@ export class Leadership {
 
   /** The most recent known transfer, whether made by this node or reported by a peer. */
   get lastTransfer(): LeadershipTransfer | null {
-    const reported = this.#options.peers.findLastTransfer(() => true);
+    const reportedTransfer = this.#options.peers.findLastTransfer(() => true);
     const local = this.#lastLocalTransfer;
-    return local !== null && (reported === null || local.term > reported.term) ? local : reported;
+    return local !== null && (reportedTransfer === null || local.term > reportedTransfer.term)
+      ? local
+      : reportedTransfer;
   }
 
   /** The most recent transfer by this node since it started. */
@@ -75,8 +77,8 @@ export class Leadership {
 
   /** The monotonic time of the last known transfer caused by a disk problem, or null if there is none. */
   get lastHealthTransferMs(): number | null {
-    const reported = this.#options.peers.findLastTransfer(isHealthTransfer);
-    const transferTimesMs = [this.#lastHealthTransfer, reported].flatMap((transfer) =>
+    const reportedTransfer = this.#options.peers.findLastTransfer(isHealthTransfer);
+    const transferTimesMs = [this.#lastHealthTransfer, reportedTransfer].flatMap((transfer) =>
       transfer === null ? [] : [transfer.atMs],
     );
     return transferTimesMs.length === 0 ? null : Math.max(...transferTimesMs);
@@ -102,10 +104,10 @@ export class Leadership {
         'unavailable',
         'this node knows of no leader at the moment: retry in a few seconds, or ask another node',
       );
-    const elected = await (this.#isLeader
+    const electedLeader = await (this.#isLeader
       ? this.executeTransfer(targetNode, 'asked')
       : this.#forwardTransfer({ leader, term }, targetNode));
-    return { leader: toNodeId(elected.leader), term: elected.term };
+    return { leader: toNodeId(electedLeader.leader), term: electedLeader.term };
   }
 
   /** Like `transfer`, but this node must be the leader. */
@@ -118,9 +120,9 @@ export class Leadership {
         'conflict',
         'no other voter can become the leader now: start the missing nodes, or wait until one has caught up. `quorate cluster status` shows both',
       );
-    const elected = await replica.leaderChanges.transfer(target);
-    if (elected.leader === target) {
-      logger.info({ ...elected, why: reason }, 'this node handed over to a new leader');
+    const electedLeader = await replica.leaderChanges.transfer(target);
+    if (electedLeader.leader === target) {
+      logger.info({ ...electedLeader, why: reason }, 'this node handed over to a new leader');
       this.#lastLocalTransfer = {
         from: toNodeId(self),
         to: toNodeId(target),
@@ -130,7 +132,7 @@ export class Leadership {
       };
       if (isHealthTransfer(this.#lastLocalTransfer)) this.#lastHealthTransfer = this.#lastLocalTransfer;
     }
-    return elected;
+    return electedLeader;
   }
 
   #resolveTarget(targetNode: NodeId): ReplicaId {
@@ -151,8 +153,8 @@ export class Leadership {
   }
 
   /** Returns the best candidate for leadership, or null if no voter is eligible. */
-  #chooseSuccessor(excluded: ReadonlySet<ReplicaId>): ReplicaId | null {
-    const candidates = this.candidates.filter(({ voter }) => !excluded.has(voter));
+  #chooseSuccessor(excludedVoters: ReadonlySet<ReplicaId>): ReplicaId | null {
+    const candidates = this.candidates.filter(({ voter }) => !excludedVoters.has(voter));
     return chooseSuccessor(candidates, this.#options.replica.status.commit);
   }
 
@@ -194,7 +196,10 @@ export class Leadership {
    * Handles a transfer request that a peer has forwarded. Responds only on failure, because the peer observes success
    * directly.
    */
-  async #receive(peer: NodeId, { id, to: targetNode }: PeerMessage & { readonly kind: 'hand-over' }): Promise<void> {
+  async #onTransferRequest(
+    peer: NodeId,
+    { id, to: targetNode }: PeerMessage & { readonly kind: 'hand-over' },
+  ): Promise<void> {
     if (this.#lastRequestIds.get(peer) === id) return;
     this.#lastRequestIds.set(peer, id);
     try {

@@ -9,7 +9,7 @@ import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import type { Hello } from '../transport/transport.ts';
 
-export interface MemberAddressesOptions {
+export interface AddressBookOptions {
   readonly node: NodeId;
   /** This node's peer address. */
   readonly address: string;
@@ -34,21 +34,21 @@ interface AddressCache {
 
 const noAddresses: Readonly<Record<NodeId, string>> = {};
 
-export class MemberAddresses {
-  readonly #options: MemberAddressesOptions;
+export class AddressBook {
+  readonly #options: AddressBookOptions;
   #replica: Pick<Replica, 'configuration'> | null = null;
   /** The address that each node has advertised for itself. */
   #advertised: Readonly<Record<NodeId, string>> = {};
   /** The addresses that other nodes have reported for the members. */
   #reported: Readonly<Record<NodeId, string>> = {};
   /**
-   * Nodes of this cluster that have connected to this node. They may be members that its log does not list yet, so it
-   * must be able to respond to them.
+   * Nodes of this cluster that have connected to this node. They may be members that this node's log does not list yet,
+   * so their addresses are kept in order to respond to them.
    */
   #seenNodes: ReadonlySet<NodeId> = new Set();
   #cache: AddressCache | null = null;
 
-  constructor(options: MemberAddressesOptions) {
+  constructor(options: AddressBookOptions) {
     this.#options = options;
   }
 
@@ -133,7 +133,7 @@ export class MemberAddresses {
    * Among this node and `peers`, returns the nodes whose address differs from the one in the log, or from the one in
    * `--cluster` if the log has none.
    */
-  findMoved(peers: readonly Hello[]): readonly (readonly [NodeId, string])[] {
+  findMovedNodes(peers: readonly Hello[]): readonly (readonly [NodeId, string])[] {
     const { node, address, members } = this.#options;
     const fromLog = this.#configuration?.addresses ?? noAddresses;
     const currentAddresses = [[node, address] as const, ...peers.map((other) => [other.node, other.peer] as const)];
@@ -141,7 +141,7 @@ export class MemberAddresses {
   }
 
   /** Records the address that a connecting node advertises. Returns true if it has changed. */
-  recordAdvertised({ node, peer }: Hello): boolean {
+  recordAdvertisedAddress({ node, peer }: Hello): boolean {
     if (this.#advertised[node] === peer) return false;
     this.#advertised = { ...this.#advertised, [node]: peer };
     return true;
@@ -152,7 +152,7 @@ export class MemberAddresses {
    * disk.
    */
   recordHello(hello: Hello): void {
-    this.recordAdvertised(hello);
+    this.recordAdvertisedAddress(hello);
     const { node, clusterId, founded, members } = hello;
     if (clusterId === null) return;
     const reported = this.#reported;
@@ -162,7 +162,7 @@ export class MemberAddresses {
   }
 
   /** Called after a membership change. Removes the nodes that are neither members nor connected. */
-  pruneAbsent(connected: readonly Hello[]): void {
+  pruneAbsentNodes(connected: readonly Hello[]): void {
     const configuration = this.#configuration;
     if (configuration === null) return;
     const presentNodes = new Set<string>([

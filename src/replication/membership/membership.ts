@@ -23,17 +23,17 @@ import {
   noUnreplicatedSpans,
   type UnreplicatedSpans,
 } from '../transport/transport.ts';
-import type { LeaderRequests } from './leader-requests.ts';
-import type { MemberAddresses } from './member-addresses.ts';
-import type { Peers } from './peers.ts';
+import type { LeaderRequestRouter } from './leader-requests.ts';
+import type { AddressBook } from './member-addresses.ts';
+import type { PeerRegistry } from './peers.ts';
 
-export interface MembershipOptions {
+export interface MembershipManagerOptions {
   readonly self: ReplicaId;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: Replica;
-  readonly peers: Peers;
-  readonly addresses: MemberAddresses;
+  readonly peers: PeerRegistry;
+  readonly addresses: AddressBook;
   /** This node's state in AP mode, where spans may exist on only one disk (rule H11). */
   readonly localWrites: {
     /** The current mode epoch, which is 0 if the cluster has never been in AP mode. */
@@ -44,7 +44,7 @@ export interface MembershipOptions {
     pauseLocalAcks(): void;
   };
   readonly link: Pick<PeerLink, 'send' | 'register'>;
-  readonly requests: LeaderRequests;
+  readonly requests: LeaderRequestRouter;
 }
 
 /**
@@ -53,10 +53,10 @@ export interface MembershipOptions {
  */
 const stableAddressMs = 5_000;
 
-export class Membership {
-  readonly #options: MembershipOptions;
+export class MembershipManager {
+  readonly #options: MembershipManagerOptions;
 
-  constructor(options: MembershipOptions) {
+  constructor(options: MembershipManagerOptions) {
     this.#options = options;
     const { link } = options;
     link.register({
@@ -103,7 +103,7 @@ export class Membership {
     return { kind: 'add', replica, replaces, addresses: this.#options.addresses.addressesToPersist };
   }
 
-  /** On the leader, writes the new address of any member that has moved to the log. */
+  /** On the leader, appends a configuration with the new address of each member whose address has changed. */
   recordAddressChanges(): void {
     const { replica, peers, clock, addresses, logger } = this.#options;
     if (replica.status.role !== 'leader') return;
@@ -112,7 +112,7 @@ export class Membership {
     const stablePeers = peers.connected.filter(
       (hello) => hasMember(configuration, hello.replica) && (peers.get(hello.node)?.sinceMs ?? Infinity) <= sinceMs,
     );
-    const movedMembers = addresses.findMoved(stablePeers);
+    const movedMembers = addresses.findMovedNodes(stablePeers);
     if (movedMembers.length === 0) return;
     const change = {
       kind: 'move',
@@ -124,8 +124,8 @@ export class Membership {
   }
 
   /**
-   * Asks the leader to change the membership. Resolves with the configuration once the change is complete, meaning that
-   * an added node is at least a learner and a removed node is gone. Rejects with `conflict`, `bad-request` or
+   * Requests a membership change from the leader. Resolves with the configuration once the change is complete, meaning
+   * that an added node is at least a learner and a removed node is gone. Rejects with `conflict`, `bad-request` or
    * `unavailable`. After `unavailable`, the change may still take effect.
    */
   async change(change: MemberChange): Promise<IndexedConfiguration> {
@@ -156,14 +156,18 @@ export class Membership {
   #startChange(change: MemberChange): MemberChangeResult {
     const { replica } = this.#options;
     const { index, configuration } = replica.configuration;
-    const resolved = this.#resolveChange(change, configuration);
-    if (typeof resolved === 'string') return rejectAsConflict(resolved);
+    const configurationChange = this.#resolveChange(change, configuration);
+    if (typeof configurationChange === 'string') return rejectAsConflict(configurationChange);
     const departingReplica =
-      resolved.kind === 'remove' ? resolved.replica : resolved.kind === 'add' ? resolved.replaces : null;
+      configurationChange.kind === 'remove'
+        ? configurationChange.replica
+        : configurationChange.kind === 'add'
+          ? configurationChange.replaces
+          : null;
     const drainResult =
       departingReplica === null || change.force === true ? null : this.#checkDrained(departingReplica);
     if (drainResult !== null) return drainResult;
-    return toMemberChangeResult(replica.changeConfiguration(resolved, change.expected ?? index), index);
+    return toMemberChangeResult(replica.changeConfiguration(configurationChange, change.expected ?? index), index);
   }
 
   /**

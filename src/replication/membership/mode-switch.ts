@@ -3,14 +3,14 @@
  * and each node switches when it applies that entry. An operator can send the request to any node.
  */
 import type { Logger } from '../../common/logger.ts';
-import { formatLevelOfModes } from '../../raft/format-level.ts';
+import { minFormatLevelForApMode } from '../../raft/format-level.ts';
 import type { Mode } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { ModeChange, ModeChangeResult } from '../transport/transport.ts';
-import type { LeaderRequests } from './leader-requests.ts';
+import type { LeaderRequestRouter } from './leader-requests.ts';
 
 export interface ModeSwitchOptions {
   readonly logger: Logger;
@@ -18,7 +18,7 @@ export interface ModeSwitchOptions {
   readonly metadata: LogMetadataTracker;
   readonly hardState: HardStateFile;
   readonly link: PeerLink;
-  readonly requests: LeaderRequests;
+  readonly requests: LeaderRequestRouter;
 }
 
 const rejectAsUnavailable = (message: string): ModeChangeResult => ({
@@ -75,7 +75,7 @@ export class ModeSwitch {
         sentence: `the mode has changed in the meantime (epoch ${epoch}, mode ${currentMode}): look at \`quorate cluster status\`, then retry`,
       };
     if (mode === currentMode) return { outcome: 'begun', epoch };
-    if (replica.status.formatLevel < formatLevelOfModes)
+    if (replica.status.formatLevel < minFormatLevelForApMode)
       return {
         outcome: 'refused',
         code: 'conflict',

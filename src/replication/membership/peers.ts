@@ -16,7 +16,7 @@ import {
   type Term,
 } from '../../raft/types.ts';
 import type { TransferReason, Hello, PeerMessage, PeerRejection } from '../transport/transport.ts';
-import type { MemberAddresses } from './member-addresses.ts';
+import type { AddressBook } from './member-addresses.ts';
 
 /** The status that a node periodically broadcasts to its peers. */
 export type PeerReport = PeerMessage & { readonly kind: 'report' };
@@ -46,12 +46,12 @@ export interface LeadershipTransfer {
   readonly atMs: number;
 }
 
-export interface PeersOptions {
+export interface PeerRegistryOptions {
   readonly node: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The known nodes, including this one. */
-  readonly addresses: Pick<MemberAddresses, 'preferredByNode'>;
+  readonly addresses: Pick<AddressBook, 'preferredByNode'>;
 }
 
 /**
@@ -64,25 +64,25 @@ const rejectionTtlMs = 10_000;
 /** Maximum number of connected non-members that may wait to be added. */
 const maxApplicants = 8;
 
-export class Peers {
-  readonly #options: PeersOptions;
+export class PeerRegistry {
+  readonly #options: PeerRegistryOptions;
   readonly #peers = new Map<NodeId, Peer>();
   /**
    * The highest hard state counter seen from each replica, and the boot in which it was seen. A replica that starts
    * with a lower counter has been rolled back (rule A3). A hello carries the counter at startup, and reports carry the
    * current one.
    */
-  readonly #counters = new Map<ReplicaId, { readonly boot: BootId; readonly counter: number }>();
+  readonly #hardStateCounters = new Map<ReplicaId, { readonly boot: BootId; readonly counter: number }>();
   /** The most recent transfers that peers have reported, keyed by term, because each term ends with at most one. */
   readonly #transfers = new Map<Term, LeadershipTransfer>();
   /** The last wall-clock reading that each node reported. It is retained after the node disconnects. */
-  readonly #clocks = new Map<NodeId, ClockReading & { readonly replica: ReplicaId }>();
+  readonly #clockReadings = new Map<NodeId, ClockReading & { readonly replica: ReplicaId }>();
   /** The latest CP epoch in which each replica reported that its local log is drained (rule H7). */
   readonly #drainedEpochs = new Map<ReplicaId, number>();
   /** Rejections of this node, by peer. */
   readonly #rejections = new Map<NodeId, PeerRejection & { readonly atMs: number }>();
 
-  constructor(options: PeersOptions) {
+  constructor(options: PeerRegistryOptions) {
     this.#options = options;
   }
 
@@ -96,7 +96,7 @@ export class Peers {
   }
 
   /** Connected peers that are recovering because they have lost the tail of their log. */
-  get recovering(): readonly NodeId[] {
+  get recoveringNodes(): readonly NodeId[] {
     const peers = [...this.#peers.values()].filter(({ connected, report }) => connected && report?.recovering === true);
     return peers.map(({ hello }) => hello.node);
   }
@@ -107,7 +107,7 @@ export class Peers {
     if (mismatch !== null) return mismatch;
     const unknownNodeRejection = this.#checkUnknownNode(hello, clusterId);
     if (unknownNodeRejection !== null) return unknownNodeRejection;
-    const seen = this.#counters.get(hello.replica);
+    const seen = this.#hardStateCounters.get(hello.replica);
     if (seen !== undefined && seen.boot !== hello.boot && hello.hardStateCounter < seen.counter) {
       const message = `--data of ${hello.node} is an old copy (version ${hello.hardStateCounter} of its hard state, but version ${seen.counter} was seen before): start ${hello.node} with an empty --data, and the other nodes give it all data again`;
       return { code: 'disk-went-back', sentence: message };
@@ -115,7 +115,10 @@ export class Peers {
     return null;
   }
 
-  /** Rejects an unknown node, unless it could be a new member or may wait to be added. */
+  /**
+   * Rejects a node that is not in the member list, unless it already belongs to the cluster or there is room for
+   * another applicant.
+   */
   #checkUnknownNode(hello: Hello, clusterId: string | null): PeerRejection | null {
     const members = this.#options.addresses.preferredByNode;
     // A node that knows no other nodes, such as one that is joining, accepts any peer.
@@ -145,7 +148,7 @@ export class Peers {
     if (peer !== undefined) peer.connected = false;
   }
 
-  /** `commit` is this node's commit index. */
+  /** Records a peer's status report. `commit` is this node's commit index. */
   recordReport(hello: Hello, report: PeerReport, commit: LogIndex): void {
     const peer = this.#peers.get(hello.node);
     if (peer !== undefined) {
@@ -167,7 +170,7 @@ export class Peers {
   }
 
   #recordClock({ node, replica }: Hello, { clockMs }: PeerReport): void {
-    this.#clocks.set(node, { replica, wallMs: clockMs, monotonicMs: this.#options.clock.monotonicMs() });
+    this.#clockReadings.set(node, { replica, wallMs: clockMs, monotonicMs: this.#options.clock.monotonicMs() });
   }
 
   /**
@@ -175,7 +178,7 @@ export class Peers {
    * clock.
    */
   getClockReading(replica: ReplicaId): ClockReading | null {
-    const reading = this.#clocks.get(toNodeId(replica));
+    const reading = this.#clockReadings.get(toNodeId(replica));
     return reading?.replica === replica ? reading : null;
   }
 
@@ -218,7 +221,7 @@ export class Peers {
   }
 
   #recordCounter({ replica, boot }: Hello, counter: number): void {
-    const seen = this.#counters.get(replica)?.counter ?? 0;
-    this.#counters.set(replica, { boot, counter: Math.max(counter, seen) });
+    const seen = this.#hardStateCounters.get(replica)?.counter ?? 0;
+    this.#hardStateCounters.set(replica, { boot, counter: Math.max(counter, seen) });
   }
 }

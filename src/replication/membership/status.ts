@@ -14,7 +14,7 @@ import type { RetentionStatus } from '../maintenance/expiry.ts';
 import type { UnreplicatedSpans, NodeStats } from '../transport/transport.ts';
 import type { SpaceStatus } from '../maintenance/disk-space-monitor.ts';
 import { type AckSummary, summarizeAcks } from './ack-times.ts';
-import type { LeadershipTransfer, Peer, Peers } from './peers.ts';
+import type { LeadershipTransfer, Peer, PeerRegistry } from './peers.ts';
 
 export interface MemberStatus {
   readonly id: NodeId;
@@ -100,11 +100,11 @@ export interface StoreStatus {
 
 export interface MemberStatusInputs {
   /** This node, represented like a peer. */
-  readonly self: Omit<Peer, 'sinceMs'>;
+  readonly self: Omit<Peer, 'connectedAtMs'>;
   readonly nowMs: number;
   /** The peer address of every known node, including this one. */
   readonly members: ReadonlyMap<NodeId, string>;
-  readonly peers: Peers;
+  readonly peers: PeerRegistry;
   /** Null until the cluster is bootstrapped. */
   readonly configuration: Configuration | null;
   readonly replica: Pick<Replica, 'status' | 'followers'> | null;
@@ -157,7 +157,7 @@ type MemberStats = Pick<
   'firstIndex' | 'lastIndex' | 'behind' | 'behindMs' | 'disk' | 'syncP50Ms' | 'acks'
 >;
 
-function toMemberStats(peer: Omit<Peer, 'sinceMs'> | undefined, nowMs: number): MemberStats {
+function toMemberStats(peer: Omit<Peer, 'connectedAtMs'> | undefined, nowMs: number): MemberStats {
   const { report = null, behind = null, upToDateMs = null, connected = false } = peer ?? {};
   const stats = report?.vitals ?? null;
   const level = report?.space;

@@ -16,24 +16,24 @@ import { asTerm, type BootId, type NodeId, toNodeId, type ReplicaId } from '../.
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { StopResponse } from '../transport/transport.ts';
-import type { LeaderRequests } from './leader-requests.ts';
-import type { Leadership } from './leadership.ts';
-import type { MemberAddresses } from './member-addresses.ts';
-import type { Peers } from './peers.ts';
+import type { LeaderRequestRouter } from './leader-requests.ts';
+import type { LeadershipManager } from './leadership.ts';
+import type { AddressBook } from './member-addresses.ts';
+import type { PeerRegistry } from './peers.ts';
 
-export interface StopPermitsOptions {
+export interface StopCoordinatorOptions {
   readonly self: ReplicaId;
   readonly boot: BootId;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: Replica;
-  readonly leadership: Leadership;
-  readonly peers: Peers;
-  readonly addresses: Pick<MemberAddresses, 'preferredByNode'>;
+  readonly leadership: LeadershipManager;
+  readonly peers: PeerRegistry;
+  readonly addresses: Pick<AddressBook, 'preferredByNode'>;
   readonly link: PeerLink;
-  readonly requests: LeaderRequests;
+  readonly requests: LeaderRequestRouter;
   readonly isReady: () => boolean;
-  /** Sends a report to all peers immediately. */
+  /** Sends this node's status report to all peers immediately. */
   readonly broadcastReport: () => void;
 }
 
@@ -54,8 +54,8 @@ const allMayStopResponse: StopResponse = { term: asTerm(0), reason: 'an operator
 const notAVoterResponse: StopResponse = { term: asTerm(0), reason: 'the other nodes do not count on it' };
 const noLeaderResponse = deny('the cluster has no leader');
 
-export class StopPermits {
-  readonly #options: StopPermitsOptions;
+export class StopCoordinator {
+  readonly #options: StopCoordinatorOptions;
   /** The monotonic times at which this node's permit and the cluster-wide permit expire. */
   #permitExpiresMs = 0;
   #clusterPermitExpiresMs = 0;
@@ -64,7 +64,7 @@ export class StopPermits {
   /** The last permit that this node granted as leader. */
   #lastPermit: (Requester & { readonly expiresMs: number }) | null = null;
 
-  constructor(options: StopPermitsOptions) {
+  constructor(options: StopCoordinatorOptions) {
     this.#options = options;
     options.link.register({
       'ask-to-stop': ({ requestId }, from) =>
@@ -95,7 +95,7 @@ export class StopPermits {
   /** Requests a permit. If this node is the leader and gets one, it transfers leadership before resolving. */
   async #requestPermit(): Promise<StopResponse> {
     const { self, boot, replica, leadership, requests, broadcastReport } = this.#options;
-    // A removed node no longer hears from any leader.
+    // A node that is not a voter needs no permit. If it was removed, no leader would respond to it anyway.
     if (!isVoter(replica.configuration.configuration, self)) return notAVoterResponse;
     if (replica.status.leader === null) return noLeaderResponse;
     const response = await requests.send({
@@ -149,7 +149,7 @@ export class StopPermits {
     return { term: status.term, reason };
   }
 
-  /** The replicas that hold a permit and have not returned yet. */
+  /** The replicas that hold a permit and have not finished restarting. */
   get #permitHolders(): ReplicaId[] {
     const { self, peers } = this.#options;
     const permittedPeers = peers.connected.filter(({ node }) => peers.get(node)?.report?.mayStop === true);

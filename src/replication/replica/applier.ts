@@ -10,16 +10,16 @@ import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex, type Term }
 import { readAllBlockIds } from '../../store/blocks/block-merger.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
-import type { Proposals } from './proposals.ts';
+import type { ProposalTracker } from './proposals.ts';
 import type { ReadIndexQueue } from './read-index-queue.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
 export interface ApplierDeps extends Pick<
   ReplicaOptions,
-  'consumers' | 'entries' | 'executor' | 'metadata' | 'hardState' | 'log' | 'logger'
+  'consumers' | 'logReader' | 'executor' | 'metadata' | 'hardState' | 'log' | 'logger'
 > {
   readonly core: Raft;
-  readonly proposals: Proposals;
+  readonly proposals: ProposalTracker;
   readonly reads: ReadIndexQueue;
   readonly isStopped: () => boolean;
   readonly saveHardState: () => void;
@@ -90,11 +90,11 @@ export class Applier {
   }
 
   async #applyBatch(): Promise<void> {
-    const { log, entries: reader } = this.#deps;
+    const { log, logReader } = this.#deps;
     const first = asIndex(this.#applied + 1);
     const last = asIndex(Math.min(this.#core.commit, this.#applied + limits.appendEntriesMax));
     try {
-      const entries = log.getCached(first, last) ?? (await reader.readRange(first, last, limits.appendBytesMax));
+      const entries = log.getCached(first, last) ?? (await logReader.readRange(first, last, limits.appendBytesMax));
       if (this.#deps.isStopped()) return;
       for (const entry of entries) this.#applyEntry(entry);
     } catch (error) {
@@ -104,7 +104,8 @@ export class Applier {
   }
 
   /**
-   * This node acknowledges in the new mode only once its hard state records that mode (rule H6 in docs/protocol.md).
+   * Saves the hard state if the mode has changed. This node acknowledges in the new mode only once its hard state
+   * records that mode (rule H6 in docs/protocol.md).
    */
   #persistMode(): void {
     if (this.#deps.metadata.current.modeEpoch > (this.#deps.hardState.requested?.modeEpoch ?? 0))

@@ -39,7 +39,7 @@ export class ControlProposer {
   readonly #deps: ControlProposerDeps;
   readonly #core: Raft;
   /** The last exclusive entry (trim, `archive` or `erase`) that this replica appended as leader. */
-  #lastExclusive: LogPosition = emptyLog;
+  #lastExclusiveEntry: LogPosition = emptyLog;
 
   constructor(deps: ControlProposerDeps) {
     this.#deps = deps;
@@ -57,31 +57,35 @@ export class ControlProposer {
     if (index <= this.#core.base.position.index || index > this.#deps.applier.applied) return 'busy';
     // The previous leader may have left an `archive` entry, which will limit trimming once it is applied.
     if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
-    if (index > getTrimLimit(metadata.current, this.#deps.log.clusterId) || this.#hasPendingExclusive) return 'busy';
+    if (index > getTrimLimit(metadata.current, this.#deps.log.clusterId) || this.#hasPendingExclusiveEntry)
+      return 'busy';
     const result = this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(metadata.current) }));
-    if (result === 'appended') this.#lastExclusive = this.#core.last;
+    if (result === 'appended') this.#lastExclusiveEntry = this.#core.last;
     return result;
   }
 
   /**
-   * Proposes an `archive` entry that follows the one at index `after` (rule J2). Returns `busy` if a newer `archive`
+   * Proposes an `archive` entry that follows the one at `previousIndex` (rule J2). Returns `busy` if a newer `archive`
    * entry exists.
    */
-  proposeArchive(record: ArchiveRecord, after: LogIndex): ProposeResult {
+  proposeArchive(record: ArchiveRecord, previousIndex: LogIndex): ProposeResult {
     const { metadata, log } = this.#deps;
     const newest = getArchiveState(metadata.current, log.clusterId)?.newest.index ?? 0;
-    if (after !== newest || this.#hasPendingExclusive) return 'busy';
+    if (previousIndex !== newest || this.#hasPendingExclusiveEntry) return 'busy';
     const result = this.#proposeWhenReady('archive', encodeArchiveRecord(record));
-    if (result === 'appended') this.#lastExclusive = this.#core.last;
+    if (result === 'appended') this.#lastExclusiveEntry = this.#core.last;
     return result;
   }
 
-  /** Proposes an `erase` entry. Returns `busy` unless its predecessor is known to be the newest one. */
+  /**
+   * Proposes an `erase` entry. Returns `busy` unless the predecessor that it names is known to be the newest `erase`
+   * entry.
+   */
   proposeTombstone(payload: Uint8Array): ProposeResult {
     const newest = this.#deps.metadata.current.erased?.newest.hash ?? zeroHash;
-    if (decodeTombstoneRecord(payload).previous.hash !== newest || this.#hasPendingExclusive) return 'busy';
+    if (decodeTombstoneRecord(payload).previous.hash !== newest || this.#hasPendingExclusiveEntry) return 'busy';
     const result = this.#proposeWhenReady('erase', payload);
-    if (result === 'appended') this.#lastExclusive = this.#core.last;
+    if (result === 'appended') this.#lastExclusiveEntry = this.#core.last;
     return result;
   }
 
@@ -89,11 +93,13 @@ export class ControlProposer {
    * Whether a trim, `archive` or `erase` entry of this term is still unapplied. Each of these entries depends on the
    * previous one. For example, a new archive starts at the log's base, and from then on limits trimming.
    */
-  get #hasPendingExclusive(): boolean {
-    return this.#lastExclusive.term === this.#core.term && this.#lastExclusive.index > this.#deps.applier.applied;
+  get #hasPendingExclusiveEntry(): boolean {
+    return (
+      this.#lastExclusiveEntry.term === this.#core.term && this.#lastExclusiveEntry.index > this.#deps.applier.applied
+    );
   }
 
-  /** Appends an empty entry to advance the log's time. */
+  /** Appends an empty entry to advance the log's latest timestamp. */
   proposeNoop(): ProposeResult {
     return this.#isLeader ? this.#propose('noop', new Uint8Array(0)) : 'not-leader';
   }

@@ -11,7 +11,7 @@ import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { formatLevelOfMergedBlocks } from '../../raft/format-level.ts';
+import { minFormatLevelForMergedBlocks } from '../../raft/format-level.ts';
 import type { Proposal } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type LogIndex, toNodeId, type LocalPosition, type ReplicaId, type Term } from '../../raft/types.ts';
@@ -66,11 +66,11 @@ export class Inbox {
   #uncommittedBatch: { readonly end: LogIndex; readonly blockCount: number } | null = null;
   /** Estimates when the senders of the last batch will send again. */
   readonly #delayEstimator: BatchDelayEstimator;
-  /** The term to which `#ids` and `#newestLocal` apply. */
+  /** The term to which `#appendedBlockIds` and `#newestLocalPositions` apply. */
   #term: Term | null = null;
-  readonly #ids = new BoundedCache<string, true>(maxTrackedIds);
+  readonly #appendedBlockIds = new BoundedCache<string, true>(maxTrackedIds);
   /** The newest local block appended in this term, by origin. */
-  #newestLocal: ReadonlyMap<string, LocalPosition> = new Map();
+  #newestLocalPositions: ReadonlyMap<string, LocalPosition> = new Map();
 
   constructor(options: InboxOptions) {
     this.#options = options;
@@ -99,7 +99,7 @@ export class Inbox {
   receive(block: ReceivedBlock): void {
     const { core } = this.#options;
     if (core.role !== 'leader' || core.term !== block.term) return;
-    // The core would not accept more than this. The sender will retransmit the block.
+    // Drop the block, because the core would reject a larger batch. The sender will retransmit it.
     if (this.#batchBytes >= limits.unsyncedBytesMax) return;
     this.#batch.push(block);
     this.#batchBytes += block.payload.length;
@@ -119,11 +119,11 @@ export class Inbox {
 
   /**
    * The maximum time for which the batch waits for more blocks. It waits until the previous batch is committed, and
-   * then for the senders of that batch.
+   * then until the senders of that batch have sent their next blocks.
    *
-   * While the log is being written, this disk could not accept the batch anyway, so it keeps growing and later goes to
-   * each follower in one append. If that write is slow, the batch is sent before it finishes, because a quorum of the
-   * other replicas may store it sooner.
+   * While a log write is in progress, this disk could not accept the batch anyway, so the batch keeps growing and later
+   * goes to each follower in one append. If that write is slow, the batch is sent before the write finishes, because a
+   * quorum of the other replicas may store the batch sooner.
    */
   get #waitMs(): number {
     if (this.#shouldGrowBatch && this.#uncommittedBatch !== null)
@@ -165,18 +165,18 @@ export class Inbox {
     if (core.role !== 'leader' || canAcceptBlocks?.() === false) return false;
     if (core.term !== this.#term) {
       this.#term = core.term;
-      this.#ids.clear();
-      this.#newestLocal = new Map();
+      this.#appendedBlockIds.clear();
+      this.#newestLocalPositions = new Map();
     }
-    const newestLocal = this.#newestLocal;
+    const previousLocalPositions = this.#newestLocalPositions;
     const blocks = received.filter((block) => block.term === core.term && this.#tryAdmit(block, appliedTerm));
     if (blocks.length === 0) return false;
     if (core.propose(this.#toProposals(blocks)) === 'appended') {
       this.#uncommittedBatch = { end: core.last.index, blockCount: blocks.length };
       return true;
     }
-    this.#newestLocal = newestLocal;
-    for (const { payload } of blocks) this.#ids.delete(readBlockId(payload));
+    this.#newestLocalPositions = previousLocalPositions;
+    for (const { payload } of blocks) this.#appendedBlockIds.delete(readBlockId(payload));
     return false;
   }
 
@@ -200,8 +200,8 @@ export class Inbox {
   #tryAdmit(block: ReceivedBlock, appliedTerm: Term | null): boolean {
     if (block.after !== undefined) return appliedTerm === this.#term && this.#tryAdmitLocal(block, block.after);
     const id = readBlockId(block.payload);
-    if (this.#ids.has(id)) return false;
-    this.#ids.set(id, true);
+    if (this.#appendedBlockIds.has(id)) return false;
+    this.#appendedBlockIds.set(id, true);
     return true;
   }
 
@@ -209,7 +209,7 @@ export class Inbox {
     const position = readLocalBlockId(block.payload);
     if (position === null) return false;
     const newestPositions = [
-      this.#newestLocal.get(position.origin),
+      this.#newestLocalPositions.get(position.origin),
       this.#options.metadata.current.early[position.origin],
     ];
     const isInLog = (candidate: LocalPosition): boolean =>
@@ -220,7 +220,7 @@ export class Inbox {
       if (bytes <= limits.unsyncedBytesMax) this.#outOfOrderBlocks.push(block);
       return false;
     }
-    this.#newestLocal = new Map(this.#newestLocal).set(position.origin, position);
+    this.#newestLocalPositions = new Map(this.#newestLocalPositions).set(position.origin, position);
     return true;
   }
 
@@ -231,7 +231,7 @@ export class Inbox {
     const senders = blocks.map(({ sender }) => sender);
     // Local blocks are never merged, because they must keep their IDs and order (rule H2).
     const canMerge = blocks.length > 1 && blocks.every(({ after }) => after === undefined);
-    const merged = canMerge && formatLevel >= formatLevelOfMergedBlocks ? this.#merger.merge(payloads) : null;
+    const merged = canMerge && formatLevel >= minFormatLevelForMergedBlocks ? this.#merger.merge(payloads) : null;
     if (merged !== null) return [{ kind: 'block', payload: merged, payloadHash: hashPayload(merged), senders }];
     return blocks.map(({ payload, sender }) => ({
       kind: 'block',

@@ -14,7 +14,7 @@ export interface ElectedLeader {
   readonly term: Term;
 }
 
-export interface LeaderChange {
+export interface PendingLeaderChange {
   /**
    * Resolves with the leader of a later term. Rejects if the same replica is reelected, on timeout, or through `fail`.
    */
@@ -29,7 +29,7 @@ interface Waiter {
   readonly settle: (outcome: ElectedLeader | QuorateError) => void;
 }
 
-export interface LeaderChangesOptions {
+export interface LeaderChangeTrackerOptions {
   readonly self: ReplicaId;
   readonly core: Pick<Raft, 'role' | 'term' | 'transfer' | 'transferTarget'>;
   /** Schedules an iteration of the replica's loop, which sends the core's pending messages. */
@@ -37,17 +37,17 @@ export interface LeaderChangesOptions {
   readonly clock: Clock;
 }
 
-export class LeaderChanges {
-  readonly #options: LeaderChangesOptions;
+export class LeaderChangeTracker {
+  readonly #options: LeaderChangeTrackerOptions;
   readonly #waiters = new Set<Waiter>();
   #closed = false;
 
-  constructor(options: LeaderChangesOptions) {
+  constructor(options: LeaderChangeTrackerOptions) {
     this.#options = options;
   }
 
   /** Waits for a leader other than `previous`, in a later term. */
-  waitForChange(previous: ElectedLeader, target: ReplicaId | null = null): LeaderChange {
+  waitForChange(previous: ElectedLeader, target: ReplicaId | null = null): PendingLeaderChange {
     const { promise, resolve, reject } = Promise.withResolvers<ElectedLeader>();
     const { transferDeadlineMs: timeoutMs } = limits;
     const settle = (outcome: ElectedLeader | QuorateError): void => {

@@ -27,22 +27,22 @@ interface PendingProposal {
   sentAtMs: number;
 }
 
-export interface ProposalsOptions {
+export interface ProposalTrackerOptions {
   readonly clock: Clock;
   /** Delivers a block to the leader, unreliably. */
   readonly inbox: Pick<Inbox, 'send'>;
 }
 
-export class Proposals {
+export class ProposalTracker {
   /** The latency from building a block to applying its entry on this node. */
   readonly commitLatency = new LatencyHistogram();
-  readonly #options: ProposalsOptions;
+  readonly #options: ProposalTrackerOptions;
   readonly #pending = new Map<string, PendingProposal>();
   /** The term of the current leader, or null if none is known. */
   #leaderTerm: Term | null = null;
   #highestAppliedTerm = 0;
 
-  constructor(options: ProposalsOptions) {
+  constructor(options: ProposalTrackerOptions) {
     this.#options = options;
   }
 
@@ -57,14 +57,14 @@ export class Proposals {
       const sinceMs = this.#options.clock.monotonicMs();
       const pending: PendingProposal = { id, payload, sinceMs, resolve, cancelDeadline, term: null, sentAtMs: 0 };
       this.#pending.set(id, pending);
-      this.#send(pending);
+      this.#sendToCurrentLeader(pending);
     });
   }
 
   /** Called with the new leader's term, or with null if there is no leader. */
   onLeaderChange(term: Term | null): void {
     this.#leaderTerm = term;
-    for (const pending of this.#pending.values()) this.#send(pending);
+    for (const pending of this.#pending.values()) this.#sendToCurrentLeader(pending);
   }
 
   /** Called after this node has applied an entry that contains these blocks. */
@@ -75,7 +75,7 @@ export class Proposals {
     for (const pending of this.#pending.values()) {
       if (pending.term === null || pending.term >= term) continue;
       pending.term = null;
-      this.#send(pending);
+      this.#sendToCurrentLeader(pending);
     }
   }
 
@@ -98,11 +98,11 @@ export class Proposals {
   }
 
   /** Resolves all proposals with `unknown`, because the node is stopping or has no leader. */
-  abandon(): void {
+  resolveAllAsUnknown(): void {
     for (const id of [...this.#pending.keys()]) this.#resolve(id, 'unknown');
   }
 
-  #send(pending: PendingProposal): void {
+  #sendToCurrentLeader(pending: PendingProposal): void {
     if (pending.term !== null || this.#leaderTerm === null) return;
     // The log already has entries of a later term, so this leader is stale. Wait for the next one.
     if (this.#leaderTerm < this.#highestAppliedTerm) return;

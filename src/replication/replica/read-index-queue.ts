@@ -28,22 +28,22 @@ export interface ReadIndexQueueOptions {
 
 export class ReadIndexQueue {
   readonly #options: ReadIndexQueueOptions;
-  #queued = new Set<Reader>();
-  #inFlight: { readonly requestId: string; readonly readers: Set<Reader> } | null = null;
+  #readersAwaitingRequest = new Set<Reader>();
+  #inFlightRequest: { readonly requestId: string; readonly readers: Set<Reader> } | null = null;
   #cancelRetry = (): void => undefined;
   /** Readers that have a read index and are waiting for it to be applied, in ascending order. */
-  #waiting: { readonly index: LogIndex; readonly readers: Set<Reader> }[] = [];
-  #applied: LogIndex;
+  #batchesAwaitingApply: { readonly index: LogIndex; readonly readers: Set<Reader> }[] = [];
+  #appliedIndex: LogIndex;
   #requestCount = 0;
   #closed = false;
 
-  constructor(options: ReadIndexQueueOptions, applied: LogIndex) {
+  constructor(options: ReadIndexQueueOptions, appliedIndex: LogIndex) {
     this.#options = options;
-    this.#applied = applied;
+    this.#appliedIndex = appliedIndex;
   }
 
   /** Resolves with an applied index that covers every write acknowledged before the call. Rejects at the deadline. */
-  wait(): Promise<LogIndex> {
+  waitForReadIndex(): Promise<LogIndex> {
     return new Promise((resolve, reject) => {
       if (this.#closed) {
         reject(this.unavailableError);
@@ -57,31 +57,34 @@ export class ReadIndexQueue {
           reject(this.unavailableError);
         }),
       };
-      this.#queued.add(reader);
-      this.#requestNext();
+      this.#readersAwaitingRequest.add(reader);
+      this.#sendNextRequest();
     });
   }
 
-  #requestNext(): void {
-    if (this.#inFlight !== null || this.#queued.size === 0) return;
+  #sendNextRequest(): void {
+    if (this.#inFlightRequest !== null || this.#readersAwaitingRequest.size === 0) return;
     this.#requestCount += 1;
-    this.#inFlight = { requestId: `${this.#options.boot}:${this.#requestCount}`, readers: this.#queued };
-    this.#queued = new Set();
-    // The request or its response may be lost.
+    this.#inFlightRequest = {
+      requestId: `${this.#options.boot}:${this.#requestCount}`,
+      readers: this.#readersAwaitingRequest,
+    };
+    this.#readersAwaitingRequest = new Set();
+    // Retry after a timeout, because the request or its response may be lost.
     this.#cancelRetry = this.#options.clock.after(limits.readRetryMs, () => this.retry());
-    this.#options.core.readIndex(this.#inFlight.requestId);
+    this.#options.core.readIndex(this.#inFlightRequest.requestId);
     this.#options.wake();
   }
 
   /** Repeats the request for all readers without a read index, after a leader change or a lost response. */
   retry(): void {
     this.#cancelRetry();
-    if (this.#inFlight !== null) {
-      for (const reader of this.#queued) this.#inFlight.readers.add(reader);
-      this.#queued = this.#inFlight.readers;
-      this.#inFlight = null;
+    if (this.#inFlightRequest !== null) {
+      for (const reader of this.#readersAwaitingRequest) this.#inFlightRequest.readers.add(reader);
+      this.#readersAwaitingRequest = this.#inFlightRequest.readers;
+      this.#inFlightRequest = null;
     }
-    this.#requestNext();
+    this.#sendNextRequest();
   }
 
   /**
@@ -89,46 +92,46 @@ export class ReadIndexQueue {
    * request.
    */
   onResponse(requestId: string, index: LogIndex | null): void {
-    if (this.#inFlight?.requestId !== requestId || index === null) return;
-    const { readers } = this.#inFlight;
-    this.#inFlight = null;
+    if (this.#inFlightRequest?.requestId !== requestId || index === null) return;
+    const { readers } = this.#inFlightRequest;
+    this.#inFlightRequest = null;
     this.#cancelRetry();
-    this.#waiting.push({ index, readers });
-    this.#waiting.sort((a, b) => a.index - b.index);
-    this.onApplied(this.#applied);
-    this.#requestNext();
+    this.#batchesAwaitingApply.push({ index, readers });
+    this.#batchesAwaitingApply.sort((a, b) => a.index - b.index);
+    this.onApplied(this.#appliedIndex);
+    this.#sendNextRequest();
   }
 
-  onApplied(applied: LogIndex): void {
-    this.#applied = applied;
-    while (this.#waiting[0] !== undefined && this.#waiting[0].index <= applied) {
-      for (const reader of this.#waiting.shift()?.readers ?? []) {
+  onApplied(appliedIndex: LogIndex): void {
+    this.#appliedIndex = appliedIndex;
+    while (this.#batchesAwaitingApply[0] !== undefined && this.#batchesAwaitingApply[0].index <= appliedIndex) {
+      for (const reader of this.#batchesAwaitingApply.shift()?.readers ?? []) {
         reader.cancelDeadline();
-        reader.resolve(applied);
+        reader.resolve(appliedIndex);
       }
     }
   }
 
   #remove(reader: Reader): void {
-    this.#queued.delete(reader);
-    this.#inFlight?.readers.delete(reader);
-    for (const batch of this.#waiting) batch.readers.delete(reader);
+    this.#readersAwaitingRequest.delete(reader);
+    this.#inFlightRequest?.readers.delete(reader);
+    for (const batch of this.#batchesAwaitingApply) batch.readers.delete(reader);
     // Drop empty batches, because every response adds a batch while this node is far behind.
-    this.#waiting = this.#waiting.filter((batch) => batch.readers.size > 0);
+    this.#batchesAwaitingApply = this.#batchesAwaitingApply.filter((batch) => batch.readers.size > 0);
   }
 
   /** Rejects the readers without a read index, because there is no leader. */
-  abandon(): void {
+  rejectUnconfirmedReads(): void {
     this.#cancelRetry();
-    this.#rejectAll([...this.#queued, ...(this.#inFlight?.readers ?? [])]);
-    this.#queued.clear();
-    this.#inFlight = null;
+    this.#rejectAll([...this.#readersAwaitingRequest, ...(this.#inFlightRequest?.readers ?? [])]);
+    this.#readersAwaitingRequest.clear();
+    this.#inFlightRequest = null;
   }
 
   /** The client error for a read that could not be confirmed. */
   get unavailableError(): QuorateError {
     const { core, entries } = this.#options;
-    const repairError = entries.getRepairError(asIndex(this.#applied + 1));
+    const repairError = entries.getRepairError(asIndex(this.#appliedIndex + 1));
     if (repairError !== null) return repairError;
     const reason =
       core.leader === null
@@ -139,9 +142,9 @@ export class ReadIndexQueue {
 
   close(): void {
     this.#closed = true;
-    this.abandon();
-    this.#rejectAll(this.#waiting.flatMap((batch) => [...batch.readers]));
-    this.#waiting = [];
+    this.rejectUnconfirmedReads();
+    this.#rejectAll(this.#batchesAwaitingApply.flatMap((batch) => [...batch.readers]));
+    this.#batchesAwaitingApply = [];
   }
 
   #rejectAll(readers: readonly Reader[]): void {

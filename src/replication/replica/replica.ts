@@ -36,13 +36,13 @@ import { Applier } from './applier.ts';
 import { ControlProposer } from './control-proposer.ts';
 import { WriteSampler } from './write-sampler.ts';
 import { type ReceivedBlock, Inbox } from './inbox.ts';
-import { LeaderChanges } from './leader-changes.ts';
+import { LeaderChangeTracker } from './leader-changes.ts';
 import type { LogConsumer } from './log-consumer.ts';
-import { Proposals, type ProposalOutcome, createWriteUnavailableError } from './proposals.ts';
+import { ProposalTracker, type ProposalOutcome, createWriteUnavailableError } from './proposals.ts';
 import { ReadIndexQueue } from './read-index-queue.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 import { restoreCore } from './restore-core.ts';
-import { WriteTimes } from './write-times.ts';
+import { WriteLatencyTracker } from './write-times.ts';
 
 export class Replica {
   /**
@@ -57,26 +57,26 @@ export class Replica {
     // Messages of a new term wait until the hard state records that term. New entries are sent immediately. The core
     // emits their acknowledgements in a later iteration, once the durable tail covers them.
     this.#send(ready.messages);
-    for (const { requestId, index } of ready.reads) this.#reads.onResponse(requestId, index);
+    for (const { requestId, index } of ready.reads) this.#readQueue.onResponse(requestId, index);
     this.#notify();
     // Apply committed entries to the index and the other consumers. This also resolves this node's proposals.
     this.#applier.apply();
   }
 
   /** Transfers leadership, and lets callers wait for a new leader. */
-  readonly leaderChanges: LeaderChanges;
+  readonly leaderChanges: LeaderChangeTracker;
   /** The uncommitted blocks that this node has built. */
-  readonly proposals: Proposals;
+  readonly proposals: ProposalTracker;
   /** Proposes the entries that the leader originates itself. */
   readonly control: ControlProposer;
-  readonly writeTimes: WriteTimes;
+  readonly writeLatency: WriteLatencyTracker;
   readonly writeSampler: WriteSampler;
   readonly #options: ReplicaOptions;
   readonly #core: Raft;
-  readonly #reads: ReadIndexQueue;
+  readonly #readQueue: ReadIndexQueue;
   readonly #applier: Applier;
   readonly #inbox: Inbox;
-  readonly #sender: AppendSender;
+  readonly #appendSender: AppendSender;
   /** Messages that are waiting for their term and vote to be durable. */
   #heldMessages: { readonly termVoteVersion: number; readonly message: OutgoingMessage }[] = [];
   /** Incremented whenever the term or vote changes. */
@@ -93,37 +93,37 @@ export class Replica {
   #stopped = false;
   #isCaughtUp = false;
   #knownLeader: KnownLeader | null = null;
-  /** When the last leader was lost, or null while there is a leader. */
+  /** The monotonic time at which the last leader was lost, or null while there is a leader. */
   #leaderlessSinceMs: number | null;
   #cancelTick: () => void = () => undefined;
 
   private constructor(options: ReplicaOptions, core: Raft) {
     this.#options = options;
     this.#core = core;
-    this.writeTimes = new WriteTimes(options.clock);
+    this.writeLatency = new WriteLatencyTracker(options.clock);
     this.writeSampler = new WriteSampler(options.clock);
     this.#leaderlessSinceMs = options.clock.monotonicMs();
     this.#durableTail = options.log.last;
     this.#lastNotifiedBase = options.log.durableBase;
     this.#lastNotifiedFormatLevel = core.formatLevel;
     options.entries.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
-    this.#sender = new AppendSender({ ...options, core });
+    this.#appendSender = new AppendSender({ ...options, core });
     this.#inbox = new Inbox({
       ...options,
       core,
       isWriting: () => this.#flushing !== null,
       onBatchReady: this.#appendBlocks,
     });
-    this.proposals = new Proposals({ ...options, inbox: this.#inbox });
-    this.leaderChanges = new LeaderChanges({ ...options, core, wake: this.#wake });
+    this.proposals = new ProposalTracker({ ...options, inbox: this.#inbox });
+    this.leaderChanges = new LeaderChangeTracker({ ...options, core, wake: this.#wake });
     const applied = getMinApplied(options.consumers);
-    this.#reads = new ReadIndexQueue({ ...options, core, wake: this.#wake }, applied);
+    this.#readQueue = new ReadIndexQueue({ ...options, core, wake: this.#wake }, applied);
     const deps = { ...options, core, isStopped: () => this.#stopped, wake: this.#wake };
     this.#applier = new Applier(
       {
         ...deps,
         proposals: this.proposals,
-        reads: this.#reads,
+        reads: this.#readQueue,
         saveHardState: () => this.saveHardState(),
         fatal: this.#fatal,
       },
@@ -173,8 +173,9 @@ export class Replica {
   }
 
   /**
-   * Whether this replica has applied everything that was committed before it learned of the current leader. Its own
-   * disk cannot reveal what was committed while the node was down.
+   * Whether this replica has applied everything that was committed before it learned of the current leader. This
+   * requires a read through the leader, because the local disk does not show what was committed while the node was
+   * down.
    */
   get isCaughtUp(): boolean {
     return this.#isCaughtUp;
@@ -288,8 +289,8 @@ export class Replica {
    * deadline or if there is no leader.
    */
   linearize(): Promise<LogIndex> {
-    if (this.isLeaderless) return Promise.reject(this.#reads.unavailableError);
-    return this.#reads.wait();
+    if (this.isLeaderless) return Promise.reject(this.#readQueue.unavailableError);
+    return this.#readQueue.waitForReadIndex();
   }
 
   /** Creates the client error for a write that could not be confirmed. */
@@ -302,13 +303,13 @@ export class Replica {
     this.#stopped = true;
     this.#cancelTick();
     this.#inbox.cancelDelay();
-    this.#sender.stop();
-    this.proposals.abandon();
-    this.#reads.close();
+    this.#appendSender.stop();
+    this.proposals.resolveAllAsUnknown();
+    this.#readQueue.close();
     this.leaderChanges.close(new QuorateError('not-ready', 'this node is stopping: ask another node'));
   }
 
-  /** Resolves once no log write or apply is in progress. Neither starts again after `stop`. */
+  /** Resolves once no log write is in progress and no entries are being applied. Neither starts again after `stop`. */
   async idle(): Promise<void> {
     await Promise.all([this.#flushing, this.#applier.applying]);
   }
@@ -329,8 +330,8 @@ export class Replica {
       this.#core.tick();
       this.proposals.tick();
       if (this.isLeaderless) {
-        this.proposals.abandon();
-        this.#reads.abandon();
+        this.proposals.resolveAllAsUnknown();
+        this.#readQueue.rejectUnconfirmedReads();
       }
       this.#recordCaughtUpFollowers();
       this.#wake();
@@ -354,11 +355,11 @@ export class Replica {
       const termVoteVersion = this.#termVoteVersion;
       this.#writeHardState().then(() => {
         this.#durableTermVoteVersion = Math.max(this.#durableTermVoteVersion, termVoteVersion);
-        this.#releaseHeld();
+        this.#releaseHeldMessages();
       }, this.#fatal);
     }
     for (const write of ready.writes) this.#options.log.stage(write);
-    if (ready.writes.length > 0) this.writeTimes.recordQueued();
+    if (ready.writes.length > 0) this.writeLatency.recordQueued();
     // Check even without new writes, because one may have been staged while the last flush was finishing.
     if (this.#options.log.hasStaged)
       this.#flushing ??= this.#flush()
@@ -372,15 +373,15 @@ export class Replica {
   /** Writes the log in batches, each followed by a hard state that records the new durable tail. */
   async #flush(): Promise<void> {
     while (this.#options.log.hasStaged && !this.#stopped) {
-      // Startup reads the hard state first, so an old binary exits before it encounters entries that it cannot read
-      // (rule B4).
+      // Record the format level before writing entries of that level. Startup reads the hard state first, so an old
+      // binary exits before it encounters entries that it cannot read (rule B4).
       if (!this.#isFormatLevelRecorded) {
         await this.#writeHardState();
         continue;
       }
-      const { position, sequence } = await this.writeTimes.measure(() => this.#options.log.flush());
+      const { position, sequence } = await this.writeLatency.measure(() => this.#options.log.flush());
       if (this.#stopped) return;
-      this.#notifyBase();
+      this.#notifyBaseChange();
       this.#durableTail = position;
       this.#writeHardState().then(() => {
         this.#runOrFail(() => this.#core.onLogDurable(position.index, sequence));
@@ -438,16 +439,16 @@ export class Replica {
   /** Sends messages once their term and vote are durable. */
   #send(messages: readonly OutgoingMessage[]): void {
     for (const message of messages) this.#heldMessages.push({ termVoteVersion: this.#termVoteVersion, message });
-    this.#releaseHeld();
+    this.#releaseHeldMessages();
   }
 
-  #releaseHeld(): void {
+  #releaseHeldMessages(): void {
     const firstHeld = this.#heldMessages.findIndex(
       ({ termVoteVersion }) => termVoteVersion > this.#durableTermVoteVersion,
     );
     const messages = this.#heldMessages.splice(0, firstHeld < 0 ? this.#heldMessages.length : firstHeld);
     for (const { message } of messages) {
-      if (message.type === 'append') this.#sender.send(message);
+      if (message.type === 'append') this.#appendSender.send(message);
       else this.#options.link.send(toNodeId(message.to), { kind: 'raft', message });
     }
   }
@@ -456,13 +457,13 @@ export class Replica {
   #notify(): void {
     this.writeSampler.onCommit(this.#core.commit);
     this.#inbox.onCommit();
-    this.#notifyLeader();
-    this.#notifyConfiguration();
-    this.#notifyFormatLevel();
+    this.#notifyLeaderChange();
+    this.#notifyConfigurationChange();
+    this.#notifyFormatLevelChange();
     this.leaderChanges.failAbortedTransfers();
   }
 
-  #notifyBase(): void {
+  #notifyBaseChange(): void {
     const { durableBase } = this.#options.log;
     if (durableBase === this.#lastNotifiedBase) return;
     this.#lastNotifiedBase = durableBase;
@@ -470,7 +471,7 @@ export class Replica {
     for (const consumer of this.#options.consumers) consumer.trimTo(durableBase);
   }
 
-  #notifyConfiguration(): void {
+  #notifyConfigurationChange(): void {
     const { index, configuration } = this.#core.configuration;
     if (this.#lastNotifiedConfiguration === index) return;
     const isFirst = this.#lastNotifiedConfiguration === null;
@@ -479,7 +480,7 @@ export class Replica {
     this.#options.onMembershipChange();
   }
 
-  #notifyFormatLevel(): void {
+  #notifyFormatLevelChange(): void {
     const { formatLevel } = this.#core;
     const previousLevel = this.#lastNotifiedFormatLevel;
     if (previousLevel === formatLevel) return;
@@ -489,7 +490,7 @@ export class Replica {
   }
 
   /** Notifies all waiting requests when the leader changes or is lost. */
-  #notifyLeader(): void {
+  #notifyLeaderChange(): void {
     const { term, leader, role } = this.#core;
     if (this.#knownLeader?.term === term && this.#knownLeader.leader === leader) return;
     this.#knownLeader = { term, leader };
@@ -500,7 +501,7 @@ export class Replica {
     this.proposals.onLeaderChange(leader === null ? null : term);
     this.#isCaughtUp = false;
     if (leader === null) return;
-    this.#reads.retry();
+    this.#readQueue.retry();
     this.leaderChanges.onLeaderElected(term, leader);
     void this.#catchUp(this.#knownLeader);
   }

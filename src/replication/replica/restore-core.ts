@@ -65,17 +65,17 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
  * Returns the configurations that may be in effect: the newest one known to be committed, and all later ones in the
  * log.
  */
-function restoreConfigurations(base: BaseRecord, state: HardState, opened: OpenedLog): IndexedConfiguration[] {
+function restoreConfigurations(base: BaseRecord, state: HardState, openedLog: OpenedLog): IndexedConfiguration[] {
   const { configuration, configurationIndex } = base;
   const recorded = state.configuration;
   const committed =
     recorded !== null && recorded.index > configurationIndex ? recorded : { index: configurationIndex, configuration };
-  const inLog = opened.configurations.map((entry) => ({
+  const configurationsInLog = openedLog.configurations.map((entry) => ({
     index: entry.index,
     configuration: decodeConfiguration(entry.payload).configuration,
   }));
   const committedIndex = Math.max(committed.index, state.commit);
-  return [committed, ...inLog.filter(({ index }) => index > committedIndex)];
+  return [committed, ...configurationsInLog.filter(({ index }) => index > committedIndex)];
 }
 
 /** Returns the format level that is known to be committed, and the entries that may have raised it since. */

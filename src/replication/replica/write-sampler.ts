@@ -19,7 +19,7 @@ export interface WriteTimeline {
 interface Sample {
   readonly index: LogIndex;
   readonly sinceMs: number;
-  readonly onDisk: Map<ReplicaId, number>;
+  readonly durableMicrosByReplica: Map<ReplicaId, number>;
   committedMicros: number | null;
 }
 
@@ -40,14 +40,14 @@ export class WriteSampler {
     const sinceMs = this.#clock.monotonicMs();
     if (this.#current !== null && sinceMs - this.#current.sinceMs < intervalMs) return;
     this.#last = this.last;
-    this.#current = { index, sinceMs, onDisk: new Map(), committedMicros: null };
+    this.#current = { index, sinceMs, durableMicrosByReplica: new Map(), committedMicros: null };
   }
 
   /** Records that a replica's log is durable up to `index`. */
   onDurable(replica: ReplicaId, index: LogIndex): void {
     const current = this.#current;
-    if (current === null || index < current.index || current.onDisk.has(replica)) return;
-    current.onDisk.set(replica, this.#getElapsedMicros(current));
+    if (current === null || index < current.index || current.durableMicrosByReplica.has(replica)) return;
+    current.durableMicrosByReplica.set(replica, this.#getElapsedMicros(current));
   }
 
   onCommit(index: LogIndex): void {
@@ -76,7 +76,7 @@ export class WriteSampler {
     )
       return this.#last;
     const onDiskMicros = Object.fromEntries(
-      [...current.onDisk].map(([replica, micros]) => [toNodeId(replica), micros]),
+      [...current.durableMicrosByReplica].map(([replica, micros]) => [toNodeId(replica), micros]),
     );
     return { index: current.index, committedMicros: current.committedMicros, onDiskMicros };
   }

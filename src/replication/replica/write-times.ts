@@ -23,7 +23,7 @@ interface Sample {
 const windowMs = 10_000;
 const maxSamples = 512;
 
-export class WriteTimes {
+export class WriteLatencyTracker {
   /** Cumulative since startup. A write that hangs is counted only when it finishes. */
   readonly queueLatency = new LatencyHistogram();
   readonly syncLatency = new LatencyHistogram();
@@ -87,6 +87,6 @@ export class WriteTimes {
   }
 }
 
-function getPercentile(ascending: Float64Array, percent: number): number {
-  return ascending[Math.min(ascending.length - 1, Math.floor((ascending.length * percent) / 100))] ?? 0;
+function getPercentile(sortedValues: Float64Array, percent: number): number {
+  return sortedValues[Math.min(sortedValues.length - 1, Math.floor((sortedValues.length * percent) / 100))] ?? 0;
 }

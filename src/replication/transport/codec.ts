@@ -142,7 +142,7 @@ function decodeVerifiedBase(body: Uint8Array, crc: number): LogBase {
   if (crc32(body) !== crc) throw new FrameError('a base was damaged on the way');
   try {
     const base = decodeTrim(body);
-    // Stored records allow IDs and hashes in any format, but messages are stricter.
+    // Validate the hash and the replica IDs: stored records allow any format, but the message schemas are stricter.
     hash(base.position.hash);
     listReplicas(base.configuration).forEach(replicaId);
     return base;

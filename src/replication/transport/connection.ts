@@ -15,7 +15,7 @@ export interface ConnectionEvents {
   onSignal(signal: Signal): void;
   /** Handles a frame that holds a peer message. May throw a `FrameError`, which closes the connection. */
   onMessage(frame: Frame): void;
-  /** @param isProtocolError whether this node closed the connection because of invalid input from the peer */
+  /** `isProtocolError` is true if this node closed the connection because the peer sent invalid input. */
   onClosed(reason: string, isProtocolError: boolean): void;
 }
 

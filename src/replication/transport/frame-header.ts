@@ -39,10 +39,10 @@ export function unpackFields(bytes: Uint8Array): HeaderFields {
   return fields;
 }
 
-/** Returns the result of `read`, converting a `ShapeError` into a `FrameError`. */
-export function readHeader<T>(read: () => T): T {
+/** Returns the result of `parse`, converting a `ShapeError` into a `FrameError`. */
+export function readHeader<T>(parse: () => T): T {
   try {
-    return read();
+    return parse();
   } catch (error) {
     throw error instanceof ShapeError ? new FrameError(error.withParentField('the header').message) : error;
   }

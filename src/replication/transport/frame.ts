@@ -19,7 +19,10 @@ export interface Frame {
 
 const prefixBytes = 12;
 
-/** Unpacks a frame's header once for both the signal and the message decoder. Throws `FrameError`. */
+/**
+ * Returns a frame's unpacked header, which is cached so that the signal decoder and the message decoder unpack it only
+ * once. Throws `FrameError`.
+ */
 export function getHeaderFields(frame: Frame): HeaderFields {
   frame.fields ??= unpackFields(frame.header);
   return frame.fields;

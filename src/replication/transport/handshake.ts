@@ -60,26 +60,34 @@ export function decodeSignal(frame: Frame): Signal | null {
 }
 
 /**
- * Checks that two nodes are compatible. Returns a rejection whose message suits both sides, or null.
- * @param expected the node that should be at this address, or null for any node
+ * Checks that two nodes are compatible. Returns null if they are, or else a rejection whose message both nodes can log.
+ * `expectedNode` is the node that should be at this address, or null for any node.
  */
-export function checkPeerCompatibility(ours: Hello, theirs: Hello, expected: NodeId | null): PeerRejection | null {
-  if (theirs.protocol !== ours.protocol) {
-    const message = `${ours.node} and ${theirs.node} run versions that cannot talk to each other (protocol ${ours.protocol} and ${theirs.protocol}): run the same version on both`;
+export function checkPeerCompatibility(
+  localHello: Hello,
+  peerHello: Hello,
+  expectedNode: NodeId | null,
+): PeerRejection | null {
+  if (peerHello.protocol !== localHello.protocol) {
+    const message = `${localHello.node} and ${peerHello.node} run versions that cannot talk to each other (protocol ${localHello.protocol} and ${peerHello.protocol}): run the same version on both`;
     return { code: 'protocol', sentence: message };
   }
-  if (theirs.version === incompatibleVersion) {
-    const message = `${theirs.node} runs Quorate ${theirs.version}, which cannot be in one cluster with Quorate ${ours.version}: stop all nodes, then start Quorate ${ours.version} on all of them`;
+  if (peerHello.version === incompatibleVersion) {
+    const message = `${peerHello.node} runs Quorate ${peerHello.version}, which cannot be in one cluster with Quorate ${localHello.version}: stop all nodes, then start Quorate ${localHello.version} on all of them`;
     return { code: 'protocol', sentence: message };
   }
-  if (theirs.node === ours.node) {
-    const message = `${ours.node} was reached by a node of the same name, or by itself; give each node its own id and address in --cluster`;
+  if (peerHello.node === localHello.node) {
+    const message = `${localHello.node} was reached by a node of the same name, or by itself; give each node its own id and address in --cluster`;
     return { code: 'same-name', sentence: message };
   }
-  if (expected !== null && theirs.node !== expected) {
-    return createMisdirectedRejection(theirs.node, expected, ours.node);
+  if (expectedNode !== null && peerHello.node !== expectedNode) {
+    return createMisdirectedRejection(peerHello.node, expectedNode, localHello.node);
   }
-  return findClusterMismatch(ours, theirs) ?? checkFormatLevel(ours, theirs) ?? checkFormatLevel(theirs, ours);
+  return (
+    findClusterMismatch(localHello, peerHello) ??
+    checkFormatLevel(localHello, peerHello) ??
+    checkFormatLevel(peerHello, localHello)
+  );
 }
 
 /** Returns a rejection if `node` cannot read the format level of `member`'s cluster, or null if it can. */
@@ -105,8 +113,8 @@ export function checkCertificateName(identity: TlsIdentity | undefined, node: No
   return { code: 'certificate', sentence: message };
 }
 
-/** Creates the rejection for when `dialer` expects the node `expected` at an address but reaches `responder`. */
-export function createMisdirectedRejection(responder: NodeId, expected: NodeId, dialer: NodeId): PeerRejection {
-  const message = `${responder} answers at the address where ${dialer} expects ${expected}: correct the addresses in --cluster`;
+/** Creates the rejection for when `dialer` expects `expectedNode` at an address but reaches `responder`. */
+export function createMisdirectedRejection(responder: NodeId, expectedNode: NodeId, dialer: NodeId): PeerRejection {
+  const message = `${responder} answers at the address where ${dialer} expects ${expectedNode}: correct the addresses in --cluster`;
   return { code: 'misdirected', sentence: message };
 }

@@ -57,14 +57,14 @@ type RunningState = { readonly hello: () => Hello; readonly handlers: TransportH
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
   #peers: ReadonlyMap<NodeId, readonly string[]> = new Map();
-  readonly #outbound = new Map<NodeId, Record<Channel, OutboundConnection>>();
+  readonly #outboundConnections = new Map<NodeId, Record<Channel, OutboundConnection>>();
   #joinConnection: OutboundConnection | null = null;
   /** Admitted inbound connections, keyed by channel and node. */
-  readonly #inbound = new Map<string, Connection>();
+  readonly #inboundConnections = new Map<string, Connection>();
   /** Inbound connections whose peer has not identified itself yet. */
-  readonly #unidentified = new Set<Connection>();
+  readonly #unidentifiedConnections = new Set<Connection>();
   /** Admitted control connections from nodes that are not in the peer list. */
-  readonly #unlisted = new Map<string, Hello>();
+  readonly #unlistedPeers = new Map<string, Hello>();
   #runningState: RunningState | null = null;
   #listener: PipeListener | null = null;
   #cancelReconnect: (() => void) | null = null;
@@ -101,15 +101,15 @@ export class TcpTransport implements Transport {
   }
 
   #dialAll(): void {
-    for (const [peer, pair] of this.#outbound) {
+    for (const [peer, pair] of this.#outboundConnections) {
       if (this.#peers.has(peer)) continue;
-      this.#outbound.delete(peer);
+      this.#outboundConnections.delete(peer);
       closePair(pair, `${peer} is no longer a member`);
     }
     for (const peer of this.#peers.keys()) {
-      if (this.#outbound.has(peer)) continue;
+      if (this.#outboundConnections.has(peer)) continue;
       const pair = { control: this.#createOutbound(peer, 'control'), bulk: this.#createOutbound(peer, 'bulk') };
-      this.#outbound.set(peer, pair);
+      this.#outboundConnections.set(peer, pair);
       pair.control.dial();
       pair.bulk.dial();
     }
@@ -125,7 +125,7 @@ export class TcpTransport implements Transport {
   }
 
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean {
-    const outbound = this.#outbound.get(to)?.[channel];
+    const outbound = this.#outboundConnections.get(to)?.[channel];
     // Avoid encoding a message that would be dropped. Otherwise a broken connection would cost more than a working one.
     if (outbound === undefined || !outbound.hasRoom(getPayloadBytes(message))) return false;
     // The peer cannot read this message and would close the connection, which also carries messages that it can read.
@@ -138,8 +138,8 @@ export class TcpTransport implements Transport {
     this.#cancelReconnect = this.#options.clock.after(reconnectDelayMs, () => {
       this.#cancelReconnect = null;
       const reason = 'this node connects again, to announce a change';
-      for (const connection of [...this.#inbound.values()]) connection.close(reason);
-      for (const { control, bulk } of this.#outbound.values()) {
+      for (const connection of [...this.#inboundConnections.values()]) connection.close(reason);
+      for (const { control, bulk } of this.#outboundConnections.values()) {
         control.reconnect(reason);
         bulk.reconnect(reason);
       }
@@ -150,9 +150,9 @@ export class TcpTransport implements Transport {
   async close(): Promise<void> {
     this.#runningState = null;
     this.#cancelReconnect?.();
-    for (const pair of this.#outbound.values()) closePair(pair, 'this node is stopping');
+    for (const pair of this.#outboundConnections.values()) closePair(pair, 'this node is stopping');
     this.#joinConnection?.close('this node is stopping');
-    for (const connection of [...this.#inbound.values(), ...this.#unidentified])
+    for (const connection of [...this.#inboundConnections.values(), ...this.#unidentifiedConnections])
       connection.close('this node is stopping');
     await this.#listener?.close();
   }
@@ -199,9 +199,11 @@ export class TcpTransport implements Transport {
     return this.#runningState.hello();
   }
 
-  #checkHello(theirs: Hello, expected: NodeId | null): PeerRejection | null {
+  #checkHello(peerHello: Hello, expectedNode: NodeId | null): PeerRejection | null {
     if (this.#runningState === null) return { code: 'busy', sentence: `${this.#options.self} is stopping` };
-    return checkPeerCompatibility(this.#getHello(), theirs, expected) ?? this.#runningState.handlers.admit(theirs);
+    return (
+      checkPeerCompatibility(this.#getHello(), peerHello, expectedNode) ?? this.#runningState.handlers.admit(peerHello)
+    );
   }
 
   #accept(pipe: Pipe): void {
@@ -209,10 +211,10 @@ export class TcpTransport implements Transport {
       pipe.close();
       return;
     }
-    // A real node identifies itself immediately, so evicting the oldest pending connection keeps a flood from locking
-    // it out.
-    const [oldest] = this.#unidentified;
-    if (this.#unidentified.size >= limits.strangersMax) oldest?.close('too many others connect');
+    // A real node identifies itself immediately, so evicting the oldest unidentified connection keeps a connection
+    // flood from locking out real nodes.
+    const [oldest] = this.#unidentifiedConnections;
+    if (this.#unidentifiedConnections.size >= limits.strangersMax) oldest?.close('too many others connect');
     let peer: { readonly hello: Hello; readonly name: string } | null = null;
     const connection = new Connection(pipe, this.#options.clock, {
       onSignal: (signal) => {
@@ -235,9 +237,9 @@ export class TcpTransport implements Transport {
         this.#runningState?.handlers.onMessage(peer.hello, message);
       },
       onClosed: (reason, isProtocolError) => {
-        this.#unidentified.delete(connection);
-        if (peer !== null && this.#inbound.get(peer.name) === connection) {
-          this.#inbound.delete(peer.name);
+        this.#unidentifiedConnections.delete(connection);
+        if (peer !== null && this.#inboundConnections.get(peer.name) === connection) {
+          this.#inboundConnections.delete(peer.name);
           this.#onUnlistedClosed(peer.hello.node, peer.name);
         }
         if (isProtocolError)
@@ -247,7 +249,7 @@ export class TcpTransport implements Transport {
           );
       },
     });
-    this.#unidentified.add(connection);
+    this.#unidentifiedConnections.add(connection);
     const rejection = checkTlsAuthentication(pipe.identity);
     if (rejection === null) return;
     this.#log(unknownPeersSubject, `this node refused a connection: ${rejection.sentence}`);
@@ -276,16 +278,16 @@ export class TcpTransport implements Transport {
       return null;
     }
     const name = `${channel} connection of ${hello.node}`;
-    this.#unidentified.delete(connection);
-    const previous = this.#inbound.get(name);
-    this.#inbound.set(name, connection);
+    this.#unidentifiedConnections.delete(connection);
+    const previous = this.#inboundConnections.get(name);
+    this.#inboundConnections.set(name, connection);
     previous?.close('a newer connection replaced it');
     connection.sendSignal({ signal: 'welcome', hello: this.#getHello() });
     connection.admit({ idleTimeoutMs: idleTimeoutsMs[channel], shouldSendPings: false });
     this.#ensureOutbound(hello, channel);
     // This node does not dial nodes outside its peer list, so this connection is the only sign that the node is up.
     if (channel === 'control' && !this.#peers.has(hello.node)) {
-      this.#unlisted.set(name, hello);
+      this.#unlistedPeers.set(name, hello);
       this.#runningState?.handlers.onUp(hello);
     }
     return { hello, name };
@@ -297,7 +299,7 @@ export class TcpTransport implements Transport {
    */
   #checkDuplicateId(hello: Hello): PeerRejection | null {
     const { node, boot, peer } = hello;
-    const existing = this.#outbound.get(node)?.control.peerHello;
+    const existing = this.#outboundConnections.get(node)?.control.peerHello;
     if (existing == null || existing.boot === boot || existing.peer === peer) return null;
     // An incompatible node, such as one from another cluster, gets the more specific rejection instead.
     if (checkPeerCompatibility(this.#getHello(), hello, null) !== null) return null;
@@ -308,7 +310,7 @@ export class TcpTransport implements Transport {
   }
 
   #onUnlistedClosed(node: NodeId, name: string): void {
-    if (this.#unlisted.delete(name) && !this.#peers.has(node)) this.#runningState?.handlers.onDown(node);
+    if (this.#unlistedPeers.delete(name) && !this.#peers.has(node)) this.#runningState?.handlers.onDown(node);
   }
 
   /**
@@ -316,7 +318,7 @@ export class TcpTransport implements Transport {
    * and reconnects if the existing one leads to an earlier boot of the peer.
    */
   #ensureOutbound(hello: Hello, channel: Channel): void {
-    const outbound = this.#outbound.get(hello.node)?.[channel];
+    const outbound = this.#outboundConnections.get(hello.node)?.[channel];
     if (outbound === undefined) return;
     if (outbound.peerHello === null) outbound.redialNow();
     else if (outbound.peerHello.boot !== hello.boot) outbound.reconnect(`${hello.node} was restarted`);

@@ -170,7 +170,7 @@ const unreplicatedSpans = shape({
   blocks: wholeNumber,
   spans: wholeNumber,
   bytes: wholeNumber,
-  /** The time since the oldest of them was acknowledged, or 0 if there are none. */
+  /** The time since the oldest of these spans was acknowledged, or 0 if there are none. */
   ageMs: wholeNumber,
 });
 export const noUnreplicatedSpans: UnreplicatedSpans = { blocks: 0, spans: 0, bytes: 0, ageMs: 0 };
@@ -179,8 +179,8 @@ export const noUnreplicatedSpans: UnreplicatedSpans = { blocks: 0, spans: 0, byt
 const maxAckBuckets = 256;
 
 /**
- * Since the wall-clock time `sinceMs` (null if unknown), the node's files contain no trace that was deleted up to entry
- * `cleanTo`.
+ * How far a node has purged deleted traces. Its files contain no trace that was deleted up to entry `cleanTo`.
+ * `sinceMs` is the wall-clock time at which that purge finished, or null if unknown.
  */
 type PurgeStatus = Read<typeof purgeStatus>;
 const purgeStatus = shape({ cleanTo: logIndex, sinceMs: nullable(wholeNumber) });
@@ -285,11 +285,14 @@ export const peerMessage = variants('kind', {
   fetch: { index: logIndex, hash },
   /** The response to `fetch`. The receiver trusts the entry only if its hashes match. */
   fetched: { entry },
-  /** The sender cannot provide the entry right now, so the receiver should try another node immediately. */
+  /**
+   * A negative response to `fetch`: the sender cannot provide the entry right now, so the receiver should try another
+   * node immediately.
+   */
   lacking: { index: logIndex, hash },
   /**
-   * The requested entry has expired, and the log starts after this base. The corruption prevented the receiver from
-   * applying that trim.
+   * A response to `fetch`: the requested entry has expired, and the sender's log starts after this base. The receiver
+   * adopts the base, because its corrupt entry prevented it from applying that trim.
    */
   trimmed: { base },
   /** A follower forwards an operator's membership change to the leader (rule G4). */
@@ -361,7 +364,7 @@ export type Channel = 'control' | 'bulk';
 
 /**
  * The reasons for rejecting a peer. An unknown code is read as `other`. Programs use the code, while the message is for
- * operators and may change. The less obvious codes:
+ * operators and may change. These codes need an explanation:
  *
  * - `same-name`: both nodes have the same ID.
  * - `misdirected`: the dialer expected another node at this address.

@@ -13,7 +13,7 @@ import type { LogGroup } from '../../replication/log-group.ts';
 import { limits } from '../../common/limits.ts';
 import { Sleeper, waitUntil } from '../../platform/timers.ts';
 import { listReplicas } from '../../raft/configuration.ts';
-import { formatLevelOfDeletion } from '../../raft/format-level.ts';
+import { minFormatLevelForDeletion } from '../../raft/format-level.ts';
 import { asIndex, type LogIndex, type NodeId, toNodeId, zeroHash } from '../../raft/types.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { Hold } from '../../store/log/archive-record.ts';
@@ -99,7 +99,7 @@ export class Deletions {
 
   async #deleteTraces(command: DeletionCommand): Promise<number> {
     // An older leader cannot decode the request.
-    if (this.#node.requireGroup().replica.status.formatLevel < formatLevelOfDeletion)
+    if (this.#node.requireGroup().replica.status.formatLevel < minFormatLevelForDeletion)
       throw new QuorateError(
         'conflict',
         'to delete traces, every member needs Quorate 0.6 or newer: upgrade them first. `quorate cluster status` shows their versions',

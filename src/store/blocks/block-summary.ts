@@ -11,7 +11,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import { sectionTags } from './block-format.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
-import { formatLevelOfRollups } from '../../raft/format-level.ts';
+import { minFormatLevelForRollups } from '../../raft/format-level.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 import { BlockRollups } from './block-rollups.ts';
@@ -82,7 +82,8 @@ export function getSeriesLabels(
 export type SummaryFormat = 1 | 2;
 
 /** Returns the latest format that all nodes can read at this format level. */
-export const getSummaryFormat = (formatLevel: number): SummaryFormat => (formatLevel >= formatLevelOfRollups ? 2 : 1);
+export const getSummaryFormat = (formatLevel: number): SummaryFormat =>
+  formatLevel >= minFormatLevelForRollups ? 2 : 1;
 
 export class BlockSummary {
   readonly format: SummaryFormat;

@@ -30,7 +30,7 @@ test('compacts a block that was deleted before a restart', async () => {
   await crashing.trimTo(blockIndex);
   const isDeleted = (log: LocalLog) => (): boolean => {
     log.poll();
-    return log.isPurgedTo(blockIndex);
+    return log.isPurgedThrough(blockIndex);
   };
   await expect.poll(isDeleted(crashing)).toBe(true);
   await crashing.close();
@@ -38,7 +38,7 @@ test('compacts a block that was deleted before a restart', async () => {
   const restarted = await openLocalLog(dataDir, { compacts: true });
   await expect.poll(isDeleted(restarted)).toBe(true);
   expect(await findStoredKeywords(dataDir, [secret], { openDatabases: false })).toEqual([secret]);
-  await expect.poll(() => restarted.compactTrimmed()).toBe(true);
+  await expect.poll(() => restarted.compactTrimmedEntries()).toBe(true);
   await restarted.close();
   expect(await findStoredKeywords(dataDir, [secret])).toEqual([]);
 });

@@ -27,5 +27,5 @@ test('reports a corrupt block to its waiter as lost, never as replicated', async
   const isReplicated = replicator.waitUntilReplicated(asIndex(1));
   replicator.poll();
   expect(await machine.wait(isReplicated)).toBe(false);
-  expect(replicator.replicatedTo).toBe(1);
+  expect(replicator.replicatedThrough).toBe(1);
 });

@@ -30,19 +30,19 @@ describe('median bounds', () => {
           return;
         }
         const [low, high] = computeMedians(clocks);
-        expect(bounds?.lower).toBeLessThanOrEqual(low);
-        expect(bounds?.upper).toBeGreaterThanOrEqual(high);
+        expect(bounds?.lowerMs).toBeLessThanOrEqual(low);
+        expect(bounds?.upperMs).toBeGreaterThanOrEqual(high);
         const withUnknownAt = (value: number): number[] => [...known, ...Array<number>(unknownCount).fill(value)];
         expect(bounds).toEqual({
-          lower: computeMedians(withUnknownAt(-Infinity))[0],
-          upper: computeMedians(withUnknownAt(Infinity))[1],
+          lowerMs: computeMedians(withUnknownAt(-Infinity))[0],
+          upperMs: computeMedians(withUnknownAt(Infinity))[1],
         });
       }),
     );
   });
 
   test('with two of five clocks wrong and two unknown, the bounds still include the correct clock', () => {
-    expect(computeMedianBounds([100, 900, 900], 5)).toEqual({ lower: 100, upper: 900 });
+    expect(computeMedianBounds([100, 900, 900], 5)).toEqual({ lowerMs: 100, upperMs: 900 });
     expect(computeMedianBounds([900, 900], 5)).toBeNull();
   });
 });

@@ -19,8 +19,8 @@ import { encodeConfiguration } from '../../../src/store/log/configuration-record
 import { hashPayload, getPosition, sealEntry, getEntryStats, type EntryStats } from '../../../src/store/log/entry.ts';
 import type { WindowInfo } from '../../../src/store/index/window-list.ts';
 import {
-  Retention,
-  type RetentionOptions,
+  RetentionEnforcer,
+  type RetentionEnforcerOptions,
   computeWindowBounds,
 } from '../../../src/replication/maintenance/retention.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
@@ -51,13 +51,13 @@ class FakeLeader {
   readonly reads: string[] = [];
   /** Called during each read of the log. */
   duringRead: () => void = () => undefined;
-  readonly retention: Retention;
+  readonly retention: RetentionEnforcer;
   readonly retentionLimits: RetentionLimits;
   #newest: IndexedConfiguration = { index: emptyLog.index, configuration: initialBase.configuration };
 
   constructor(retentionLimits: RetentionLimits) {
     this.retentionLimits = retentionLimits;
-    this.retention = new Retention({
+    this.retention = new RetentionEnforcer({
       limits: retentionLimits,
       trimIntervalMs: limits.trimEveryMs,
       clock: { monotonicMs: () => this.monotonicMs },
@@ -66,11 +66,11 @@ class FakeLeader {
       replica: this,
       getTrimLimit: () => this.archivedTo,
       archiveAroundMs: 2 * second,
-      expiryTimeMs: () => this.nowMs,
+      getExpiryTimeMs: () => this.nowMs,
     });
   }
 
-  get status(): RetentionOptions['replica']['status'] {
+  get status(): RetentionEnforcerOptions['replica']['status'] {
     return { role: this.isLeader ? 'leader' : 'follower', applied: asIndex(this.appliedTo), formatLevel: 2 };
   }
 

@@ -8,7 +8,7 @@ import { silentLogger } from '../../../src/common/logger.ts';
 import type { BaseRecord } from '../../../src/store/log/base-record.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
-import { Scrub } from '../../../src/replication/maintenance/scrub.ts';
+import { Scrubber } from '../../../src/replication/maintenance/scrub.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
@@ -107,7 +107,7 @@ test('skips entries that are trimmed during a pass, without reporting corruption
     configurationIndex: emptyLog.index,
     formatLevel: 1,
   });
-  const scrub = Scrub.start({
+  const scrub = Scrubber.start({
     platform: machine.platform,
     log: {
       get base() {

@@ -126,8 +126,8 @@ test.each([
   const purger = new TracePurger({
     ...node,
     tombstones,
-    localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => true },
-    unpurged: {
+    localLog: { end: null, isPurgedThrough: () => true, compactTrimmedEntries: async () => true },
+    unpurgedBlocks: {
       isEmpty: true,
       listBlocks: async () => (await node.index.lookup(fingerprint)).filter((block) => !purged.has(block)),
       markPurged: (block) => purged.add(block),
@@ -180,7 +180,11 @@ function createPurger(
   };
   const purger = new TracePurger({
     ...{ platform: machine.platform, logger: silentLogger, tombstones },
-    localLog: { end: null, isPurgedTo: () => true, compactTrimmed: async () => !disk.hasTrimmedLocalBlocks },
+    localLog: {
+      end: null,
+      isPurgedThrough: () => true,
+      compactTrimmedEntries: async () => !disk.hasTrimmedLocalBlocks,
+    },
     log: {
       get base() {
         return log.base as BlockLog['base'];
@@ -202,7 +206,7 @@ function createPurger(
       rewrite: async (entry) => stored.set(entry.index, entry).has(entry.index),
     },
     index,
-    unpurged: {
+    unpurgedBlocks: {
       isEmpty: true,
       listBlocks: async () => [...unpurgedBlocks],
       markPurged: (block) => unpurgedBlocks.delete(block),

@@ -1,13 +1,13 @@
 /** Acknowledgement latencies of one node, and merged across nodes. */
 import { beforeEach, expect, test } from 'vitest';
-import { AckTimes, summarizeAcks } from '../../../src/replication/membership/ack-times.ts';
+import { AckLatencyTracker, summarizeAcks } from '../../../src/replication/membership/ack-times.ts';
 
 let nowMs = 0;
 const clock = { nowMs: () => 0, monotonicMs: () => nowMs, after: () => () => undefined };
 beforeEach(() => (nowMs = 0));
 
-function createAckTimes(count: number, latencyMs: number): AckTimes {
-  const times = new AckTimes(clock);
+function createAckTimes(count: number, latencyMs: number): AckLatencyTracker {
+  const times = new AckLatencyTracker(clock);
   for (let i = 0; i < count; i += 1) times.add(latencyMs);
   return times;
 }
@@ -38,7 +38,7 @@ test('keeps an acknowledgement for at least five and at most ten seconds', () =>
 });
 
 test("counts latencies outside the histogram's range", () => {
-  const times = new AckTimes(clock);
+  const times = new AckLatencyTracker(clock);
   for (const latencyMs of [0, 1e-9, 1e9]) times.add(latencyMs);
   expect(times.recent.counts.reduce((sum, count) => sum + count, 0)).toBe(3);
 });

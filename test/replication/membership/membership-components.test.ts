@@ -4,10 +4,10 @@ import { silentLogger } from '../../../src/common/logger.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, type IndexedConfiguration, type NodeId } from '../../../src/raft/types.ts';
 import type { Replica } from '../../../src/replication/replica/replica.ts';
-import { LeaderRequests } from '../../../src/replication/membership/leader-requests.ts';
-import { MemberAddresses } from '../../../src/replication/membership/member-addresses.ts';
-import { Membership } from '../../../src/replication/membership/membership.ts';
-import { Peers } from '../../../src/replication/membership/peers.ts';
+import { LeaderRequestRouter } from '../../../src/replication/membership/leader-requests.ts';
+import { AddressBook } from '../../../src/replication/membership/member-addresses.ts';
+import { MembershipManager } from '../../../src/replication/membership/membership.ts';
+import { PeerRegistry } from '../../../src/replication/membership/peers.ts';
 import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
 import { noUnreplicatedSpans } from '../../../src/replication/transport/transport.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
@@ -16,8 +16,8 @@ import { makeHello } from '../transport/samples.ts';
 const machine = new SimulatedMachine(1);
 const { clock, random } = machine.platform;
 
-const createAddresses = (configured: readonly string[]): MemberAddresses =>
-  new MemberAddresses({
+const createAddresses = (configured: readonly string[]): AddressBook =>
+  new AddressBook({
     node: asNodeId('n4'),
     address: 'n4:1',
     members: new Map(configured.map((id) => [asNodeId(id), `${id}:1`])),
@@ -45,7 +45,7 @@ test('keeps the address of a cluster node that connects, even if the local log d
   addresses.recordHello(makeHello('n7', { peer: 'n7:1', founded: false }));
   expect([...addresses.preferredByNode.keys()].toSorted()).toEqual(['n1', 'n4', 'n5']);
   // n5 has disconnected, and no configuration lists it.
-  addresses.pruneAbsent([]);
+  addresses.pruneAbsentNodes([]);
   expect([...addresses.preferredByNode.keys()].toSorted()).toEqual(['n1', 'n4']);
 });
 
@@ -63,12 +63,12 @@ test('fails a change whose entry was superseded by another configuration', async
   const addresses = createAddresses([]);
   const link = new PeerLink({ send: () => false });
   const replica = fakeReplica as Replica;
-  const membership = new Membership({
+  const membership = new MembershipManager({
     self,
     clock,
     logger: silentLogger,
     replica,
-    peers: new Peers({ node: asNodeId('n4'), clock, logger: silentLogger, addresses }),
+    peers: new PeerRegistry({ node: asNodeId('n4'), clock, logger: silentLogger, addresses }),
     addresses,
     localWrites: {
       modeEpoch: 0,
@@ -77,7 +77,7 @@ test('fails a change whose entry was superseded by another configuration', async
       pauseLocalAcks: () => undefined,
     },
     link,
-    requests: new LeaderRequests({ self, clock, random, replica, link }),
+    requests: new LeaderRequestRouter({ self, clock, random, replica, link }),
   });
   const removal = { kind: 'remove', node: asNodeId('n4'), replaces: null, expected: null } as const;
   await expect(membership.change(removal)).rejects.toMatchObject({
@@ -88,7 +88,7 @@ test('fails a change whose entry was superseded by another configuration', async
 });
 
 test('an empty node admits an unknown cluster member, but not an unknown empty node', () => {
-  const peers = new Peers({
+  const peers = new PeerRegistry({
     node: asNodeId('n4'),
     clock,
     logger: silentLogger,
@@ -102,7 +102,7 @@ test('an empty node admits an unknown cluster member, but not an unknown empty n
 });
 
 test('a member admits at most eight nodes that are waiting to be added', () => {
-  const peers = new Peers({
+  const peers = new PeerRegistry({
     node: asNodeId('n4'),
     clock,
     logger: silentLogger,

@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, asReplicaId } from '../../../src/raft/types.ts';
-import { Peers } from '../../../src/replication/membership/peers.ts';
+import { PeerRegistry } from '../../../src/replication/membership/peers.ts';
 import { makeHello, n1, makeReport } from '../transport/samples.ts';
 
 test("keeps a peer's clock reading and its arrival time across reconnects, but not across incarnations", () => {
   let monotonicMs = 100;
   const clock = { nowMs: () => 0, monotonicMs: () => monotonicMs, after: () => () => undefined };
-  const peers = new Peers({ node: n1, clock, logger: silentLogger, addresses: { preferredByNode: new Map() } });
+  const peers = new PeerRegistry({ node: n1, clock, logger: silentLogger, addresses: { preferredByNode: new Map() } });
   const hello = makeHello('n2');
   peers.onConnect(hello);
   expect(peers.getClockReading(hello.replica)).toBeNull();

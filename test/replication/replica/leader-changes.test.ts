@@ -3,7 +3,10 @@ import { beforeEach, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { asReplicaId, asTerm } from '../../../src/raft/types.ts';
-import { LeaderChanges, type LeaderChangesOptions } from '../../../src/replication/replica/leader-changes.ts';
+import {
+  LeaderChangeTracker,
+  type LeaderChangeTrackerOptions,
+} from '../../../src/replication/replica/leader-changes.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
@@ -11,8 +14,8 @@ import { SimScheduler } from '../../sim/platform/scheduler.ts';
 const [replica1, replica2] = [asReplicaId('n1#a'), asReplicaId('n2#b')];
 
 let scheduler: SimScheduler;
-let core: { -readonly [Name in keyof LeaderChangesOptions['core']]: LeaderChangesOptions['core'][Name] };
-let changes: LeaderChanges;
+let core: { -readonly [Name in keyof LeaderChangeTrackerOptions['core']]: LeaderChangeTrackerOptions['core'][Name] };
+let changes: LeaderChangeTracker;
 let outcomes: string[];
 
 beforeEach(() => {
@@ -20,7 +23,7 @@ beforeEach(() => {
   outcomes = [];
   core = { role: 'leader', term: asTerm(3), transferTarget: null, transfer: () => 'begun' };
   const clock = new SimClock(new SimProcess(scheduler));
-  changes = new LeaderChanges({ self: replica1, core, clock, wake: () => undefined });
+  changes = new LeaderChangeTracker({ self: replica1, core, clock, wake: () => undefined });
 });
 
 function wait(): (error: QuorateError) => void {

@@ -1,7 +1,7 @@
 /** Each proposed block resolves exactly once (rules C1, C2; bug l12). */
 import { beforeEach, expect, test } from 'vitest';
 import { asTerm, type Term } from '../../../src/raft/types.ts';
-import { Proposals, type ProposalOutcome } from '../../../src/replication/replica/proposals.ts';
+import { ProposalTracker, type ProposalOutcome } from '../../../src/replication/replica/proposals.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
@@ -10,7 +10,7 @@ const [t1, t2, t3] = [asTerm(1), asTerm(2), asTerm(3)];
 const payload = new Uint8Array([1]);
 
 let scheduler: SimScheduler;
-let proposals: Proposals;
+let proposals: ProposalTracker;
 let sent: Term[];
 let outcomes: [id: string, outcome: ProposalOutcome][];
 
@@ -18,7 +18,7 @@ beforeEach(() => {
   scheduler = new SimScheduler();
   sent = [];
   outcomes = [];
-  proposals = new Proposals({
+  proposals = new ProposalTracker({
     clock: new SimClock(new SimProcess(scheduler)),
     inbox: { send: (term) => sent.push(term) > 0 },
   });
@@ -92,7 +92,7 @@ test('resolves as unknown at the deadline, even if the block is applied later', 
 test('bug l12: resolves all pending blocks as unknown at shutdown', async () => {
   submit('a');
   submit('b');
-  proposals.abandon();
+  proposals.resolveAllAsUnknown();
   await advance(0);
   expect(outcomes).toEqual([
     ['a', 'unknown'],

@@ -28,7 +28,7 @@ beforeEach(() => {
 });
 
 function read(name: string): void {
-  queue.wait().then(
+  queue.waitForReadIndex().then(
     (index) => outcomes.push(`${name} at ${index}`),
     (error: unknown) => outcomes.push(`${name} ${error instanceof QuorateError ? error.code : 'unexpected error'}`),
   );

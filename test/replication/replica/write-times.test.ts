@@ -1,15 +1,15 @@
 /** Latency statistics for log writes. */
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
-import { WriteTimes } from '../../../src/replication/replica/write-times.ts';
+import { WriteLatencyTracker } from '../../../src/replication/replica/write-times.ts';
 
 class Fixture {
   nowMs = 1_000;
-  readonly times: WriteTimes;
+  readonly times: WriteLatencyTracker;
 
   constructor() {
     const clock: Clock = { nowMs: () => 0, monotonicMs: () => this.nowMs, after: () => () => undefined };
-    this.times = new WriteTimes(clock);
+    this.times = new WriteLatencyTracker(clock);
   }
 
   /** Simulates a write that is queued for `queueMs` and then syncs for `syncMs`. */
