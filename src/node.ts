@@ -166,7 +166,7 @@ async function startOnPlatform(
     stop: async () => {
       for (const file of watchedFiles) file.close();
       // Transfer leadership first, so that no harm is done if the process is killed during a slow shutdown.
-      await store.leave();
+      await store.prepareToStop();
       await api.close();
       await store.close();
     },

@@ -1,5 +1,5 @@
 import type { Archive } from '../archive/archive.ts';
-import type { Deletions } from '../service/deletion/deletions.ts';
+import type { DeletionService } from '../service/deletion/deletions.ts';
 import type { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { ClientLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
@@ -67,7 +67,7 @@ export interface ApiOptions extends ServerOptions {
     | 'loadFiles'
   >;
   readonly deletions: Pick<
-    Deletions,
+    DeletionService,
     'all' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
   >;
   /** The redaction flags of this node, or null if it has none. */

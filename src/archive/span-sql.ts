@@ -60,15 +60,15 @@ function computeBounds(condition: SpanCondition): SqlBounds {
     case 'and':
     case 'or': {
       const join = condition.kind === 'and' ? sqlAnd : sqlOr;
-      const parts = condition.of.map(computeBounds);
+      const parts = condition.operands.map(computeBounds);
       return { may: join(parts.map(({ may }) => may)), must: join(parts.map(({ must }) => must)) };
     }
     case 'not': {
-      const { may, must } = computeBounds(condition.of);
+      const { may, must } = computeBounds(condition.operands);
       return { may: sqlNot(must), must: sqlNot(may) };
     }
     case 'checked':
-      return createUpperBound(computeBounds(condition.of).may);
+      return createUpperBound(computeBounds(condition.operands).may);
     default:
       return computeLeafBounds(condition);
   }
@@ -94,11 +94,11 @@ function computeLeafBounds(condition: LeafCondition): SqlBounds {
     case 'root':
       return createExactBounds("(replace(ParentSpanId, '0', '') = '')");
     case 'duration': {
-      const { compare, ns } = condition;
+      const { operator, ns } = condition;
       if (ns >= maxDurationNs) return unbounded;
       return {
-        may: `(Duration ${compare} ${ns} OR Duration < 0)`,
-        must: `(Duration ${compare} ${ns} AND Duration >= 0)`,
+        may: `(Duration ${operator} ${ns} OR Duration < 0)`,
+        must: `(Duration ${operator} ${ns} AND Duration >= 0)`,
       };
     }
     case 'attribute':
@@ -179,7 +179,7 @@ function buildScalarSql(test: ValueTest | StringTest): string {
       return `starts_with(e.value, ${quoteString(test.text)})`;
     case 'compare':
       // The comparison is inclusive, because a large integer can round to the operand when it is cast to a double.
-      return `TRY_CAST(e.value AS DOUBLE) ${test.compare[0]}= ${formatDouble(Number(test.value))}`;
+      return `TRY_CAST(e.value AS DOUBLE) ${test.operator[0]}= ${formatDouble(Number(test.value))}`;
     default:
       return 'true';
   }

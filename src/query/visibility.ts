@@ -71,14 +71,14 @@ export class Visibility {
       kind: 'service',
       test: { kind: 'equals', text },
     }));
-    return { kind: 'and', of: [condition, { kind: 'or', of: services }] };
+    return { kind: 'and', operands: [condition, { kind: 'or', operands: services }] };
   }
 
   /** Restricts every span condition of a query. A trace's duration is computed from its visible spans anyway. */
   restrictTraces(query: TraceCondition): TraceCondition {
     if (this.#services === null || query.kind === 'duration') return query;
     if ('spans' in query) return { kind: query.kind, spans: this.restrictSpans(query.spans) };
-    return { kind: query.kind, of: query.of.map((operand) => this.restrictTraces(operand)) };
+    return { kind: query.kind, operands: query.operands.map((operand) => this.restrictTraces(operand)) };
   }
 
   /**

@@ -29,7 +29,7 @@ const maxLatenessMs = 3_600_000;
 /** The estimated fraction of a file's row groups that contain outliers. */
 const outlierFraction = 0.1;
 /** The target size of one DuckDB query. */
-const batchBytes = 200_000_000;
+const targetBatchBytes = 200_000_000;
 const maxBatchRanges = 100;
 /** The number of candidates to fetch per query. */
 const defaultCandidateLimit = 1_000;
@@ -62,9 +62,9 @@ async function* findCandidates(
   // that bound.
   yield { traces: [], searchedToNs: ranges[0]?.toNs ?? null };
   for (let index = 0; index < ranges.length;) {
-    const batch = takeBatch(ranges, index);
+    const batch = selectBatch(ranges, index);
     index += batch.length;
-    const nextNs = ranges[index]?.toNs ?? null;
+    const nextRangeEndNs = ranges[index]?.toNs ?? null;
     const fromNs = batch.reduce(
       (earliestNs, range) => (range.fromNs < earliestNs ? range.fromNs : earliestNs),
       time.toNs,
@@ -94,20 +94,21 @@ async function* findCandidates(
           id: Buffer.from(traceId, 'hex').toString('latin1'),
           newestNs: newestNs < endNs ? newestNs : endNs,
         })),
-        searchedToNs: resumeNs === null || (nextNs !== null && nextNs > resumeNs) ? nextNs : resumeNs,
+        searchedToNs:
+          resumeNs === null || (nextRangeEndNs !== null && nextRangeEndNs > resumeNs) ? nextRangeEndNs : resumeNs,
       };
       toNs = resumeNs;
     }
   }
 }
 
-function takeBatch(ranges: readonly FileTimeRange[], startIndex: number): readonly FileTimeRange[] {
+function selectBatch(ranges: readonly FileTimeRange[], startIndex: number): readonly FileTimeRange[] {
   let bytes = 0;
   let endIndex = startIndex;
   while (
     endIndex < ranges.length &&
     endIndex - startIndex < maxBatchRanges &&
-    (endIndex === startIndex || bytes < batchBytes)
+    (endIndex === startIndex || bytes < targetBatchBytes)
   ) {
     bytes += ranges[endIndex]?.bytes ?? 0;
     endIndex += 1;

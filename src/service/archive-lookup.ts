@@ -25,7 +25,7 @@ import type { Semaphore } from '../platform/semaphore.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import type { PageCursor, TracePage } from './lookup.ts';
+import type { PageCursor, TraceLookupPage } from './lookup.ts';
 
 /** The `origin` of a page cursor normally names a local log. This value marks a position in the archive instead. */
 const archiveOrigin = 'from-the-archive';
@@ -55,15 +55,15 @@ export interface ArchiveLookupDeps {
 /** Returns the files that may contain expired spans of the trace, according to the log index. */
 const selectCandidateFiles = (
   files: readonly ArchivedFile[],
-  { expiredBlocks = [] }: TracePage,
-  { indexedFrom }: ArchiveLookupRequest,
+  { expiredBlocks = [] }: TraceLookupPage,
+  { indexedFrom: firstIndexedEntry }: ArchiveLookupRequest,
 ): readonly ArchivedFile[] =>
   files.filter(
-    ({ first, last }) => first < indexedFrom || expiredBlocks.some((block) => first <= block && block <= last),
+    ({ first, last }) => first < firstIndexedEntry || expiredBlocks.some((block) => first <= block && block <= last),
   );
 
 /** Adds archived spans to `page`, which must be the first page from the log. */
-export async function addArchivedSpans<Page extends TracePage>(
+export async function addArchivedSpans<Page extends TraceLookupPage>(
   page: Page,
   lookup: ArchiveLookupRequest,
   { archive, clock, executor, largeLookupSemaphore }: ArchiveLookupDeps,
@@ -82,13 +82,17 @@ export async function addArchivedSpans<Page extends TracePage>(
       (block) => !files.some(({ first, last }) => first <= block && block <= last),
     );
     uncheckedFiles = selectCandidateFiles(files, page, lookup);
-    const located = await withArchiveTimeout(
+    const traceLocations = await withArchiveTimeout(
       catchUnindexedFiles(archive.reader.locateTrace(traceId, uncheckedFiles)),
       clock,
     );
-    const { locations } = located;
+    const { locations } = traceLocations;
     if (locations.length === 0 && after === null)
-      return { ...page, expired: hasExpiredBlocks, ...describeGaps(page.trace, { located, skipped: [], visibility }) };
+      return {
+        ...page,
+        expired: hasExpiredBlocks,
+        ...describeGaps(page.trace, { traceLocations, skipped: [], visibility }),
+      };
     uncheckedFiles = null;
     const archivePage = await withArchiveTimeout(readPage(lookup, locations, { archive, clock, executor }), clock);
     await requireStillArchived(archive, files, archivePage.skipped);
@@ -106,7 +110,7 @@ export async function addArchivedSpans<Page extends TracePage>(
       trace: pageTrace,
       next,
       isArchived: archivePage.slices.length > 0,
-      ...describeGaps(pageTrace, { located, skipped: archivePage.skipped, visibility }),
+      ...describeGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, visibility }),
       expired: hasExpiredBlocks,
       release: () => {
         releasePermit();
@@ -148,7 +152,7 @@ async function catchUnindexedFiles(promise: Promise<readonly TraceLocation[]>): 
 }
 
 interface GapInputs {
-  readonly located: TraceLocations;
+  readonly traceLocations: TraceLocations;
   /** Files that contain the trace according to their Bloom filters, but could not be read. */
   readonly skipped: readonly FileFault[];
   readonly visibility: Visibility;
@@ -157,8 +161,8 @@ interface GapInputs {
 /** Marks a page that may lack spans. Throws if `trace` is null, because "not found" might then be wrong. */
 function describeGaps(
   trace: Uint8Array | null,
-  { located: { uncheckedFiles, error }, skipped, visibility }: GapInputs,
-): Pick<TracePage, 'lacksArchive' | 'skippedFiles'> {
+  { traceLocations: { uncheckedFiles, error }, skipped, visibility }: GapInputs,
+): Pick<TraceLookupPage, 'lacksArchive' | 'skippedFiles'> {
   const relevantFileNames = new Set(
     selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => toSpansKey(name)),
   );
@@ -205,7 +209,7 @@ async function readPage(
   locations: readonly TraceLocation[],
   { archive: { reader }, clock, executor }: Omit<ArchiveLookupDeps, 'largeLookupSemaphore'>,
 ): Promise<ArchivePage> {
-  // A trace that is spread over many files can take longer to read than one response may.
+  // Reading a trace that is spread over many files can exceed the time limit of one response, so the page ends early.
   const deadlineMs = clock.monotonicMs() + limits.archiveReadMs / 2;
   const groups = locations.flatMap(({ file, groups: groupIndexes }) =>
     groupIndexes.map((group) => ({ file, group, position: toCursorPosition(file, group) })),
@@ -240,14 +244,16 @@ async function readPage(
   return { slices, next: null, skipped };
 }
 
-/** Reads the locations in readable files, and appends newly failed files to `skipped`. */
+/** Reads the locations in readable files, and appends newly failed files to `skippedFiles`. */
 async function readSkippingFailedFiles(
   reader: ReadableArchive['reader'],
   traceId: Uint8Array,
   locations: readonly TraceLocation[],
-  skipped: FileFault[],
+  skippedFiles: FileFault[],
 ): Promise<readonly Uint8Array[]> {
-  const readableLocations = locations.filter(({ file }) => !skipped.some(({ name }) => name === toSpansKey(file.name)));
+  const readableLocations = locations.filter(
+    ({ file }) => !skippedFiles.some(({ name }) => name === toSpansKey(file.name)),
+  );
   if (readableLocations.length === 0) return [];
   try {
     return await reader.readTrace(traceId, readableLocations);
@@ -256,8 +262,8 @@ async function readSkippingFailedFiles(
       readableLocations.some(({ file }) => toSpansKey(file.name) === name),
     );
     if (fileErrors.length === 0) throw error;
-    skipped.push(...fileErrors);
-    return readSkippingFailedFiles(reader, traceId, readableLocations, skipped);
+    skippedFiles.push(...fileErrors);
+    return readSkippingFailedFiles(reader, traceId, readableLocations, skippedFiles);
   }
 }
 

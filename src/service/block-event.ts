@@ -16,7 +16,7 @@ import { SpanCursor } from '../store/blocks/span-cursor.ts';
 /** Selects the spans that an event covers. A block without matching spans has no event. */
 export interface EventFilter {
   readonly services: Services;
-  /** Only spans with status error. */
+  /** If true, selects only spans with status error. */
   readonly onlyErrors: boolean;
 }
 
@@ -26,7 +26,7 @@ export interface VisibleEventFilter extends Pick<EventFilter, 'onlyErrors'> {
 }
 
 export interface BlockEvent {
-  /** Identifies the log entry. See `Events.formatId`. */
+  /** Identifies the log entry. See `EventFeed.formatId`. */
   readonly id: string;
   /** The CloudEvent, as single-line JSON. */
   readonly json: string;

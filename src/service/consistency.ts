@@ -19,8 +19,8 @@ export interface Freshness {
   readonly mode: Mode;
   readonly consistency: Consistency;
   /**
-   * For a linearizable read, the members whose spans from mode ap may not be in the Raft log yet (rule H7 in
-   * docs/protocol.md).
+   * For a linearizable read, the members that may have acknowledged spans in mode ap that are not in the Raft log yet
+   * (rule H7 in docs/protocol.md).
    */
   readonly undrainedMembers: readonly NodeId[];
 }
@@ -95,18 +95,18 @@ function withDeadline<Result>(
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     let isExpired = false;
-    const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()) + graceMs, () => {
+    const cancelTimer = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()) + graceMs, () => {
       isExpired = true;
       reject(new QuorateError('unavailable', 'the disk of this node did not answer in time: ask another node'));
     });
     promise.then(
       (result) => {
         if (isExpired) return onLateResult(result);
-        cancel();
+        cancelTimer();
         resolve(result);
       },
       (error: unknown) => {
-        cancel();
+        cancelTimer();
         reject(toError(error));
       },
     );
@@ -130,7 +130,8 @@ async function linearize(
         'conflict',
         'the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
       );
-    // Capture this before the read index, because spans that a member replicates later may be missing from the result.
+    // Capture the undrained members before obtaining the read index, because spans that a member replicates later may
+    // be missing from the result.
     const { undrainedMembers } = group;
     await replica.linearize();
     await localWrites.waitUntilDrained(deadlineMs);

@@ -33,7 +33,7 @@ import { createChangeEvent, decodeChange } from './changes/change-event.ts';
 export interface EventPage {
   readonly events: readonly BlockEvent[];
   /** All events up to this index are on this page or an earlier one. */
-  readonly upTo: LogIndex;
+  readonly lastIndex: LogIndex;
 }
 
 /** An event ID consists of the cluster's epoch and the log index. */
@@ -58,9 +58,9 @@ class RecentBlockCache<Value> {
 
   /** Evicts by log index, so that a lagging subscriber cannot push out the new blocks that others are about to read. */
   #evictOldest(): void {
-    const oldest = asIndex(Math.min(...this.#blocks.keys()));
-    this.#traceCount -= this.#blocks.get(oldest)?.traceCount ?? 0;
-    this.#blocks.delete(oldest);
+    const oldestIndex = asIndex(Math.min(...this.#blocks.keys()));
+    this.#traceCount -= this.#blocks.get(oldestIndex)?.traceCount ?? 0;
+    this.#blocks.delete(oldestIndex);
   }
 }
 
@@ -69,7 +69,7 @@ export class EventReader {
   readonly #log: NodeContext['log'];
   readonly #filteredLog: NodeContext['filteredLog'];
   /** Limits the disk reads of lagging subscribers, so that lookups and writes do not queue behind them. */
-  readonly #diskReads: DiskReadSemaphore;
+  readonly #diskReadSemaphore: DiskReadSemaphore;
   readonly #throttle: QueryThrottle;
   readonly #platform: NodeContext['platform'];
   /** Most subscribers use no filter, so their finished events are cached separately. */
@@ -88,7 +88,7 @@ export class EventReader {
       unfilteredEvents: new RecentBlockCache(),
       traceCounts: new RecentBlockCache(),
     }));
-    this.#diskReads = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
+    this.#diskReadSemaphore = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
     this.#throttle = throttle;
   }
 
@@ -109,7 +109,7 @@ export class EventReader {
     const { tombstoneIndex } = this.#filteredLog;
     const { unfilteredEvents, traceCounts } = this.#getCaches();
     const isRecent = this.#log.getCached(firstIndex, lastIndex) !== null;
-    const entries = await (isRecent ? read() : this.#diskReads.createLimiter(deadlineMs)(read));
+    const entries = await (isRecent ? read() : this.#diskReadSemaphore.createLimiter(deadlineMs)(read));
     const runner = isRecent ? executor : this.#throttle;
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
@@ -133,12 +133,12 @@ export class EventReader {
       });
     return {
       events: (await Promise.all(events)).filter((event) => event !== null),
-      upTo: entries.at(-1)?.index ?? firstIndex,
+      lastIndex: entries.at(-1)?.index ?? firstIndex,
     };
   }
 }
 
-export class Events {
+export class EventFeed {
   readonly #node: RaftNode;
   readonly #reader: EventReader;
   readonly #visibility: Visibility;
@@ -192,8 +192,8 @@ export class Events {
   }
 
   /**
-   * Returns the predecessors of this cluster from a restore or `quorate recover`: the epoch of each, mapped to the last
-   * index that both logs share. A predecessor is omitted once that index has expired. See `read` for the errors.
+   * Returns the clusters from which this one was created by a restore or `quorate recover`. Maps the epoch of each to
+   * the last index that both logs share. A cluster is omitted once that index has expired. See `read` for the errors.
    */
   async listAncestors(): Promise<ReadonlyMap<string, LogIndex>> {
     const { filteredLog, platform } = this.#node.context;
@@ -201,9 +201,11 @@ export class Events {
     const lastSharedIndexes = new Map<string, LogIndex>();
     let index = this.#node.requireGroup().replica.status.configuration.index;
     while (index > this.baseIndex) {
-      const { previous, recovery } = decodeConfiguration((await filteredLog.read(index, deadlineMs)).payload);
+      const { previous: previousIndex, recovery } = decodeConfiguration(
+        (await filteredLog.read(index, deadlineMs)).payload,
+      );
       if (recovery !== null) lastSharedIndexes.set(getClusterEpoch(recovery.clusterId), asIndex(index - 1));
-      index = previous;
+      index = previousIndex;
     }
     return lastSharedIndexes;
   }
@@ -232,16 +234,16 @@ export class Events {
    * and `unavailable` or `damaged` if the log cannot be read.
    */
   async read(afterIndex: LogIndex, { services: requestedServices, onlyErrors }: EventFilter): Promise<EventPage> {
-    const applied = this.appliedIndex;
+    const appliedIndex = this.appliedIndex;
     const filter = {
       visibility: this.#visibility.narrow(requestedServices),
       onlyErrors,
       // Change events can be derived from services that this client may not see.
       withChanges: !this.#visibility.isRestricted,
     };
-    if (applied <= afterIndex) return { events: [], upTo: afterIndex };
+    if (appliedIndex <= afterIndex) return { events: [], lastIndex: afterIndex };
     this.#requireRetained(afterIndex);
-    const lastIndex = asIndex(Math.min(applied, afterIndex + maxPageEntries));
+    const lastIndex = asIndex(Math.min(appliedIndex, afterIndex + maxPageEntries));
     const { source } = this;
     const getIdentity = (index: LogIndex): EventIdentity => ({ id: this.formatId(index), source });
     return this.#reader.read(asIndex(afterIndex + 1), lastIndex, filter, getIdentity).catch((error: unknown) => {
@@ -262,12 +264,12 @@ export class Events {
   }
 
   #createExpiredError(problem: string): QuorateError {
-    const oldest = this.formatId(this.baseIndex);
+    const oldestIndex = this.formatId(this.baseIndex);
     return new QuorateError(
       'expired',
-      `${problem}: to go on with the oldest event that is left, ask with ?after=${oldest}`,
+      `${problem}: to go on with the oldest event that is left, ask with ?after=${oldestIndex}`,
       {
-        details: { oldest },
+        details: { oldest: oldestIndex },
       },
     );
   }

@@ -31,7 +31,7 @@ export interface IngestOptions {
   readonly propose: (blockId: string, payload: Uint8Array) => Promise<ProposalOutcome>;
   /** The cluster's current format level (rule B4). Blocks must use a format that all members can read. */
   readonly getFormatLevel: () => number;
-  /** Determines the outcome of an export whose blocks are only in the local log. See `LocalWriteService.confirm`. */
+  /** Determines the outcome of an export whose blocks are only in the local log. See `LocalWriteService.confirmAck`. */
   readonly confirmLocalAck: () => ProposalOutcome | Promise<ProposalOutcome>;
   readonly limits: SpanLimits & Pick<Limits, 'blockRawBytesTarget'>;
   /** Null if redaction is disabled. */
@@ -65,9 +65,9 @@ interface PendingExport {
   readonly walked: WalkedExport;
   readonly origin: ExportOrigin;
   /** The number of spans already added to a block. */
-  addedSpans: number;
+  addedSpanCount: number;
   /** The number of blocks that hold a part of this export and have no outcome yet. */
-  pendingBlocks: number;
+  pendingBlockCount: number;
   outcome: ProposalOutcome;
   /** Set once the client has its outcome, which happens at the deadline even if blocks are still pending. */
   isResolved: boolean;
@@ -87,7 +87,7 @@ const maxSyncWalkBytes = 256 * 1024;
 /** Blocks up to this size are compressed without yielding, which takes about 2 ms. */
 const maxSyncSealBytes = 512 * 1024;
 
-export class Ingest {
+export class IngestBatcher {
   readonly #options: IngestOptions;
   readonly #queue: PendingExport[] = [];
   #builder: BlockBuilder;
@@ -98,7 +98,7 @@ export class Ingest {
   #inFlightBlockCount = 0;
   /** Tracks the clients of the most recently completed block, which are likely to send again soon. */
   readonly #batchDelay: BatchDelayEstimator;
-  #cancelWait: (() => void) | null = null;
+  #cancelBatchDelay: (() => void) | null = null;
   #blockCounter = 0;
   #isRunning = false;
 
@@ -123,12 +123,13 @@ export class Ingest {
    */
   async write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
     const knownDeletionIndex = this.#options.getTombstones()?.newest;
-    const walked = await this.#walk(request);
+    const walked = await this.#walkExport(request);
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
     // Redact first, so that sensitive data never enters a block.
-    const redacted = redactor && (await executor.run(redactor.redact({ request, walked })));
-    const outcome = spanCount > 0 ? await this.#store(redacted ?? { request, walked }, origin) : 'committed';
+    const redactedExport = redactor && (await executor.run(redactor.redact({ request, walked })));
+    const outcome =
+      spanCount > 0 ? await this.#enqueueExport(redactedExport ?? { request, walked }, origin) : 'committed';
     if (outcome === 'unknown') throw this.#options.createUnavailableError();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, knownDeletionIndex, outcome);
     const { count, firstMessage, countsByReason } = rejected;
@@ -182,7 +183,7 @@ export class Ingest {
     return this.#queue.length;
   }
 
-  #store({ request, walked }: ExportWithSpans, origin: ExportOrigin): Promise<ProposalOutcome> {
+  #enqueueExport({ request, walked }: ExportWithSpans, origin: ExportOrigin): Promise<ProposalOutcome> {
     return new Promise((resolve) => {
       const cancelDeadline = this.#options.clock.after(limits.writeDeadlineMs, () => {
         // Spans that are not in a block yet are dropped. Those in a block may still be committed.
@@ -195,8 +196,8 @@ export class Ingest {
         request,
         walked,
         origin,
-        addedSpans: 0,
-        pendingBlocks: 0,
+        addedSpanCount: 0,
+        pendingBlockCount: 0,
         outcome: 'committed',
         isResolved: false,
         resolve: (outcome) => {
@@ -210,11 +211,11 @@ export class Ingest {
       };
       this.#queue.push(pendingExport);
       this.#batchDelay.recordArrival();
-      void this.#run();
+      void this.#processQueue();
     });
   }
 
-  async #walk(request: Uint8Array): Promise<WalkedExport> {
+  async #walkExport(request: Uint8Array): Promise<WalkedExport> {
     const spanLimits = this.#options.limits;
     try {
       const tombstones = this.#options.getTombstones();
@@ -230,73 +231,76 @@ export class Ingest {
     }
   }
 
-  async #run(): Promise<void> {
+  async #processQueue(): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
     for (let turn = 0; turn < batchingTurns; turn += 1) await this.#options.executor.nextTurn();
     for (;;) {
-      for (let addedExports = 0; addedExports < exportsPerTurn && this.#hasRoom; addedExports += 1) {
+      for (let addedExportCount = 0; addedExportCount < exportsPerTurn && this.#canStartBlock; addedExportCount += 1) {
         const pendingExport = this.#queue[0];
         if (pendingExport === undefined) break;
         this.#addToBlock(pendingExport);
-        if (pendingExport.addedSpans === pendingExport.walked.spanCount) this.#queue.shift();
+        if (pendingExport.addedSpanCount === pendingExport.walked.spanCount) this.#queue.shift();
       }
       if (this.#inFlightBlockCount === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
-      if (this.#queue.length === 0 || !this.#hasRoom) break;
+      if (this.#queue.length === 0 || !this.#canStartBlock) break;
       await this.#options.executor.nextTurn();
     }
     this.#isRunning = false;
   }
 
-  /** True while the block is small and more exports are expected. Schedules another `#run` for the end of the wait. */
+  /**
+   * True while the block is small and more exports are expected. Schedules another `#processQueue` for the end of the
+   * wait.
+   */
   #shouldWaitForClients(): boolean {
     const { waitMs } = this.#batchDelay;
     if (waitMs === 0 || this.#builder.isEmpty || this.#builder.rawBytes >= limits.sharedBytesTarget) return false;
-    this.#cancelWait ??= this.#options.clock.after(waitMs, () => {
-      this.#cancelWait = null;
-      void this.#run();
+    this.#cancelBatchDelay ??= this.#options.clock.after(waitMs, () => {
+      this.#cancelBatchDelay = null;
+      void this.#processQueue();
     });
     return true;
   }
 
-  get #hasRoom(): boolean {
+  get #canStartBlock(): boolean {
     return this.#inFlightBlockCount < limits.blocksInFlightMax;
   }
 
   #addToBlock(pendingExport: PendingExport): void {
-    const previouslyAdded = pendingExport.addedSpans;
-    pendingExport.addedSpans = this.#builder.add(
+    const previousSpanCount = pendingExport.addedSpanCount;
+    pendingExport.addedSpanCount = this.#builder.add(
       pendingExport.request,
       pendingExport.walked,
-      previouslyAdded,
+      previousSpanCount,
       pendingExport.origin,
     );
-    if (pendingExport.addedSpans > previouslyAdded) {
+    if (pendingExport.addedSpanCount > previousSpanCount) {
       this.#blockExports.add(pendingExport);
-      pendingExport.pendingBlocks += 1;
+      pendingExport.pendingBlockCount += 1;
     }
-    if (pendingExport.addedSpans < pendingExport.walked.spanCount) this.#flushBlock();
+    if (pendingExport.addedSpanCount < pendingExport.walked.spanCount) this.#flushBlock();
   }
 
   #flushBlock(): void {
     if (this.#builder.isEmpty) return;
-    this.#cancelWait?.();
-    this.#cancelWait = null;
+    this.#cancelBatchDelay?.();
+    this.#cancelBatchDelay = null;
     const builder = this.#builder;
     const exports = this.#blockExports;
     this.#builder = this.#acquireBuilder();
     this.#blockExports = new Set();
     this.#inFlightBlockCount += 1;
-    void this.#propose(builder).then((outcome) => {
+    void this.#sealAndPropose(builder).then((outcome) => {
       this.#inFlightBlockCount -= 1;
       for (const pendingExport of exports) this.#recordOutcome(pendingExport, outcome);
       this.#batchDelay.recordAcknowledged(exports.size);
-      void this.#run();
+      void this.#processQueue();
     });
   }
 
   /** Compressing a large block takes many milliseconds, so it is done incrementally (rule F4). */
-  async #propose(builder: BlockBuilder): Promise<ProposalOutcome> {
+  async #sealAndPropose(builder: BlockBuilder): Promise<ProposalOutcome> {
     const { executor, propose, clock, getFormatLevel } = this.#options;
     this.#blockCounter += 1;
     const counter = this.#blockCounter;
@@ -311,10 +315,10 @@ export class Ingest {
   }
 
   #recordOutcome(pendingExport: PendingExport, outcome: ProposalOutcome): void {
-    pendingExport.pendingBlocks -= 1;
+    pendingExport.pendingBlockCount -= 1;
     // The outcome of an export is the weakest outcome of its blocks.
     if (outcome === 'unknown' || pendingExport.outcome === 'committed') pendingExport.outcome = outcome;
-    if (pendingExport.pendingBlocks > 0 || pendingExport.addedSpans < pendingExport.walked.spanCount) return;
+    if (pendingExport.pendingBlockCount > 0 || pendingExport.addedSpanCount < pendingExport.walked.spanCount) return;
     const finalOutcome = pendingExport.outcome === 'alone' ? this.#options.confirmLocalAck() : pendingExport.outcome;
     if (typeof finalOutcome === 'string') pendingExport.resolve(finalOutcome);
     else void finalOutcome.then(pendingExport.resolve);

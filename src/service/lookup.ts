@@ -74,21 +74,21 @@ export interface LookupRequest {
   readonly after: PageCursor | null;
   readonly visibility: Visibility;
   /** If set, later blocks of the Raft log are ignored. */
-  readonly upTo?: LogIndex | null;
+  readonly maxIndex?: LogIndex | null;
   /** The monotonic time after which the lookup neither waits for a permit nor restarts. */
   readonly deadlineMs: number;
 }
 
-export interface TracePage {
+export interface TraceLookupPage {
   /** A TracesData message. Null if the trace has no stored spans. On a later page, it is empty if no spans remain. */
   readonly trace: Uint8Array | null;
   /** The last block of this page, or null if no more blocks follow. */
   readonly next: PageCursor | null;
   /** The base of the log when this page was read. Blocks at or below it are omitted. */
   readonly base: LogIndex;
-  /** True if blocks after the cursor have expired that held this trace, or another trace with the same fingerprint. */
+  /** True if any expired block after the cursor held this trace, or another trace with the same fingerprint. */
   readonly expired: boolean;
-  /** The indexes of those blocks. Absent if there are none. */
+  /** The indexes of the expired blocks that may have held the trace. Absent if there are none. */
   readonly expiredBlocks?: readonly LogIndex[];
   /** True if some spans of the page came from the archive. */
   readonly isArchived?: boolean;
@@ -103,7 +103,10 @@ export interface TracePage {
   readonly release: () => void;
 }
 
-/** Limits the lookups that hold more than `largeLookupBytes` (rule D4). Smaller ones never wait. */
+/**
+ * Creates the semaphore that limits how many lookups hold more than `largeLookupBytes` at once (rule D4). Smaller
+ * lookups never wait.
+ */
 export const createLargeLookupSemaphore = (clock: Clock, permits: number = limits.largeLookupsAtOnce): Semaphore =>
   new Semaphore({
     clock,
@@ -121,7 +124,7 @@ const maxBatchBytes = 2 * 1024 * 1024;
  * Reads one page of the trace from the entries that this node has applied. Rejects with `CorruptionError`, or with
  * `unavailable` if the trace is large and no permit became free before the deadline.
  */
-export async function lookUpTrace(request: LookupRequest, options: LookupOptions): Promise<TracePage> {
+export async function lookUpTrace(request: LookupRequest, options: LookupOptions): Promise<TraceLookupPage> {
   const { log, clock } = options;
   let pin = log.pin();
   try {
@@ -149,7 +152,11 @@ function isTrimmed(error: unknown, previousBase: LogIndex, base: LogIndex): bool
   return error instanceof NotInLogError && base > previousBase;
 }
 
-async function lookUpAfterBase(base: LogIndex, request: LookupRequest, options: LookupOptions): Promise<TracePage> {
+async function lookUpAfterBase(
+  base: LogIndex,
+  request: LookupRequest,
+  options: LookupOptions,
+): Promise<TraceLookupPage> {
   const fingerprint = computeFingerprint(request.traceId);
   const { after } = request;
   const localSource = after === null || after.origin !== null ? options.getLocalSource() : null;
@@ -163,10 +170,10 @@ async function lookUpAfterBase(base: LogIndex, request: LookupRequest, options: 
       after,
       afterIndex: emptyLog.index,
     });
-    const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.upTo ?? index));
+    const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.maxIndex ?? index));
     const blocks = coveredBlocks.filter(({ index }) => index > base);
     const expiredBlocks = coveredBlocks.flatMap(({ index }) => (index > base ? [] : [index]));
-    const lookup = new Lookup({ request, options, blocks: [...localBlocks, ...blocks] });
+    const lookup = new TraceLookup({ request, options, blocks: [...localBlocks, ...blocks] });
     return {
       ...(await lookup.readPage()),
       base,
@@ -179,7 +186,7 @@ async function lookUpAfterBase(base: LogIndex, request: LookupRequest, options: 
 }
 
 /** A block that may hold the trace. */
-interface CandidateBlock extends PageCursor {
+interface LookupBlock extends PageCursor {
   readonly read: () => Promise<Entry>;
 }
 
@@ -188,7 +195,7 @@ async function findCandidateBlocks(
   { index, log, origin }: LogSource & Pick<PageCursor, 'origin'>,
   fingerprint: Fingerprint,
   { after, afterIndex }: { readonly after: PageCursor | null; readonly afterIndex: LogIndex },
-): Promise<CandidateBlock[]> {
+): Promise<LookupBlock[]> {
   const startAfter = Math.max(afterIndex, after?.origin === origin ? after.index : 0);
   const indexes = await index.lookup(fingerprint);
   return indexes
@@ -200,18 +207,18 @@ interface LookupPlan {
   readonly request: LookupRequest;
   readonly options: LookupOptions;
   /** Blocks of the local log come first. Those of each log are in log order. */
-  readonly blocks: readonly CandidateBlock[];
+  readonly blocks: readonly LookupBlock[];
 }
 
-class Lookup {
+class TraceLookup {
   readonly #plan: LookupPlan;
   /** The spans of the blocks visited so far. */
   #collectedSpans = new SpanCollection();
-  #visitedBlocks = 0;
+  #visitedBlockCount = 0;
   /** The last block that the page covers. */
-  #lastBlock: CandidateBlock | null = null;
+  #lastBlock: LookupBlock | null = null;
   /** The number of blocks that count toward the budget. */
-  #budgetedBlocks = 0;
+  #budgetedBlockCount = 0;
   /** Null until this lookup becomes large and acquires a permit. */
   #releasePermit: (() => void) | null = null;
 
@@ -219,7 +226,7 @@ class Lookup {
     this.#plan = plan;
   }
 
-  async readPage(): Promise<Omit<TracePage, 'base' | 'expired'>> {
+  async readPage(): Promise<Omit<TraceLookupPage, 'base' | 'expired'>> {
     try {
       let trace: Uint8Array | null = null;
       while (trace === null) trace = await this.#run(this.#processBatch(await this.#readBatch()));
@@ -239,12 +246,12 @@ class Lookup {
   }
 
   get #isAtEnd(): boolean {
-    return this.#visitedBlocks === this.#plan.blocks.length;
+    return this.#visitedBlockCount === this.#plan.blocks.length;
   }
 
   get #isFull(): boolean {
     const { maxBlocks, maxBytes } = this.#plan.options.budget;
-    return this.#budgetedBlocks >= Math.max(1, maxBlocks) || this.#collectedSpans.bytes >= Math.max(1, maxBytes);
+    return this.#budgetedBlockCount >= Math.max(1, maxBlocks) || this.#collectedSpans.bytes >= Math.max(1, maxBytes);
   }
 
   /** Whether the remaining blocks have no span that the client may read. */
@@ -254,7 +261,7 @@ class Lookup {
     while (!this.#isAtEnd)
       for (const { payload } of await this.#readBatch()) {
         if (await options.executor.run(this.#collectSpans(payload))) return false;
-        this.#visitedBlocks += 1;
+        this.#visitedBlockCount += 1;
       }
     return true;
   }
@@ -262,11 +269,11 @@ class Lookup {
   /** Reads the next batch of blocks. Cached blocks need no I/O. */
   async #readBatch(): Promise<Entry[]> {
     const { blocks, options } = this.#plan;
-    const remainingBlocks = Math.max(1, options.budget.maxBlocks - this.#budgetedBlocks);
-    const end = Math.min(blocks.length, this.#visitedBlocks + Math.min(remainingBlocks, maxBatchBlocks));
+    const remainingBlockCount = Math.max(1, options.budget.maxBlocks - this.#budgetedBlockCount);
+    const end = Math.min(blocks.length, this.#visitedBlockCount + Math.min(remainingBlockCount, maxBatchBlocks));
     const entries: Entry[] = [];
     let bytes = 0;
-    for (let index = this.#visitedBlocks; index < end && bytes < maxBatchBytes; index += readConcurrency) {
+    for (let index = this.#visitedBlockCount; index < end && bytes < maxBatchBytes; index += readConcurrency) {
       const loadedEntries = await Promise.all(
         blocks.slice(index, Math.min(index + readConcurrency, end)).map((block) => block.read()),
       );
@@ -286,10 +293,10 @@ class Lookup {
       if (this.#isFull) break;
       const hasSpans = yield* this.#collectSpans(payload);
       if (hasSpans || !request.visibility.isRestricted) {
-        this.#lastBlock = blocks[this.#visitedBlocks] ?? null;
-        this.#budgetedBlocks += 1;
+        this.#lastBlock = blocks[this.#visitedBlockCount] ?? null;
+        this.#budgetedBlockCount += 1;
       }
-      this.#visitedBlocks += 1;
+      this.#visitedBlockCount += 1;
     }
     if (!this.#isFull && !this.#isAtEnd) return null;
     const trace = yield* mergeSpans(this.#collectedSpans);

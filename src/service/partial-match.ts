@@ -9,12 +9,12 @@ export function isMonotoneCondition(condition: TraceCondition): boolean {
   switch (condition.kind) {
     case 'and':
     case 'or':
-      return condition.of.every(isMonotoneCondition);
+      return condition.operands.every(isMonotoneCondition);
     case 'some':
       return true;
     case 'none':
       return false;
     default:
-      return condition.compare === '>' || condition.compare === '>=';
+      return condition.operator === '>' || condition.operator === '>=';
   }
 }

@@ -20,8 +20,8 @@ import { type Consistency, type Freshness, type ReadContext, readWithConsistency
 /** Resources that the reads of all clients share, and that keep reads from starving the node's other work. */
 export class ReadResources {
   /** Limits the disk reads of lookups and aggregations, which must not queue behind the disk reads of searches. */
-  readonly lookupReads: DiskReadSemaphore;
-  readonly searchReads: DiskReadSemaphore;
+  readonly lookupReadSemaphore: DiskReadSemaphore;
+  readonly searchReadSemaphore: DiskReadSemaphore;
   readonly searchSemaphore: Semaphore;
   /** Limits archive searches separately, because each one runs DuckDB. */
   readonly archiveSearchSemaphore: Semaphore;
@@ -37,8 +37,8 @@ export class ReadResources {
   constructor(node: RaftNode, countLookups: () => number) {
     const { platform, filteredLog } = node.context;
     const { clock } = platform;
-    this.lookupReads = new DiskReadSemaphore(clock, node.context.limits.lookupReadsAtOnce);
-    this.searchReads = new DiskReadSemaphore(clock, limits.searchReadsAtOnce);
+    this.lookupReadSemaphore = new DiskReadSemaphore(clock, node.context.limits.lookupReadsAtOnce);
+    this.searchReadSemaphore = new DiskReadSemaphore(clock, limits.searchReadsAtOnce);
     this.searchSemaphore = new Semaphore({
       clock,
       permits: limits.searchesAtOnce,
@@ -64,10 +64,10 @@ export class ReadResources {
 export interface ViewRequest {
   /** Searches wait for a permit and are throttled. Aggregations mostly read rollups, and start immediately. */
   readonly kind: 'search' | 'archive-search' | 'aggregation';
-  /** The read returns a partial result after this time. The default is the read deadline. */
-  readonly workMs?: number;
+  /** The read returns a partial result once it has run for this long. By default it runs until the read deadline. */
+  readonly timeBudgetMs?: number;
   /** The last entry of the Raft log to cover. The default is the last applied entry. */
-  readonly upTo?: LogIndex | undefined;
+  readonly maxIndex?: LogIndex | undefined;
 }
 
 export interface OpenView {
@@ -78,8 +78,8 @@ export interface OpenView {
   readonly release: () => void;
 }
 
-/** The source of views for one client. */
-export class ReadViews {
+/** Opens read views for one client. */
+export class ReadViewFactory {
   readonly node: RaftNode;
   readonly resources: ReadResources;
   readonly visibility: Visibility;
@@ -107,37 +107,40 @@ export class ReadViews {
   }
 
   /**
-   * For reads that outlive a callback; the caller must release the view. Rejects with `unavailable` if no permit is
-   * free before the deadline, and with `not-ready` while an index is rebuilt or if the node has not applied `upTo`.
+   * Opens a view for a read that outlives a callback. The caller must release the view. Rejects with `unavailable` if
+   * no permit is free before the deadline, and with `not-ready` while an index is rebuilt or if the node has not
+   * applied `maxIndex`.
    */
-  async open(context: ReadContext, { kind, workMs = Infinity, upTo }: ViewRequest): Promise<OpenView> {
+  async open(context: ReadContext, { kind, timeBudgetMs = Infinity, maxIndex }: ViewRequest): Promise<OpenView> {
     const { context: nodeContext } = this.node;
     const { platform, filteredLog } = nodeContext;
     const { resources, visibility } = this;
     const isAggregation = kind === 'aggregation';
-    const releases: (() => void)[] = [];
+    const releaseCallbacks: (() => void)[] = [];
     const release = (): void => {
-      for (const releaseResource of releases.splice(0).toReversed()) releaseResource();
+      for (const releaseResource of releaseCallbacks.splice(0).toReversed()) releaseResource();
     };
     try {
       if (!isAggregation)
-        releases.push(
+        releaseCallbacks.push(
           await (kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore).acquire(
             context.deadlineMs,
           ),
         );
-      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).createLimiter(context.deadlineMs);
+      const limiter = (isAggregation ? resources.lookupReadSemaphore : resources.searchReadSemaphore).createLimiter(
+        context.deadlineMs,
+      );
       // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale window appear to be
       // purged.
-      const unpurged = isAggregation ? await listUnpurged(context.group) : null;
-      const { local, raftLog } = pinLogs(nodeContext, context, { limiter, unpurged, releases });
-      if (upTo !== undefined && upTo > raftLog.lastIndex) throw createNodeBehindError();
-      const coveredRange = { ...raftLog, lastIndex: upTo ?? raftLog.lastIndex };
+      const unpurgedBlocks = isAggregation ? await listUnpurgedBlocks(context.group) : null;
+      const { local, raftLog } = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks });
+      if (maxIndex !== undefined && maxIndex > raftLog.lastIndex) throw createNodeBehindError();
+      const coveredRange = { ...raftLog, lastIndex: maxIndex ?? raftLog.lastIndex };
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
         executor: isAggregation ? platform.executor : resources.throttle,
-        deadlineMs: Math.min(platform.clock.monotonicMs() + workMs, context.deadlineMs),
+        deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
         logs: [...local, coveredRange],
         limiter,
@@ -158,7 +161,7 @@ export const createNodeBehindError = (): QuorateError =>
 /** The blocks that still hold deleted traces on disk. */
 type UnpurgedBlocks = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
 
-async function listUnpurged({ unpurgedBlocks, unpurgedLocalBlocks }: LogGroup): Promise<UnpurgedBlocks> {
+async function listUnpurgedBlocks({ unpurgedBlocks, unpurgedLocalBlocks }: LogGroup): Promise<UnpurgedBlocks> {
   const [raft, local] = await Promise.all([
     unpurgedBlocks.listBlocksForReads(),
     unpurgedLocalBlocks.listBlocksForReads(),
@@ -169,9 +172,9 @@ async function listUnpurged({ unpurgedBlocks, unpurgedLocalBlocks }: LogGroup): 
 interface PinOptions {
   readonly limiter: Limiter;
   /** If null, the blocks are listed on demand. */
-  readonly unpurged: UnpurgedBlocks | null;
+  readonly unpurgedBlocks: UnpurgedBlocks | null;
   /** Collects the functions that release the pins. */
-  readonly releases: (() => void)[];
+  readonly releaseCallbacks: (() => void)[];
 }
 
 /**
@@ -191,10 +194,10 @@ function pinLogs(
 function pinRaftLog(
   { log, filteredLog }: NodeContext,
   { group, deadlineMs }: ReadContext,
-  { limiter, unpurged, releases }: PinOptions,
+  { limiter, unpurgedBlocks, releaseCallbacks }: PinOptions,
 ): PinnedLog {
   const pin = log.pin();
-  releases.push(() => pin.release());
+  releaseCallbacks.push(() => pin.release());
   return {
     name: '',
     windows: group.index.searchableAbove(pin.base),
@@ -204,27 +207,27 @@ function pinRaftLog(
       try {
         return await filteredLog.read(index, deadlineMs, limiter);
       } catch (error) {
-        // Only a base received from another node can remove a pinned entry.
+        // A pinned entry can disappear only if this node installs a newer base from another node.
         const hasExpired = index <= (log.base?.position.index ?? emptyLog.index);
         if (hasExpired && (error instanceof NotInLogError || error instanceof CorruptEntryError)) return null;
         throw error;
       }
     },
     lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
-    listUnpurgedBlocks: async () => unpurged?.raft ?? group.unpurgedBlocks.listBlocksForReads(),
+    listUnpurgedBlocks: async () => unpurgedBlocks?.raft ?? group.unpurgedBlocks.listBlocksForReads(),
   };
 }
 
 function pinLocalLog(
   { filteredLog }: NodeContext,
   { group }: ReadContext,
-  { limiter, unpurged, releases }: PinOptions,
+  { limiter, unpurgedBlocks, releaseCallbacks }: PinOptions,
 ): PinnedLog[] {
   const { readSource } = group.localWrites;
   if (readSource === null) return [];
   const { localLog, replicatedThrough, origin } = readSource;
   const pin = localLog.pin();
-  releases.push(() => pin.release());
+  releaseCallbacks.push(() => pin.release());
   const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, replicatedThrough);
   const windows = localLog.searchableAbove(replicatedThrough).map((window) => ({
     ...window,
@@ -245,7 +248,7 @@ function pinLocalLog(
         return entry && filteredLog.filter(entry);
       },
       lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
-      listUnpurgedBlocks: async () => unpurged?.local ?? group.unpurgedLocalBlocks.listBlocksForReads(),
+      listUnpurgedBlocks: async () => unpurgedBlocks?.local ?? group.unpurgedLocalBlocks.listBlocksForReads(),
     },
   ];
 }

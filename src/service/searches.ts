@@ -32,7 +32,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { isMonotoneCondition } from './partial-match.ts';
-import type { ReadViews } from './read-views.ts';
+import type { ReadViewFactory } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 
 export interface SearchPageRequest {
@@ -44,7 +44,7 @@ export interface SearchPageRequest {
   /** The `next` token of the previous page. Null for the first page. */
   readonly after: string | null;
   /** The time budget, after which the page is truncated. */
-  readonly workMs: number;
+  readonly timeBudgetMs: number;
   /** Receives the spans of each matching trace before it is returned. See `SearchOptions`. */
   readonly visit?: NonNullable<SearchOptions['visit']>;
   /** If present, the archive is searched too, and this signal aborts the search when the client disconnects. */
@@ -74,9 +74,9 @@ export interface SampledHistogram {
 }
 
 /** The content of a page token. */
-export interface Continuation {
+export interface SearchContinuation {
   /** The last log entry that the search covers. */
-  readonly upTo: LogIndex;
+  readonly lastIndex: LogIndex;
   readonly time: TimeRangeNs;
   readonly position: SearchPosition | null;
 }
@@ -103,15 +103,15 @@ export interface ArchiveSearchDeps {
   readonly readCombinedTrace: (
     traceId: Uint8Array,
     /** Later log entries are ignored. */
-    upTo: LogIndex,
+    maxIndex: LogIndex,
   ) => Promise<CombinedTrace>;
 }
 
-export class Searches {
-  readonly #views: ReadViews;
+export class SearchService {
+  readonly #views: ReadViewFactory;
   readonly #archiveDeps: ArchiveSearchDeps;
 
-  constructor(views: ReadViews, archiveDeps: ArchiveSearchDeps) {
+  constructor(views: ReadViewFactory, archiveDeps: ArchiveSearchDeps) {
     this.#views = views;
     this.#archiveDeps = archiveDeps;
   }
@@ -120,7 +120,7 @@ export class Searches {
    * Returns one complete page. Rejects with `bad-request` if `after` does not belong to the query, or with an error of
    * `readWithConsistency`.
    */
-  page(
+  readPage(
     request: SearchPageRequest,
     consistency: Consistency | null,
   ): Promise<{ readonly traces: readonly RankedSummary[]; readonly end: SearchPageEnd } & Freshness> {
@@ -137,8 +137,8 @@ export class Searches {
   }
 
   /**
-   * Like `page`, but streams the traces. Resolves once the first trace is found or the page turns out to be empty, and
-   * until then rejects with the same errors as `page`. A later failure is thrown by the generator.
+   * Like `readPage`, but streams the traces. Resolves once the first trace is found or the page turns out to be empty,
+   * and until then rejects with the same errors as `readPage`. A later failure is thrown by the generator.
    */
   stream(
     request: SearchPageRequest,
@@ -158,23 +158,26 @@ export class Searches {
   }
 
   /** Starts a live tail of matching traces. Throws `bad-request` if the query has an invalid pattern. */
-  tail(query: Query): TraceTail {
+  startTail(query: Query): TraceTail {
     return new TraceTail(query, this.#views);
   }
 
   /**
    * Finds what distinguishes the traces that match `inside` from those that match `outside`, using a sample of each.
    */
-  differences(request: TraceComparisonRequest, consistency: Consistency | null): Promise<TraceComparison & Freshness> {
+  findDifferences(
+    request: TraceComparisonRequest,
+    consistency: Consistency | null,
+  ): Promise<TraceComparison & Freshness> {
     return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(request, options));
   }
 
   /**
-   * Counts spans by time and duration in traces that match the whole query, whereas `Statistics.histogram` evaluates
-   * spans individually. Samples if there are many traces. The steps may be longer than requested, so that the sample
-   * covers each one.
+   * Counts spans by time and duration in traces that match the whole query, whereas
+   * `StatisticsService.computeHistogram` evaluates spans individually. Samples if there are many traces. The steps may
+   * be longer than requested, so that the sample covers each one.
    */
-  histogram(
+  computeHistogram(
     query: TraceCondition,
     steps: TimeSteps,
     consistency: Consistency | null,
@@ -183,17 +186,17 @@ export class Searches {
   }
 
   /** Aggregates the usage of AI agents, newest calls first, until the time budget runs out. */
-  usage(request: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
+  aggregateUsage(request: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
     return this.withSearchView(limits.searchStreamMs, consistency, (options) => computeAgentUsage(request, options));
   }
 
-  /** Runs `read` on a view whose searches stop after `workMs`. */
+  /** Runs `read` on a view whose searches stop after `timeBudgetMs`. */
   withSearchView<Result extends object>(
-    workMs: number,
+    timeBudgetMs: number,
     consistency: Consistency | null,
     read: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    return this.#views.withView(consistency, { kind: 'search', workMs }, read);
+    return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, read);
   }
 
   /** Returns the number and size of the archive files that a search of this time range may read. */
@@ -236,12 +239,12 @@ export class Searches {
     { archive: signal, query }: SearchPageRequest,
     files: readonly ArchivedFile[],
     { archivedIds, skipped }: ArchivePageState,
-    upTo: LogIndex,
+    maxIndex: LogIndex,
   ): Pick<SearchOptions, 'remote'> {
     const { archive, readCombinedTrace } = this.#archiveDeps;
     if (signal === undefined || archive === null) return {};
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
-      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, upTo);
+      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, maxIndex);
       if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
       for (const fileError of skippedFiles) skipped.set(fileError.name, fileError);
       return skippedFiles.length === 0 || isMonotoneCondition(query.traces) ? slices : [];
@@ -250,12 +253,16 @@ export class Searches {
   }
 
   /** Holds its view until the generator ends. */
-  async *#search(request: SearchPageRequest, continuation: Continuation | null, context: ReadContext): TraceStream {
+  async *#search(
+    request: SearchPageRequest,
+    continuation: SearchContinuation | null,
+    context: ReadContext,
+  ): TraceStream {
     const kind = request.archive === undefined ? 'search' : 'archive-search';
     const { view, coveredRange, release } = await this.#views.open(context, {
       kind,
-      workMs: request.workMs,
-      upTo: continuation?.upTo,
+      timeBudgetMs: request.timeBudgetMs,
+      maxIndex: continuation?.lastIndex,
     });
     try {
       const { deadlineMs } = context;
@@ -283,7 +290,7 @@ export class Searches {
         this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
       return {
         ...end,
-        next: next === null ? null : encodePageToken(request.query, { upTo: lastIndex, time, position: next }),
+        next: next === null ? null : encodePageToken(request.query, { lastIndex, time, position: next }),
         hasExpired: next === null && isPartlyExpired,
         ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };
@@ -302,7 +309,7 @@ export async function* markArchived(results: SearchResults, archivedIds: Readonl
   }
 }
 
-/** See `Searches.histogram`. */
+/** See `SearchService.computeHistogram`. */
 export async function sampleHistogram(
   query: TraceCondition,
   { fromMs, stepMs, count, time }: TimeSteps,
@@ -329,17 +336,17 @@ const finalPageEnd = { next: null, searchedToNs: null, isTruncated: false } as c
 
 /**
  * Pushes the first result back onto the generator. A wrapping generator would not work: `return` skips the body of a
- * generator that has not started, so `rest` would never release its view.
+ * generator that has not started, so `stream` would never release its view.
  */
-export function prependResult(first: IteratorResult<RankedSummary, SearchPageEnd>, rest: TraceStream): TraceStream {
-  const next = rest.next.bind(rest);
+export function prependResult(first: IteratorResult<RankedSummary, SearchPageEnd>, stream: TraceStream): TraceStream {
+  const next = stream.next.bind(stream);
   let isFirst = true;
-  rest.next = () => {
+  stream.next = () => {
     if (!isFirst) return next();
     isFirst = false;
     return Promise.resolve(first);
   };
-  return rest;
+  return stream;
 }
 
 const tokenVersion = 1;
@@ -347,13 +354,13 @@ const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...q
 
 export function encodePageToken(
   query: Query,
-  { upTo, time, position }: Continuation & { readonly position: SearchPosition },
+  { lastIndex, time, position }: SearchContinuation & { readonly position: SearchPosition },
 ): string {
   const { rankNs, traceId, scanToNs, operandIndexes } = position;
   const fields = [
     tokenVersion,
     hashQuery(query),
-    upTo,
+    lastIndex,
     time.fromNs,
     time.toNs,
     rankNs,
@@ -365,14 +372,23 @@ export function encodePageToken(
 }
 
 /** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
-export function decodePageToken({ query, after }: Pick<SearchPageRequest, 'query' | 'after'>): Continuation | null {
+export function decodePageToken({
+  query,
+  after,
+}: Pick<SearchPageRequest, 'query' | 'after'>): SearchContinuation | null {
   if (after === null) return null;
   const text = Buffer.from(after, 'base64url').toString('latin1');
-  const [, hash, upTo, from, to, rank, traceId = '', scanTo, operands = ''] =
+  const [, hash, lastIndex, fromNs, toNs, rankNs, traceId = '', scanToNs, operands = ''] =
     /^1 (\d{1,10}) (\d{1,15}) (\d{1,20}) (\d{1,20}) (\d{1,20}) ([\da-f]{32})? (\d{1,20}) ((?:\d{1,4}(?:\.\d{1,4})*)?)$/.exec(
       text,
     ) ?? [];
-  if (hash === undefined || from === undefined || to === undefined || rank === undefined || scanTo === undefined)
+  if (
+    hash === undefined ||
+    fromNs === undefined ||
+    toNs === undefined ||
+    rankNs === undefined ||
+    scanToNs === undefined
+  )
     throw createInvalidTokenError();
   if (Number(hash) !== hashQuery(query))
     throw new QuorateError(
@@ -382,12 +398,12 @@ export function decodePageToken({ query, after }: Pick<SearchPageRequest, 'query
   const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
   if (!areOperandIndexesValid(ensureRanked(query.traces), operandIndexes)) throw createInvalidTokenError();
   return {
-    upTo: asIndex(Number(upTo)),
-    time: { fromNs: BigInt(from), toNs: BigInt(to) },
+    lastIndex: asIndex(Number(lastIndex)),
+    time: { fromNs: BigInt(fromNs), toNs: BigInt(toNs) },
     position: {
-      rankNs: BigInt(rank),
+      rankNs: BigInt(rankNs),
       traceId,
-      scanToNs: BigInt(scanTo),
+      scanToNs: BigInt(scanToNs),
       operandIndexes,
     },
   };

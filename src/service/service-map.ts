@@ -1,4 +1,7 @@
-/** Builds the service map from call statistics. Nodes and gateways share this code, and supply different statistics. */
+/**
+ * Builds the service map from call statistics. Nodes and gateways share this code, and each supplies its own source of
+ * statistics.
+ */
 import { limits } from '../common/limits.ts';
 import { hourMs, nsPerMs } from '../common/units.ts';
 import { byAddress, type CallRatesResult, type Grouping } from '../query/aggregate/call-rates.ts';
@@ -18,21 +21,21 @@ import type { TimeSteps } from '../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import type { Visibility } from '../query/visibility.ts';
 import type { Consistency, AggregationResult } from './consistency.ts';
-import type { Searches } from './searches.ts';
+import type { SearchService } from './searches.ts';
 
-interface MapSources {
+interface ServiceMapSources {
   readonly statistics: {
-    callRates(
+    computeCallRates(
       consistency: Consistency | null,
       steps: TimeSteps,
-      by: Grouping,
+      grouping: Grouping,
     ): Promise<AggregationResult<CallRatesResult>>;
     findUnaddressedCalls(
       consistency: Consistency | null,
       time: TimeRangeNs,
     ): Promise<AggregationResult<SampledCallGraph>>;
   };
-  readonly searches: Pick<Searches, 'withSearchView'>;
+  readonly searches: Pick<SearchService, 'withSearchView'>;
   readonly calleeResolver: Pick<CalleeResolver, 'getCached' | 'resolve'>;
   readonly visibility: Visibility;
 }
@@ -41,7 +44,7 @@ const maxSteps = 100;
 const searchConcurrency = 4;
 
 export async function readServiceMap(
-  sources: MapSources,
+  sources: ServiceMapSources,
   consistency: Consistency | null,
   time: TimeRangeNs,
   neighborhood: Neighborhood,
@@ -49,7 +52,7 @@ export async function readServiceMap(
   const hourlySteps = toHourlySteps(time);
   const { statistics } = sources;
   const [{ result: rates, ...freshness }, { result }] = await Promise.all([
-    statistics.callRates(consistency, hourlySteps, byAddress),
+    statistics.computeCallRates(consistency, hourlySteps, byAddress),
     statistics.findUnaddressedCalls(consistency, time),
   ]);
   const { sample, firstMs, ...unaddressedGraph } = result;
@@ -71,7 +74,7 @@ export async function readServiceMap(
 async function resolveCallees(
   dependencies: readonly MapDependency[],
   steps: TimeSteps,
-  { searches, calleeResolver, visibility }: MapSources,
+  { searches, calleeResolver, visibility }: ServiceMapSources,
   consistency: Consistency | null,
 ): Promise<{ readonly resolved: readonly ResolvedDependency[]; readonly isTruncated: boolean }> {
   const entries = dependencies.map((dependency) => {
@@ -87,12 +90,12 @@ async function resolveCallees(
   });
   const getResolved = (): ResolvedDependency[] =>
     entries.map(({ dependency, callees = [] }) => ({ ...dependency, callees }));
-  const unresolved = entries.filter(({ callees }) => callees === undefined);
-  if (unresolved.length === 0) return { resolved: getResolved(), isTruncated: false };
+  const unresolvedEntries = entries.filter(({ callees }) => callees === undefined);
+  if (unresolvedEntries.length === 0) return { resolved: getResolved(), isTruncated: false };
   const { isTruncated } = await searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
-    for (let index = 0; index < unresolved.length; index += searchConcurrency)
+    for (let index = 0; index < unresolvedEntries.length; index += searchConcurrency)
       await Promise.all(
-        unresolved.slice(index, index + searchConcurrency).map(async (entry) => {
+        unresolvedEntries.slice(index, index + searchConcurrency).map(async (entry) => {
           entry.callees = await calleeResolver.resolve(entry.name, entry.calls, options);
         }),
       );

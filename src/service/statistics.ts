@@ -21,21 +21,21 @@ import { computeCompleteFromMs } from '../query/scan/rollups.ts';
 import { createSingleStep, type TimeSteps } from '../query/scan/time-steps.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../query/time-range.ts';
 import type { Consistency, Freshness, AggregationResult } from './consistency.ts';
-import type { ReadViews } from './read-views.ts';
-import type { Searches } from './searches.ts';
+import type { ReadViewFactory } from './read-views.ts';
+import type { SearchService } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
 
-export class Statistics {
-  readonly #views: ReadViews;
-  readonly #searches: Pick<Searches, 'withSearchView'>;
+export class StatisticsService {
+  readonly #views: ReadViewFactory;
+  readonly #searchService: Pick<SearchService, 'withSearchView'>;
 
-  constructor(views: ReadViews, searches: Pick<Searches, 'withSearchView'>) {
+  constructor(views: ReadViewFactory, searches: Pick<SearchService, 'withSearchView'>) {
     this.#views = views;
-    this.#searches = searches;
+    this.#searchService = searches;
   }
 
   /** Returns call counts, error counts and durations over time. */
-  callRates(
+  computeCallRates(
     consistency: Consistency | null,
     steps: TimeSteps,
     grouping: Grouping,
@@ -75,7 +75,7 @@ export class Statistics {
     });
   }
 
-  baselines(
+  computeBaselines(
     consistency: Consistency | null,
     time: TimeRangeMs,
     query: TraceCondition,
@@ -91,7 +91,7 @@ export class Statistics {
     return this.#read(consistency, (view) => listAttributeNames(view, toTimeRangeNs(time), service));
   }
 
-  attributeValues(
+  listAttributeValues(
     consistency: Consistency | null,
     time: TimeRangeMs,
     request: AttributeValueRequest,
@@ -99,7 +99,7 @@ export class Statistics {
     return this.#read(consistency, (view) => listAttributeValues(view, toTimeRangeNs(time), request));
   }
 
-  conditions(
+  suggestConditions(
     consistency: Consistency | null,
     time: TimeRangeMs,
     text: string,
@@ -108,7 +108,7 @@ export class Statistics {
     return this.#read(consistency, (view) => suggestConditions(view, toTimeRangeNs(time), text, limit));
   }
 
-  serviceMap(
+  readServiceMap(
     consistency: Consistency | null,
     time: TimeRangeNs,
     neighborhood: Neighborhood,
@@ -116,7 +116,7 @@ export class Statistics {
     const { resources, visibility } = this.#views;
     const sources = {
       statistics: this,
-      searches: this.#searches,
+      searches: this.#searchService,
       calleeResolver: resources.getCaches().calleeResolver,
       visibility,
     };
@@ -131,22 +131,22 @@ export class Statistics {
     const { node, resources } = this.#views;
     return this.#read(consistency, (view) => {
       // Half of the time is reserved for weighting the sample.
-      const isLate = (): boolean =>
+      const shouldStopSampling = (): boolean =>
         view.clock.monotonicMs() >= view.deadlineMs - node.context.limits.readDeadlineMs / 2;
-      return resources.getCaches().callGraphSampler.sample(view, time, isLate);
+      return resources.getCaches().callGraphSampler.sample(view, time, shouldStopSampling);
     });
   }
 
   /** `onProgress` periodically receives the partial result of a long scan. */
-  histogram(
+  computeHistogram(
     consistency: Consistency | null,
     steps: TimeSteps,
     query: TraceCondition,
     onProgress?: (partial: HistogramResult) => void,
   ): Promise<AggregationResult<HistogramResult>> {
     const toResponse = ({ sample, uncountedWindows, ...counts }: SpanHistogram): HistogramResult => {
-      const completeMs = computeCompleteFromMs(uncountedWindows);
-      const searchedTo = completeMs === null ? null : `${completeMs}000000`;
+      const completeFromMs = computeCompleteFromMs(uncountedWindows);
+      const searchedTo = completeFromMs === null ? null : `${completeFromMs}000000`;
       return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
     return this.#read(consistency, async (view) =>
@@ -184,15 +184,15 @@ export class Statistics {
    * Adds all rollups in `steps`, which must be whole minutes, to the aggregator. `isDecided` is false if the rollups
    * cannot produce the result.
    */
-  rollups(
+  aggregateRollups(
     consistency: Consistency | null,
     steps: TimeSteps,
     aggregator: Aggregator<unknown>,
   ): Promise<{ readonly isDecided: boolean; readonly summarisedFrom: number | null } & Freshness> {
     return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => {
       const request = { condition: everySpan, time: steps.time, steps };
-      const uncounted = await addRollups(view, await view.rollupWindows(steps.time), request, aggregator);
-      return { isDecided: uncounted !== null, summarisedFrom: computeCompleteFromMs(uncounted ?? []) };
+      const uncountedWindows = await addRollups(view, await view.rollupWindows(steps.time), request, aggregator);
+      return { isDecided: uncountedWindows !== null, summarisedFrom: computeCompleteFromMs(uncountedWindows ?? []) };
     });
   }
 

@@ -22,19 +22,19 @@ import { isArchiveCursor, addArchivedSpans } from './archive-lookup.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
-import { Deletions } from './deletion/deletions.ts';
-import { EventReader, Events } from './events.ts';
-import { Ingest, type WriteResult } from './ingest.ts';
+import { DeletionService } from './deletion/deletions.ts';
+import { EventReader, EventFeed } from './events.ts';
+import { IngestBatcher, type WriteResult } from './ingest.ts';
 import {
   createLargeLookupSemaphore,
   lookUpTrace,
   type LocalLogSource,
   type PageCursor,
-  type TracePage,
+  type TraceLookupPage,
 } from './lookup.ts';
-import { createNodeBehindError, ReadResources, ReadViews } from './read-views.ts';
-import { Searches, type CombinedTrace } from './searches.ts';
-import { Statistics } from './statistics.ts';
+import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
+import { SearchService, type CombinedTrace } from './searches.ts';
+import { StatisticsService } from './statistics.ts';
 
 export interface TraceStoreOptions extends RaftNodeOptions {
   /** Removes sensitive data from spans before they are stored. If absent or null, spans are stored unchanged. */
@@ -46,38 +46,44 @@ export interface TraceStoreOptions extends RaftNodeOptions {
 }
 
 export interface ReadOptions {
-  /** The `next` of the previous page. */
+  /** The `next` cursor of the previous page. */
   readonly after?: PageCursor | null;
-  /** The default is all spans. */
+  /** The spans that the client may see. The default is all spans. */
   readonly visibility?: Visibility;
   /** If set, later blocks of the Raft log are ignored. */
-  readonly upTo?: LogIndex | null;
+  readonly maxIndex?: LogIndex | null;
 }
 
 /** A page of a trace, with its freshness. */
-export type TraceReadResult = TracePage & Freshness;
+export type TraceReadResult = TraceLookupPage & Freshness;
 
 /** The read operations behind the trace APIs. A gateway implements them across several clusters. */
-export interface TraceReads extends Pick<TraceStore, 'read'> {
+export interface TraceReadApi extends Pick<TraceStore, 'read'> {
   readonly searches: Pick<
-    Searches,
-    'page' | 'stream' | 'estimateArchiveSearch' | 'differences' | 'histogram' | 'usage' | 'withSearchView'
+    SearchService,
+    | 'readPage'
+    | 'stream'
+    | 'estimateArchiveSearch'
+    | 'findDifferences'
+    | 'computeHistogram'
+    | 'aggregateUsage'
+    | 'withSearchView'
   >;
-  readonly statistics: Omit<Statistics, 'rollups'>;
+  readonly statistics: Omit<StatisticsService, 'aggregateRollups'>;
 }
 
 /** All read operations of a node. */
-export type NodeReads = Pick<TraceStore, 'read' | 'searches' | 'statistics' | 'events'>;
+export type NodeReadApi = Pick<TraceStore, 'read' | 'searches' | 'statistics' | 'events'>;
 
 /** The part of the store that the OTLP servers and query routes use. Reads must be scoped to a client's permissions. */
 export type TraceService = Pick<
   TraceStore,
-  'id' | 'ready' | 'admissionError' | 'unconfirmedWriteError' | 'write' | 'getScopedReads' | 'changes'
+  'id' | 'ready' | 'admissionError' | 'unconfirmedWriteError' | 'write' | 'getScopedReadApi' | 'changes'
 >;
 
 /** The dependencies of the read-only routes. */
 export interface QueryService extends Pick<TraceService, 'id' | 'ready'> {
-  readonly getScopedReads: (services: Services) => TraceReads;
+  readonly getScopedReadApi: (services: Services) => TraceReadApi;
   readonly changes: Pick<ChangeService, 'read'>;
 }
 
@@ -85,18 +91,18 @@ export class TraceStore {
   readonly id: NodeId;
   /** Cluster status and administration. */
   readonly cluster: ClusterAdmin;
-  readonly searches: Searches;
-  readonly statistics: Statistics;
-  readonly events: Events;
+  readonly searches: SearchService;
+  readonly statistics: StatisticsService;
+  readonly events: EventFeed;
   /** Detects recent changes in errors, latency and call volume. */
   readonly changes: ChangeService;
   readonly changePublisher: ChangePublisher;
   readonly archive: Archive;
-  readonly deletions: Deletions;
+  readonly deletions: DeletionService;
   /** Null if this node has no archive. */
   readonly #readableArchive: ReadableArchive | null;
   readonly #node: RaftNode;
-  readonly #ingest: Ingest;
+  readonly #ingest: IngestBatcher;
   readonly #largeLookupSemaphore: Semaphore;
   readonly #resources: ReadResources;
   readonly #eventReader: EventReader;
@@ -107,7 +113,7 @@ export class TraceStore {
     const { platform, self, boot, limits } = node.context;
     this.id = toNodeId(self);
     this.#node = node;
-    this.#ingest = new Ingest({
+    this.#ingest = new IngestBatcher({
       ...platform,
       bootId: boot,
       limits,
@@ -125,13 +131,13 @@ export class TraceStore {
       onAcknowledged: node.ackLatency.add,
     });
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
-    this.deletions = new Deletions(node);
+    this.deletions = new DeletionService(node);
     this.#readableArchive = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
     this.#resources = new ReadResources(node, () => this.#lookupCount);
     this.#largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
     const { throttle } = this.#resources;
     this.#eventReader = new EventReader(node, throttle);
-    const { searches, statistics, events } = this.#createReads(Visibility.all);
+    const { searches, statistics, events } = this.#createReadApi(Visibility.all);
     this.searches = searches;
     this.statistics = statistics;
     this.events = events;
@@ -139,7 +145,7 @@ export class TraceStore {
       nodeContext: node.context,
       events,
       throttle,
-      createReads: (visibility) => this.#createReads(visibility),
+      createReadApi: (visibility) => this.#createReadApi(visibility),
     });
     this.changePublisher = new ChangePublisher(node, this.events, this.changes);
     this.cluster = new ClusterAdmin(node, this.#ingest);
@@ -197,27 +203,27 @@ export class TraceStore {
     return this.#ingest.write(request, origin);
   }
 
-  #createReads(visibility: Visibility): NodeReads {
-    const views = new ReadViews(this.#node, this.#resources, visibility);
-    const searches = new Searches(views, {
+  #createReadApi(visibility: Visibility): NodeReadApi {
+    const views = new ReadViewFactory(this.#node, this.#resources, visibility);
+    const searches = new SearchService(views, {
       archive: this.#readableArchive,
-      readCombinedTrace: (traceId, upTo) => this.#readCombinedTrace(traceId, visibility, upTo),
+      readCombinedTrace: (traceId, maxIndex) => this.#readCombinedTrace(traceId, visibility, maxIndex),
     });
     return {
       read: (traceId, consistency, options) => this.read(traceId, consistency, { ...options, visibility }),
       searches,
-      statistics: new Statistics(views, searches),
-      events: new Events(this.#node, this.#eventReader, visibility),
+      statistics: new StatisticsService(views, searches),
+      events: new EventFeed(this.#node, this.#eventReader, visibility),
     };
   }
 
-  async #readCombinedTrace(traceId: Uint8Array, visibility: Visibility, upTo: LogIndex): Promise<CombinedTrace> {
+  async #readCombinedTrace(traceId: Uint8Array, visibility: Visibility, maxIndex: LogIndex): Promise<CombinedTrace> {
     const slices: Uint8Array[] = [];
     const skippedFiles: FileFault[] = [];
     let isArchived = false;
     let after: PageCursor | null = null;
     do {
-      const page: TraceReadResult | null = await this.read(traceId, 'stale', { after, visibility, upTo }).catch(
+      const page: TraceReadResult | null = await this.read(traceId, 'stale', { after, visibility, maxIndex }).catch(
         (error: unknown) => {
           if (listSkippedFiles(error).length === 0) throw error;
           skippedFiles.push(...listSkippedFiles(error));
@@ -240,8 +246,8 @@ export class TraceStore {
    * Returns the read operations for a client that may see only these services. Every result is computed as if no other
    * services existed.
    */
-  getScopedReads(services: Services): NodeReads {
-    return services === null ? this : this.#createReads(Visibility.forServices(services));
+  getScopedReadApi(services: Services): NodeReadApi {
+    return services === null ? this : this.#createReadApi(Visibility.forServices(services));
   }
 
   /**
@@ -252,17 +258,17 @@ export class TraceStore {
   async read(
     traceId: Uint8Array,
     requestedConsistency: Consistency | null,
-    { after = null, visibility = Visibility.all, upTo = null }: ReadOptions = {},
+    { after = null, visibility = Visibility.all, maxIndex = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const { platform, limits, log, filteredLog } = this.#node.context;
     this.#lookupCount += 1;
-    const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TracePage> => {
-      if (upTo !== null && upTo > group.index.applied) throw createNodeBehindError();
+    const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TraceLookupPage> => {
+      if (maxIndex !== null && maxIndex > group.index.applied) throw createNodeBehindError();
       const traceLog = filteredLog.getTraceReader(traceId);
       if (traceLog === null) return deletedTracePage;
-      const limiter = this.#resources.lookupReads.createLimiter(deadlineMs);
+      const limiter = this.#resources.lookupReadSemaphore.createLimiter(deadlineMs);
       return lookUpTrace(
-        { traceId, after: isArchiveCursor(after) ? null : after, visibility, upTo, deadlineMs },
+        { traceId, after: isArchiveCursor(after) ? null : after, visibility, maxIndex, deadlineMs },
         {
           ...platform,
           log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },
@@ -286,8 +292,8 @@ export class TraceStore {
     );
   }
 
-  /** See `RaftNode.leave`. */
-  leave(): Promise<void> {
+  /** See `RaftNode.prepareToStop`. */
+  prepareToStop(): Promise<void> {
     return this.#node.prepareToStop();
   }
 
@@ -303,7 +309,7 @@ export class TraceStore {
 }
 
 /** A deleted trace is indistinguishable from one that never existed. */
-const deletedTracePage: TracePage = {
+const deletedTracePage: TraceLookupPage = {
   trace: null,
   next: null,
   base: emptyLog.index,

@@ -17,7 +17,7 @@ import { allTime } from '../query/time-range.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import type { Scope } from '../store/blocks/scope-table.ts';
-import type { ReadViews } from './read-views.ts';
+import type { ReadViewFactory } from './read-views.ts';
 
 export interface TailPage {
   /** The current state of the matching traces. A trace is reported again when more of its spans arrive. */
@@ -27,20 +27,20 @@ export interface TailPage {
   /** True if some blocks were skipped for lack of time, so more traces may match. */
   readonly isTruncated: boolean;
   /** The last log entry that the page covers. */
-  readonly upTo: LogIndex;
+  readonly lastIndex: LogIndex;
 }
 
 /** For a trace that runs for hours, only the newest blocks are read. */
 const maxBlocksPerTrace = 64;
 
 export class TraceTail {
-  readonly #views: ReadViews;
+  readonly #views: ReadViewFactory;
   /** A prefilter that matches at least one new span of every trace that may now match the query. */
   readonly #spanMatcher: SpanMatcher;
   readonly #traceMatcher: TraceMatcher;
 
   /** Throws `bad-request` if the query has an invalid pattern. */
-  constructor({ traces }: Query, views: ReadViews) {
+  constructor({ traces }: Query, views: ReadViewFactory) {
     this.#views = views;
     this.#spanMatcher = compileSpanCondition(
       hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan,
@@ -62,50 +62,52 @@ export class TraceTail {
     const { view, coveredRange, limiter, release } = await this.#views.open(context, { kind: 'search' });
     try {
       const workDeadlineMs = clock.monotonicMs() + limits.tailWorkMs;
-      const ids = new Set<string>();
+      const traceIds = new Set<string>();
       let lastIndex = afterIndex;
       while (lastIndex < coveredRange.lastIndex && clock.monotonicMs() < workDeadlineMs) {
-        const first = asIndex(lastIndex + 1);
+        const firstIndex = asIndex(lastIndex + 1);
         const entries = await limiter(() =>
-          nodeContext.filteredLog.readRange(first, coveredRange.lastIndex, limits.appendBytesMax, deadlineMs),
+          nodeContext.filteredLog.readRange(firstIndex, coveredRange.lastIndex, limits.appendBytesMax, deadlineMs),
         );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')
-            await view.executor.run(this.#collectCandidates(new BlockReader(payload, nodeContext.platform.codec), ids));
+            await view.executor.run(
+              this.#collectCandidates(new BlockReader(payload, nodeContext.platform.codec), traceIds),
+            );
           lastIndex = index;
           if (clock.monotonicMs() >= workDeadlineMs) break;
         }
       }
-      const sampledIds = sampleEvenly([...ids], limits.tailTracesMax);
+      const sampledIds = sampleEvenly([...traceIds], limits.tailTracesMax);
       const traces = await this.#evaluateTraces(sampledIds, view);
-      const unsampledCount = ids.size - sampledIds.length;
+      const unsampledCount = traceIds.size - sampledIds.length;
       return {
         traces,
         skipped: Math.round(unsampledCount * (traces.length / Math.max(1, sampledIds.length))),
         isTruncated: lastIndex < coveredRange.lastIndex,
-        upTo: coveredRange.lastIndex,
+        lastIndex: coveredRange.lastIndex,
       };
     } finally {
       release();
     }
   }
 
-  /** Adds to `ids` each trace that has a matching span in the block. */
-  #collectCandidates(block: BlockReader, ids: Set<string>): Generator<void, void, void> {
+  /** Adds to `traceIds` each trace that has a matching span in the block. */
+  #collectCandidates(block: BlockReader, traceIds: Set<string>): Generator<void, void, void> {
     const matchers = new Map<Scope, ScopeMatcher>();
     return visitBlockSpans(block, this.#views.visibility, ({ bytes, fields, scope }) => {
       const matcher = matchers.get(scope) ?? this.#spanMatcher.forScope(scope);
       matchers.set(scope, matcher);
       if (!matcher.matches(bytes, fields)) return;
       const { traceIdOffset: offset } = fields;
-      ids.add(Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('latin1'));
+      traceIds.add(Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('latin1'));
     });
   }
 
-  async #evaluateTraces(ids: readonly string[], view: ReadView): Promise<TraceSummary[]> {
+  async #evaluateTraces(traceIds: readonly string[], view: ReadView): Promise<TraceSummary[]> {
     const blockCache = new OpenBlockCache(view.codec);
     const traces: TraceSummary[] = [];
-    for (const id of ids) {
+    for (const id of traceIds) {
       const traceId = Buffer.from(id, 'latin1');
       const spans = await readTraceSpans(view, traceId, blockCache, maxBlocksPerTrace);
       const summary = await view.executor.run(this.#evaluateTrace(traceId, spans));

@@ -24,22 +24,22 @@ const operationIs = (name: string): SpanCondition => ({ kind: 'operation', test:
 const cart: TraceCondition = { kind: 'some', spans: operationIs('cart') };
 const pay: TraceCondition = { kind: 'some', spans: operationIs('pay') };
 const noPay: TraceCondition = { kind: 'none', spans: operationIs('pay') };
-const isLong: TraceCondition = { kind: 'duration', compare: '>=', ns: 60n };
+const isLong: TraceCondition = { kind: 'duration', operator: '>=', ns: 60n };
 
 test.each<[string, TraceCondition, string]>([
   ['ranks a trace by its newest matching span', pay, 'a20 b15'],
   ['breaks ties by trace ID', cart, 'c50 d50 a10 b10'],
-  ['ranks a conjunction by its oldest operand', { kind: 'and', of: [cart, pay] }, 'a10 b10'],
-  ['ranks a disjunction by its newest operand', { kind: 'or', of: [cart, pay] }, 'c50 d50 a20 b15'],
+  ['ranks a conjunction by its oldest operand', { kind: 'and', operands: [cart, pay] }, 'a10 b10'],
+  ['ranks a disjunction by its newest operand', { kind: 'or', operands: [cart, pay] }, 'c50 d50 a20 b15'],
   ['ranks by all spans if there is no span condition', isLong, 'a90 b15'],
   [
     'ranks by the span condition if it is combined with a trace condition',
-    { kind: 'and', of: [isLong, pay] },
+    { kind: 'and', operands: [isLong, pay] },
     'a20 b15',
   ],
   ['excludes traces with a span that matches a negated group', noPay, 'c50 d50'],
-  ['matches all traces with an empty conjunction', { kind: 'and', of: [] }, 'a90 c50 d50 b15'],
-  ['matches no trace with an empty disjunction', { kind: 'or', of: [] }, ''],
+  ['matches all traces with an empty conjunction', { kind: 'and', operands: [] }, 'a90 c50 d50 b15'],
+  ['matches no trace with an empty disjunction', { kind: 'or', operands: [] }, ''],
 ])('%s', (_title, traces, expected) => {
   expect(
     naiveSearch(spans, { traces })

@@ -100,17 +100,17 @@ function computeRank(trace: readonly NaiveSpan[], condition: TraceCondition, tim
     case 'none':
       return trace.some((span) => matchesSpanCondition(span, condition.spans)) ? null : getLatestStartNs(spansInRange);
     case 'duration':
-      return evaluateComparison(getTraceDurationNs(trace), condition.compare, condition.ns)
+      return evaluateComparison(getTraceDurationNs(trace), condition.operator, condition.ns)
         ? getLatestStartNs(spansInRange)
         : null;
     case 'and': {
-      const ranks = condition.of.map((operand) => computeRank(trace, operand, timeRange));
+      const ranks = condition.operands.map((operand) => computeRank(trace, operand, timeRange));
       // The start time of the newest span is an upper bound on every rank. It is also the rank of an operand without a
       // span condition.
       return ranks.reduce((a, b) => (a === null || b === null ? null : a < b ? a : b), getLatestStartNs(spansInRange));
     }
     default: {
-      const ranks = condition.of.map((operand) => computeRank(trace, operand, timeRange));
+      const ranks = condition.operands.map((operand) => computeRank(trace, operand, timeRange));
       return ranks.reduce((a, b) => (a === null ? b : b === null || a > b ? a : b), null);
     }
   }
@@ -177,11 +177,11 @@ function compare<Value extends bigint | string>(a: Value, b: Value): number {
 export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition): boolean {
   switch (condition.kind) {
     case 'and':
-      return condition.of.every((operand) => matchesSpanCondition(span, operand));
+      return condition.operands.every((operand) => matchesSpanCondition(span, operand));
     case 'or':
-      return condition.of.some((operand) => matchesSpanCondition(span, operand));
+      return condition.operands.some((operand) => matchesSpanCondition(span, operand));
     case 'not':
-      return !matchesSpanCondition(span, condition.of);
+      return !matchesSpanCondition(span, condition.operands);
     case 'service':
       return matchesString(getSpanService(span), condition.test);
     case 'operation':
@@ -201,7 +201,7 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
     case 'root':
       return isRoot(span);
     case 'duration':
-      return evaluateComparison(getSpanDurationNs(span), condition.compare, condition.ns);
+      return evaluateComparison(getSpanDurationNs(span), condition.operator, condition.ns);
     case 'checked':
       throw new Error('this condition belongs to another language');
     default:
@@ -312,9 +312,9 @@ function matchesValue(value: AnyValue, test: ValueTest): boolean {
       return (intValue ?? String(boolValue)) === test.text && (intValue ?? boolValue) !== undefined;
     }
     case 'compare': {
-      if (intValue !== undefined) return evaluateComparison(BigInt(intValue), test.compare, test.value);
+      if (intValue !== undefined) return evaluateComparison(BigInt(intValue), test.operator, test.value);
       const number = doubleValue === undefined ? parseDecimal(stringValue ?? '') : Number(doubleValue);
-      return evaluateComparison(number, test.compare, test.value);
+      return evaluateComparison(number, test.operator, test.value);
     }
     default:
       if (intValue !== undefined && test.kind === 'prefix' && /^-?\d+$/.test(test.text))

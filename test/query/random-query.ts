@@ -37,15 +37,15 @@ export function generateTraceCondition(
     case 1:
       return {
         kind: 'duration',
-        compare: random.pick(comparisons),
+        operator: random.pick(comparisons),
         ns: getTraceDurationNs(trace) + BigInt(random.between(-1, 1)),
       };
     case 6:
     case 7:
     case 8:
-      return { kind: 'and', of: Array.from({ length: random.below(4) }, generateOperand) };
+      return { kind: 'and', operands: Array.from({ length: random.below(4) }, generateOperand) };
     case 9:
-      return { kind: 'or', of: Array.from({ length: random.below(4) }, generateOperand) };
+      return { kind: 'or', operands: Array.from({ length: random.below(4) }, generateOperand) };
     default:
       return { kind: 'some', spans: generateSpanFilter() };
   }
@@ -56,10 +56,10 @@ export function generateSpanCondition(random: SeededRandom, span: NaiveSpan, dep
   const generateOperand = (): SpanCondition => generateSpanCondition(random, span, depth - 1);
   switch (random.below(depth > 0 ? 11 : 8)) {
     case 8:
-      return { kind: 'not', of: generateOperand() };
+      return { kind: 'not', operands: generateOperand() };
     case 9:
     case 10:
-      return { kind: random.pick(['and', 'or']), of: Array.from({ length: random.below(4) }, generateOperand) };
+      return { kind: random.pick(['and', 'or']), operands: Array.from({ length: random.below(4) }, generateOperand) };
     case 5:
     case 6:
     case 7:
@@ -88,7 +88,7 @@ const leafGenerators: Readonly<
   root: () => ({ kind: 'root' }),
   duration: (random, span) => ({
     kind: 'duration',
-    compare: random.pick(comparisons),
+    operator: random.pick(comparisons),
     ns: getSpanDurationNs(span) + BigInt(random.between(-1, 1)),
   }),
   attribute: (random, span) => {
@@ -137,7 +137,7 @@ function generateValueTest(random: SeededRandom, value: AnyValue): ValueTest {
       const nearbyValue = Number(text) + random.between(-1, 1);
       return {
         kind: 'compare',
-        compare: random.pick(['<', '<=', '>', '>=']),
+        operator: random.pick(['<', '<=', '>', '>=']),
         value: Number.isFinite(nearbyValue) ? nearbyValue : 1,
       };
     }

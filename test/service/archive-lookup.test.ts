@@ -8,7 +8,7 @@ import type { Services } from '../../src/otlp/services.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { isArchiveCursor, addArchivedSpans } from '../../src/service/archive-lookup.ts';
-import { createLargeLookupSemaphore, type PageCursor, type TracePage } from '../../src/service/lookup.ts';
+import { createLargeLookupSemaphore, type PageCursor, type TraceLookupPage } from '../../src/service/lookup.ts';
 import { FakeArchive } from '../archive/fake-archive.ts';
 import { encodeSpanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
@@ -70,7 +70,7 @@ function lookUp({
   base = 25,
   indexedFrom = base + 1,
   readMs = 0,
-}: TestLookup): Promise<TracePage> {
+}: TestLookup): Promise<TraceLookupPage> {
   const { platform } = new SimulatedMachine(1);
   const largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, 1);
   const page = {
@@ -105,7 +105,7 @@ function runToCompletion<Result>(job: Iterator<void, Result, void>): Result {
   }
 }
 
-const listSpanNames = ({ trace }: TracePage): string[] =>
+const listSpanNames = ({ trace }: TraceLookupPage): string[] =>
   (trace === null ? [] : readTrace(trace)).map(({ name }) => name.replace(/\.+$/, '')).toSorted();
 
 test('merges spans from three files and the log into one trace without duplicates', async () => {
@@ -177,7 +177,7 @@ test("paginates a large trace, with the archive's pages before the log's", async
   const names: string[] = [];
   let after: PageCursor | null = null;
   for (let pages = 0; pages < 5; pages += 1) {
-    const page: TracePage = await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4], after });
+    const page: TraceLookupPage = await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4], after });
     names.push(...listSpanNames(page));
     page.release();
     after = page.next;
@@ -196,7 +196,7 @@ test('paginates a trace that is spread over many files before the time limit is 
   let after: PageCursor | null = null;
   do {
     archive.requests.length = 0;
-    const page: TracePage = await lookUp({
+    const page: TraceLookupPage = await lookUp({
       trace: encodeSpan('log'),
       after,
       base: 99,

@@ -7,7 +7,7 @@ import type { ProposalOutcome } from '../../src/replication/replica/proposals.ts
 import { QuorateError } from '../../src/common/errors.ts';
 import { minFormatLevelForRollups } from '../../src/raft/format-level.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { Ingest } from '../../src/service/ingest.ts';
+import { IngestBatcher } from '../../src/service/ingest.ts';
 import { encodeSpansAsExport, encodeSpanFields } from '../otlp/bytes.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
@@ -28,7 +28,7 @@ function setUp() {
   const proposals: ((outcome: ProposalOutcome) => void)[] = [];
   const payloads: Uint8Array[] = [];
   const cluster = { formatLevel: minFormatLevelForRollups, isFetchingTombstones: false };
-  const ingest = new Ingest({
+  const ingest = new IngestBatcher({
     clock,
     codec: realCodec,
     executor,

@@ -22,7 +22,7 @@ import {
   type LookupOptions,
   lookUpTrace,
   type PageCursor,
-  type TracePage,
+  type TraceLookupPage,
 } from '../../src/service/lookup.ts';
 import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import { toByteKey } from '../sim/platform/ordered-bytes.ts';
@@ -134,14 +134,14 @@ const toCursor = (after: number | PageCursor | null): PageCursor | null =>
   typeof after === 'number' ? { origin: null, index: asIndex(after) } : after;
 
 /** `after` is the index of a block, or the cursor of the previous page. */
-const fetchPage = (options: LookupOptions, after: number | PageCursor | null = null): Promise<TracePage> =>
+const fetchPage = (options: LookupOptions, after: number | PageCursor | null = null): Promise<TraceLookupPage> =>
   lookUpTrace(
     { traceId, after: toCursor(after), visibility: Visibility.all, deadlineMs: realClock.monotonicMs() + 5_000 },
     options,
   );
 
-async function fetchAllPages(options: LookupOptions): Promise<TracePage[]> {
-  const pages: TracePage[] = [];
+async function fetchAllPages(options: LookupOptions): Promise<TraceLookupPage[]> {
+  const pages: TraceLookupPage[] = [];
   let after: PageCursor | null = null;
   do {
     const page = await fetchPage(options, after);
@@ -152,7 +152,7 @@ async function fetchAllPages(options: LookupOptions): Promise<TracePage[]> {
   return pages;
 }
 
-const listSpanNames = ({ trace }: TracePage): string[] =>
+const listSpanNames = ({ trace }: TraceLookupPage): string[] =>
   decodeTestSpans(trace ?? new Uint8Array(0)).map(({ text }) => text);
 const unlimitedBytes = Number.POSITIVE_INFINITY;
 
@@ -445,7 +445,7 @@ describe('large lookups', () => {
     const { options } = mockStore({ blocks: manySpans, budget, largeLookups: semaphore });
     const small = mockStore({ blocks: [[createSpan(1)]], budget, largeLookups: semaphore });
     const first = await fetchPage(options);
-    let second: TracePage | null = null;
+    let second: TraceLookupPage | null = null;
     const waiting = fetchPage(options).then((page) => (second = page));
     for (let n = 0; n < 20; n += 1) expect(listSpanNames(await fetchPage(small.options))).toEqual(['1']);
     expect(second).toBeNull();

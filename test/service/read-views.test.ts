@@ -11,7 +11,7 @@ import { type RollupCounts, IndexedNode, nowMs, sumRollups } from '../store/inde
 import { Visibility } from '../../src/query/visibility.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { limits } from '../../src/common/limits.ts';
-import { ReadResources, ReadViews } from '../../src/service/read-views.ts';
+import { ReadResources, ReadViewFactory } from '../../src/service/read-views.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 
 const minuteMs = 60_000;
@@ -70,7 +70,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
     deadlineMs: Infinity,
   } as unknown as ReadContext;
   const node = { context } as RaftNode;
-  const views = new ReadViews(node, new ReadResources(node, () => 0), Visibility.all);
+  const views = new ReadViewFactory(node, new ReadResources(node, () => 0), Visibility.all);
   const { view, release } = await views.open(readContext, { kind: 'aggregation' });
   const windows = await view.rollupWindows(range);
   let isRead = false;

@@ -18,7 +18,7 @@ const createRequest = (overrides: Partial<SearchPageRequest> = {}): SearchPageRe
   time: { fromNs: 0n, toNs: 1n << 63n },
   limit: 2,
   after: null,
-  workMs: 1_000,
+  timeBudgetMs: 1_000,
   ...overrides,
 });
 
@@ -26,11 +26,11 @@ test('continues on one node from a page token issued by another', async () => {
   const { cluster, followers } = fixture;
   const [firstNode, secondNode] = followers.map(({ runningStore }) => runningStore.searches);
   const first = await cluster.scheduler.complete(
-    firstNode?.page(createRequest(), null) ?? Promise.reject(new Error('no node')),
+    firstNode?.readPage(createRequest(), null) ?? Promise.reject(new Error('no node')),
   );
   const { next } = first.end;
   const second = await cluster.scheduler.complete(
-    secondNode?.page(createRequest({ after: next }), null) ?? Promise.reject(new Error('no node')),
+    secondNode?.readPage(createRequest({ after: next }), null) ?? Promise.reject(new Error('no node')),
   );
   expect([first, second].map(({ traces }) => traces.map(({ traceId }) => Number(traceId)))).toEqual([[1, 2], [3]]);
   expect(second.end.next).toBeNull();
@@ -59,7 +59,7 @@ test.each(['1'.repeat(60), '1.'.repeat(60), '..'])(
   'immediately rejects a token with the malformed suffix %s',
   (end) => {
     const after = Buffer.from(`1 1 1 1 1 1  1 ${end}x`).toString('base64url');
-    expect(() => fixture.leader.runningStore.searches.page(createRequest({ after }), null)).toThrow(
+    expect(() => fixture.leader.runningStore.searches.readPage(createRequest({ after }), null)).toThrow(
       'after is not the start of a page',
     );
   },
@@ -69,7 +69,7 @@ test('immediately rejects a token that refers to a group that the query does not
   const query = parseQuery('{error} {root}');
   const hash = crc32(Buffer.from(formatQuery(query)));
   const after = Buffer.from(`1 ${hash} 1 0 1 1  1 9`).toString('base64url');
-  expect(() => fixture.leader.runningStore.searches.page(createRequest({ query, after }), null)).toThrow(
+  expect(() => fixture.leader.runningStore.searches.readPage(createRequest({ query, after }), null)).toThrow(
     'after is not the start of a page',
   );
 });

@@ -76,7 +76,7 @@ function createExport(
 }
 
 async function fetchMap({ scheduler }: StoreCluster, { runningStore }: ClusterNode): Promise<ServiceMapResult> {
-  return (await scheduler.complete(runningStore.statistics.serviceMap(null, time, { at: null, hops: 1 }))).result;
+  return (await scheduler.complete(runningStore.statistics.readServiceMap(null, time, { at: null, hops: 1 }))).result;
 }
 
 const getTargetNode = ({ from, address, callee }: Call): string =>
@@ -114,7 +114,7 @@ test('counts all calls, is identical on every node and on every request, and has
   expect(map.edges.map(({ query }) => query)).toContain('service:accounts to:ledger.bank.svc');
   for (const { query = '', calls: count } of map.edges) {
     const steps = createStepsWithin(time, 60_000);
-    const histogram = n2.runningStore.statistics.histogram(null, steps, parseQuery(query).traces);
+    const histogram = n2.runningStore.statistics.computeHistogram(null, steps, parseQuery(query).traces);
     const { counts } = (await cluster.scheduler.complete(histogram)).result;
     expect([query, counts.reduce((sum, stepCount) => sum + stepCount, 0)]).toEqual([query, count]);
   }

@@ -12,7 +12,7 @@ import { type RollupCounts, sumReferenceRows, sumRollups } from '../store/index/
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
 
-const allTraces = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
+const allTraces = { kind: 'some', spans: { kind: 'and', operands: [] } } as const;
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 const minuteSteps = { ...createStepsBetween(epochMs, epochMs + minuteMs, minuteMs), time: allTime };
 const exportOptions = { nowMs: epochMs, services: 3, versionCount: 2, operations: 4, addresses: 6 };
@@ -53,7 +53,7 @@ class RecordingCluster {
       result: () => null,
     };
     const { summarisedFrom } = await this.cluster.scheduler.complete(
-      runningStore.statistics.rollups(null, minuteSteps, aggregator),
+      runningStore.statistics.aggregateRollups(null, minuteSteps, aggregator),
     );
     return summarisedFrom === null ? sumRollups([{ labels, rows }]) : null;
   }
@@ -66,11 +66,11 @@ class RecordingCluster {
   async runAggregations({ runningStore: { statistics } }: ClusterNode): Promise<string> {
     const steps = createStepsBetween(epochMs - 10 * minuteMs, epochMs + 10 * minuteMs, minuteMs);
     const aggregations = [
-      () => statistics.callRates(null, steps, byService),
-      () => statistics.callRates(null, steps, byOperation('service 1')),
-      () => statistics.histogram(null, steps, allTraces),
-      () => statistics.serviceMap(null, steps.time, { at: null, hops: 1 }),
-      () => statistics.baselines(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, allTraces),
+      () => statistics.computeCallRates(null, steps, byService),
+      () => statistics.computeCallRates(null, steps, byOperation('service 1')),
+      () => statistics.computeHistogram(null, steps, allTraces),
+      () => statistics.readServiceMap(null, steps.time, { at: null, hops: 1 }),
+      () => statistics.computeBaselines(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, allTraces),
       () => statistics.attributes(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, null),
     ];
     const results: object[] = [];
@@ -143,10 +143,10 @@ test('counts agree with search results after retention, wherever the base falls 
         time: allTime,
         limit: 1_000,
         after: null,
-        workMs: 1e4,
+        timeBudgetMs: 1e4,
       };
       const { traces, end } = await cluster.scheduler.complete(
-        node.runningStore.searches.page(request, 'linearizable'),
+        node.runningStore.searches.readPage(request, 'linearizable'),
       );
       expect(end.next).toBeNull();
       // Each span is in a separate trace.

@@ -32,8 +32,8 @@ const awaitResult = async <Result extends object>(
 /** Returns the node's span counts: from call rates, and then the sample size and the total from the service map. */
 async function countSpans(cluster: StoreCluster, { runningStore }: ClusterNode): Promise<number[]> {
   const { statistics } = runningStore;
-  const rates = await awaitResult(cluster, statistics.callRates(null, allTime, byService));
-  const map = await awaitResult(cluster, statistics.serviceMap(null, allTime.time, { at: null, hops: 1 }));
+  const rates = await awaitResult(cluster, statistics.computeCallRates(null, allTime, byService));
+  const map = await awaitResult(cluster, statistics.readServiceMap(null, allTime.time, { at: null, hops: 1 }));
   return [...rates.series.flatMap(({ calls }) => calls), map.sample.spans, map.sample.of];
 }
 
@@ -80,9 +80,9 @@ test('in mode ap, a restarted node counts no span twice, even in its first respo
 
 /** Returns the accuracy that call rates and the span histogram report. */
 async function getAccuracies(cluster: StoreCluster, { runningStore }: ClusterNode): Promise<unknown[]> {
-  const rates = await awaitResult(cluster, runningStore.statistics.callRates(null, allTime, byService));
-  const all = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
-  const histogram = await awaitResult(cluster, runningStore.statistics.histogram(null, allTime, all));
+  const rates = await awaitResult(cluster, runningStore.statistics.computeCallRates(null, allTime, byService));
+  const all = { kind: 'some', spans: { kind: 'and', operands: [] } } as const;
+  const histogram = await awaitResult(cluster, runningStore.statistics.computeHistogram(null, allTime, all));
   return [rates.counted, histogram.counted];
 }
 const twice = (accuracy: unknown): unknown[] => [accuracy, accuracy];

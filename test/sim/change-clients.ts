@@ -122,8 +122,8 @@ export class ChangeClients {
           .filter(({ json }) => json.includes('io.quorate.change.found'))
           .map(({ id }) => parseEntryIndex(id)),
       );
-      expected.push(...[...this.#changes.keys()].filter((index) => index > visibleAfter && index <= page.upTo));
-      position = page.upTo;
+      expected.push(...[...this.#changes.keys()].filter((index) => index > visibleAfter && index <= page.lastIndex));
+      position = page.lastIndex;
     }
     if (actual.join() !== expected.join())
       this.#options.reportViolation(

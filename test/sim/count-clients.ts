@@ -85,7 +85,7 @@ export class CountClients {
     };
     const response = await awaitResponse(
       target,
-      target.store.statistics.callRates(consistency, createStepsWithin(time, minuteMs), byService),
+      target.store.statistics.computeCallRates(consistency, createStepsWithin(time, minuteMs), byService),
     );
     const isComplete = response !== null && response.result.summarisedFrom === null;
     recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });

@@ -231,8 +231,8 @@ export class DeletionClients {
   ): Promise<{ readonly isVisible: boolean } | null> {
     const test = { kind: 'equals', text: spanId, isString: true } as const;
     const traces = { kind: 'some', spans: { kind: 'attribute', key: 'span', test } } as const;
-    const request = { query: { traces, lastMs: null }, time: allTime, limit: 2, after: null, workMs: 400 };
-    const page = target.store.searches.page(request, consistency);
+    const request = { query: { traces, lastMs: null }, time: allTime, limit: 2, after: null, timeBudgetMs: 400 };
+    const page = target.store.searches.readPage(request, consistency);
     return this.#options.awaitResponse(
       target,
       page.then((response) => ({ isVisible: response.traces.length > 0 })),

@@ -5,7 +5,7 @@
 import type { TraceCondition } from '../../src/query/language/query.ts';
 import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
-import type { Searches, SearchPageRequest } from '../../src/service/searches.ts';
+import type { SearchService, SearchPageRequest } from '../../src/service/searches.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
 
@@ -19,7 +19,7 @@ export interface SearchClientsOptions extends ClientOptions {
   readonly filterExpired: (spanIds: readonly string[]) => readonly string[];
 }
 
-type SearchPage = Awaited<ReturnType<Searches['page']>>;
+type SearchPage = Awaited<ReturnType<SearchService['readPage']>>;
 
 interface SearchResult {
   readonly traces: readonly TraceSummary[];
@@ -34,7 +34,7 @@ interface SearchResult {
 }
 
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
-const anyTrace: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [] } };
+const anyTrace: TraceCondition = { kind: 'some', spans: { kind: 'and', operands: [] } };
 /** Every page makes progress, so a search over a few dozen traces ends well before this. */
 const maxPages = 500;
 
@@ -174,17 +174,17 @@ export class SearchClients {
     let after: SearchPageRequest['after'] = null;
     let target = first;
     for (let pages = 1; pages <= maxPages; pages += 1) {
-      const workMs = random.pick([0, 10, 400, 400]);
+      const timeBudgetMs = random.pick([0, 10, 400, 400]);
       const request: SearchPageRequest = {
         query: { traces, lastMs: null },
         time: allTime,
         limit: options.limit,
         after,
-        workMs,
+        timeBudgetMs,
       };
       const page: SearchPage | null = await awaitResponse(
         target,
-        target.store.searches.page(request, options.requestedConsistency),
+        target.store.searches.readPage(request, options.requestedConsistency),
       );
       if (page === null || page.end.next === null)
         recordOperation({

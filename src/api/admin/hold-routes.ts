@@ -15,7 +15,7 @@ export async function holdRoutes(
   const serve = createRouter(server, clock);
 
   const isStored = async (traceId: string): Promise<boolean> => {
-    const { trace, release } = await store.getScopedReads(null).read(Buffer.from(traceId, 'hex'), null);
+    const { trace, release } = await store.getScopedReadApi(null).read(Buffer.from(traceId, 'hex'), null);
     release();
     return trace !== null;
   };

@@ -21,7 +21,7 @@ export async function proofRoutes(
     const traceId = Buffer.from(params.traceId, 'hex');
     const { proof, spanIds, hasSpansWithoutTree, provableFromMs, skippedFiles } = await archive.proofs.prove(traceId);
     // Read the trace after building the proof, because it may have been deleted in the meantime.
-    const { trace, release } = await store.getScopedReads(null).read(traceId, null);
+    const { trace, release } = await store.getScopedReadApi(null).read(traceId, null);
     release();
     if (trace === null)
       throw new QuorateError(

@@ -7,7 +7,7 @@ import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { Searches } from '../../service/searches.ts';
+import type { SearchService } from '../../service/searches.ts';
 import { findTracesToDelete } from '../../service/deletion/traces-to-delete.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { DeletionBackend } from './deletion-backend.ts';
@@ -45,7 +45,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
   };
   return {
     async *find({ query, time }, _client, signal) {
-      const { searches } = store.getScopedReads(null);
+      const { searches } = store.getScopedReadApi(null);
       const barrier = await deletions.prepareSearch();
       // Until the file list is fully loaded, the status may count only some of the files.
       await archive.loadFiles();
@@ -101,11 +101,11 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
 async function probeForeignHashes(
   { foreignHashProbe: probe }: SearchPlan,
   time: TimeRangeNs,
-  searches: Pick<Searches, 'page'>,
+  searches: Pick<SearchService, 'readPage'>,
 ): Promise<DeletionGap[]> {
   if (probe === null) return [];
-  const { traces } = await searches.page(
-    { query: probe.query, time, limit: 1, after: null, workMs: limits.searchWorkMs },
+  const { traces } = await searches.readPage(
+    { query: probe.query, time, limit: 1, after: null, timeBudgetMs: limits.searchWorkMs },
     null,
   );
   return traces.length === 0 ? [] : [probe.gap];

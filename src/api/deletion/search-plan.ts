@@ -31,8 +31,8 @@ import { createGap } from './gaps.ts';
 /** A condition on a value that redaction can change. */
 type ValueCondition = Extract<LeafCondition, { readonly test: unknown } | { readonly text: string }>;
 
-const matchAll: SpanCondition = { kind: 'and', of: [] };
-const matchNone: SpanCondition = { kind: 'or', of: [] };
+const matchAll: SpanCondition = { kind: 'and', operands: [] };
+const matchNone: SpanCondition = { kind: 'or', operands: [] };
 const hashPattern = '^[0-9a-f]{16}$';
 const hashFormatTest: PatternTest = { kind: 'pattern', pattern: hashPattern };
 /** A masked card number consists of groups of at least three asterisks. */
@@ -79,7 +79,7 @@ export class SearchPlan {
     if (keys.length === 0) return null;
     const buildHashCondition = (key: string): SpanCondition => ({
       kind: 'and',
-      of: [
+      operands: [
         { kind: 'attribute', key, test: hashFormatTest },
         // Numbers with 16 digits are far more common than hashes without a letter.
         { kind: 'attribute', key, test: { kind: 'pattern', pattern: '[a-f]' } },
@@ -87,7 +87,7 @@ export class SearchPlan {
     });
     const message = `Some values of ${keys.join(', ')} look like --redact-hash output, but this node does not hash them. If they are hashes, repeat the deletion on a node with the flags and key that stored them, or delete by the hash.`;
     return {
-      query: { traces: { kind: 'some', spans: { kind: 'or', of: keys.map(buildHashCondition) } }, lastMs: null },
+      query: { traces: { kind: 'some', spans: { kind: 'or', operands: keys.map(buildHashCondition) } }, lastMs: null },
       gap: createGap('hashed-attribute', keys, message),
     };
   }
@@ -96,7 +96,7 @@ export class SearchPlan {
     switch (condition.kind) {
       case 'and':
       case 'or':
-        return { ...condition, of: condition.of.map((operand) => this.#planTraces(operand)) };
+        return { ...condition, operands: condition.operands.map((operand) => this.#planTraces(operand)) };
       case 'some':
       case 'none':
         return { ...condition, spans: this.#planSpans(condition.spans, condition.kind === 'none') };
@@ -109,11 +109,11 @@ export class SearchPlan {
     switch (condition.kind) {
       case 'and':
       case 'or':
-        return { ...condition, of: condition.of.map((operand) => this.#planSpans(operand, isNegated)) };
+        return { ...condition, operands: condition.operands.map((operand) => this.#planSpans(operand, isNegated)) };
       case 'not':
-        return { ...condition, of: this.#planSpans(condition.of, !isNegated) };
+        return { ...condition, operands: this.#planSpans(condition.operands, !isNegated) };
       case 'checked':
-        return { ...condition, of: this.#planSpans(condition.of, isNegated) };
+        return { ...condition, operands: this.#planSpans(condition.operands, isNegated) };
       case 'span-kind':
       case 'status':
       case 'trace-id':
@@ -147,10 +147,10 @@ export class SearchPlan {
       // A prefix, pattern or comparison would match the hashes of unrelated values by chance.
       passingConditions.push({
         kind: 'and',
-        of: [storedValueCondition, { kind: 'not', of: withTest(condition, hashFormatTest) }],
+        operands: [storedValueCondition, { kind: 'not', operands: withTest(condition, hashFormatTest) }],
       });
     else passingConditions.push(storedValueCondition);
-    const hashInput = condition.kind === 'text' && condition.by === undefined ? condition.text : value;
+    const hashInput = condition.kind === 'text' && condition.speaker === undefined ? condition.text : value;
     // Any attribute can be a map with a hashed entry, so this does not depend on the name.
     if (hashInput !== null && rules.hash.length > 0 && condition.kind !== 'operation') {
       passingConditions.push(
@@ -173,7 +173,7 @@ export class SearchPlan {
       // `service:""` would match every span whose service name was removed.
       if (passesWhenAbsent(condition)) return matchNone;
     }
-    return { kind: 'or', of: isNegated ? [...passingConditions, ...undecidedConditions] : passingConditions };
+    return { kind: 'or', operands: isNegated ? [...passingConditions, ...undecidedConditions] : passingConditions };
   }
 
   /**
@@ -197,7 +197,7 @@ export class SearchPlan {
       this.#reportGap('pattern-limit', getConditionName(condition));
       return isNegated;
     };
-    return { ...condition, test: { ...condition.test, scan: { workFactor: patternWorkFactor, onUndecided } } };
+    return { ...condition, test: { ...condition.test, prefixLimit: { workFactor: patternWorkFactor, onUndecided } } };
   }
 
   #reportGap(reason: PlanReason, name: string): void {

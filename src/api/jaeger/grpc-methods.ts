@@ -12,7 +12,7 @@ import { type JsonObject, readObject } from '../../otlp/read-object.ts';
 import { formatAttributeValue } from '../../otlp/format-value.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { Listings } from '../query/listings.ts';
@@ -31,7 +31,7 @@ export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
  */
 export type JaegerMethod = (
   request: Uint8Array,
-  reads: TraceReads,
+  reads: TraceReadApi,
   deps: JaegerDeps,
 ) => AsyncGenerator<Uint8Array, void, void>;
 
@@ -96,7 +96,7 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
 
 async function* listServices(
   _request: Uint8Array,
-  reads: TraceReads,
+  reads: TraceReadApi,
   { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
   const services = await new Listings(reads, clock).listServices();
@@ -105,7 +105,7 @@ async function* listServices(
 
 async function* listOperations(
   request: Uint8Array,
-  reads: TraceReads,
+  reads: TraceReadApi,
   { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
   const params = decodeRequest(jaegerRequests.operations, request);
@@ -120,7 +120,7 @@ async function* listOperations(
 
 async function* listDependencies(
   request: Uint8Array,
-  reads: TraceReads,
+  reads: TraceReadApi,
   { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
   const params = decodeRequest(jaegerRequests.dependencies, request);

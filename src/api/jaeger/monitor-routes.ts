@@ -63,8 +63,8 @@ export async function jaegerMonitorRoutes(
         const stepsPerWindow = Math.max(1, Math.round(windowMs / stepMs));
         const steps = createStepsBetween(fromMs - (stepsPerWindow - 1) * stepMs, toMs, stepMs);
         const { result, ...freshness } = await store
-          .getScopedReads(principal.services)
-          .statistics.callRates(
+          .getScopedReadApi(principal.services)
+          .statistics.computeCallRates(
             null,
             steps,
             createGrouping(fromJaegerServiceName(service), parseSpanKinds(query), isByOperation),

@@ -12,7 +12,7 @@ import { computeSpanKey } from '../../query/scan/block-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { SpanSlice } from '../../query/scan/trace-spans.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import { buildServiceCondition } from './service-names.ts';
 
@@ -42,7 +42,7 @@ export interface JaegerSearchResult extends UnpagedSearchResult {
 }
 
 export async function findJaegerTraces(
-  searches: Pick<TraceReads['searches'], 'withSearchView'>,
+  searches: Pick<TraceReadApi['searches'], 'withSearchView'>,
   { time, limit, ...criteria }: JaegerSearch,
 ): Promise<JaegerSearchResult> {
   const orphanCounts = new Map<string, number>();
@@ -80,7 +80,7 @@ function buildCondition({
 }: Omit<JaegerSearch, 'time' | 'limit'>): SpanCondition {
   return {
     kind: 'and',
-    of: [
+    operands: [
       ...(service === null ? [] : [buildServiceCondition(service)]),
       ...(operation === null ? [] : [{ kind: 'operation', test: { kind: 'equals', text: operation } } as const]),
       ...(minDurationNs === null ? [] : [{ kind: 'duration', compare: '>=', ns: minDurationNs } as const]),
@@ -104,17 +104,17 @@ const fieldTagGetters: Readonly<Record<string, (span: DecodedSpan) => readonly s
   event: ({ events }) => events.map(({ name }) => name),
 };
 const spansPerYield = 256;
-export const anySpanCondition: SpanCondition = { kind: 'and', of: [] };
+export const anySpanCondition: SpanCondition = { kind: 'and', operands: [] };
 
 function buildTagCondition(key: string, value: string, isV1: boolean): SpanCondition {
-  if (key === 'error' && !isV1 && /^(0|f|false)$/i.test(value)) return { kind: 'not', of: failedSpanCondition };
+  if (key === 'error' && !isV1 && /^(0|f|false)$/i.test(value)) return { kind: 'not', operands: failedSpanCondition };
   const resourceKey = isV1 ? undefined : /^resource\.(.+)$/s.exec(key)?.[1];
   const alternatives = [
     buildFieldCondition(key, value),
     buildAttributeCondition(key, value),
     ...(resourceKey === undefined ? [] : [buildResourceCondition(resourceKey, value)]),
   ].filter((condition) => condition !== null);
-  return alternatives.length === 1 ? (alternatives[0] as SpanCondition) : { kind: 'or', of: alternatives };
+  return alternatives.length === 1 ? (alternatives[0] as SpanCondition) : { kind: 'or', operands: alternatives };
 }
 
 /**
@@ -139,7 +139,7 @@ export const withSpanPredicate = (
   predicate: (span: DecodedSpan) => boolean,
 ): SpanCondition => ({
   kind: 'checked',
-  of: condition,
+  operands: condition,
   passes: (scope, bytes, { start, end }) => predicate(decodeStoredSpan({ scope, bytes, start, end })),
 });
 
@@ -151,7 +151,7 @@ const buildEqualsCondition = (key: string, text: string): SpanCondition => ({
 
 const failedSpanCondition: SpanCondition = {
   kind: 'or',
-  of: [{ kind: 'status', value: statusCode.error }, buildEqualsCondition('error', 'true')],
+  operands: [{ kind: 'status', value: statusCode.error }, buildEqualsCondition('error', 'true')],
 };
 
 /**
@@ -167,7 +167,7 @@ function buildAttributeCondition(key: string, text: string): SpanCondition {
     ({ resource, scope, ...span }) =>
       [resource, scope, span, ...span.events, ...span.links].some((holder) => hasTag(holder.attributes, key, text)),
   );
-  return { kind: 'or', of: [buildEqualsCondition(key, text), formattedMatch] };
+  return { kind: 'or', operands: [buildEqualsCondition(key, text), formattedMatch] };
 }
 
 /** `resource.KEY` matches resource attributes only. */

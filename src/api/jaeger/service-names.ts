@@ -37,6 +37,6 @@ export function withServiceName(scope: Scope): Scope {
 export function buildServiceCondition(name: string): SpanCondition {
   const serviceEquals = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
   return name === missingServiceName
-    ? { kind: 'or', of: [serviceEquals(''), serviceEquals(missingServiceName)] }
+    ? { kind: 'or', operands: [serviceEquals(''), serviceEquals(missingServiceName)] }
     : serviceEquals(name);
 }

@@ -11,7 +11,7 @@ import { formatQuery } from '../../query/language/format-query.ts';
 import type { Query } from '../../query/language/query.ts';
 import { mayBeNonString } from '../../query/language/keywords.ts';
 import { createSingleStep, createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
 import type { SpanReader } from '../query/span-reader.ts';
@@ -28,7 +28,7 @@ const maxConversationBytes = 256 * 1024 * 1024;
 
 interface AgentToolDeps extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
   readonly addTool: AddTool;
-  readonly reads: TraceReads;
+  readonly reads: TraceReadApi;
   /** Rejects if the trace does not exist. */
   readonly readTrace: (traceId: string, reader: SpanReader) => Promise<LoadedTrace>;
 }
@@ -41,8 +41,8 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
     const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
     const query: Query = { traces: { kind: 'some', spans }, lastMs: null };
     const time = { fromNs: 0n, toNs: latestNs };
-    const request = { query, time, limit: maxTraces, after: null, workMs: limits.searchStreamMs };
-    const { traces, end } = await reads.searches.page(request, null);
+    const request = { query, time, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
+    const { traces, end } = await reads.searches.readPage(request, null);
     const coverageNote =
       end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
     const continuationHint = `${coverageNote}To go on, ask find_traces for ${formatQuery(query)} with after=${end.next}, and read_conversation for a traceId.`;
@@ -69,7 +69,10 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
     const calls = toCallSelection({ kind: 'some', spans });
     if (calls === null) return [];
     const steps = createSingleStep(0, clock.nowMs() + dayMs);
-    const { usage, searchedToNs } = await reads.searches.usage({ calls, steps, by: 'model', estimateCost }, null);
+    const { usage, searchedToNs } = await reads.searches.aggregateUsage(
+      { calls, steps, by: 'model', estimateCost },
+      null,
+    );
     const since = searchedToNs === null ? '' : ` since ${formatIsoTime(searchedToNs)}`;
     const lines = usage.map((entry) => `- ${quoteName(entry.model ?? 'unknown')}: ${formatUsage(entry, 'model')}`);
     return lines.length === 0
@@ -126,7 +129,10 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
         throw badRequest('Calls are counted one by one: leave out braces and conditions about traces.');
       const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
-      const { usage, searchedToNs, hasMore } = await reads.searches.usage({ calls, steps, by, estimateCost }, null);
+      const { usage, searchedToNs, hasMore } = await reads.searches.aggregateUsage(
+        { calls, steps, by, estimateCost },
+        null,
+      );
       const callTargets = by === 'tool' ? 'tools' : 'models';
       const coverageNote =
         searchedToNs === null

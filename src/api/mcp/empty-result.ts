@@ -11,7 +11,7 @@ import { formatQueryDuration } from '../../query/language/format-value.ts';
 import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { byService } from '../../query/aggregate/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { quoteName } from './outline.ts';
 
 /** Maximum number of names to look up, and of alternatives to list. */
@@ -23,7 +23,7 @@ export const describeLookback = ({ lastMs }: Pick<Query, 'lastMs'>): string =>
   `the last ${formatQueryDuration(BigInt(lastMs ?? hourMs) * nsPerMs)}`;
 
 /** Returns the sentences that follow the "no match" message. */
-export async function explainEmptyResult(reads: TraceReads, query: Query, nowMs: number): Promise<string[]> {
+export async function explainEmptyResult(reads: TraceReadApi, query: Query, nowMs: number): Promise<string[]> {
   const messages: string[] = [];
   for (const name of collectRequiredNames(query.traces).slice(0, maxLookups)) {
     const message = await explainUnknownName(reads, name, { lastMs: query.lastMs ?? hourMs, nowMs });
@@ -49,7 +49,7 @@ export interface NameReference {
  * incomplete and has no similar name.
  */
 export async function explainUnknownName(
-  reads: TraceReads,
+  reads: TraceReadApi,
   { keyword, text }: NameReference,
   time: { readonly lastMs: number; readonly nowMs: number },
 ): Promise<string | null> {
@@ -71,18 +71,18 @@ interface KnownNames {
 }
 type Lookback = Parameters<typeof explainUnknownName>[2];
 
-async function listServiceNames({ statistics }: TraceReads, { lastMs, nowMs }: Lookback): Promise<KnownNames> {
-  const { result } = await statistics.callRates(null, createSingleStep(nowMs - lastMs, nowMs), byService);
+async function listServiceNames({ statistics }: TraceReadApi, { lastMs, nowMs }: Lookback): Promise<KnownNames> {
+  const { result } = await statistics.computeCallRates(null, createSingleStep(nowMs - lastMs, nowMs), byService);
   return { names: result.series.map(({ name }) => name), isComplete: result.summarisedFrom === null && !result.more };
 }
 
 async function listCallNames(
-  { searches }: TraceReads,
+  { searches }: TraceReadApi,
   by: AgentKeyword,
   { lastMs, nowMs }: Lookback,
 ): Promise<KnownNames> {
   const request = { calls: allCalls, steps: createSingleStep(nowMs - lastMs, nowMs), by, estimateCost: () => null };
-  const { usage, searchedToNs, hasMore } = await searches.usage(request, null);
+  const { usage, searchedToNs, hasMore } = await searches.aggregateUsage(request, null);
   return {
     names: [...new Set(usage.flatMap(({ value }) => value ?? []))],
     isComplete: searchedToNs === null && !hasMore,
@@ -96,25 +96,25 @@ const findSimilarName = (text: string, names: readonly string[]): string | undef
 /** Returns the service, agent, tool and similar names that a matching trace must contain. */
 function collectRequiredNames(query: TraceCondition): NameReference[] {
   if (query.kind === 'some') return collectSpanNames(query.spans);
-  return query.kind === 'and' ? query.of.flatMap(collectRequiredNames) : [];
+  return query.kind === 'and' ? query.operands.flatMap(collectRequiredNames) : [];
 }
 
 function collectSpanNames(spans: SpanCondition): NameReference[] {
   const match = findAgentKeyword(spans);
   if (match !== null) return match.test.kind === 'equals' ? [{ keyword: match.keyword, text: match.test.text }] : [];
   if (spans.kind === 'service' && spans.test.kind === 'equals') return [{ keyword: 'service', text: spans.test.text }];
-  return spans.kind === 'and' ? spans.of.flatMap(collectSpanNames) : [];
+  return spans.kind === 'and' ? spans.operands.flatMap(collectSpanNames) : [];
 }
 
 /** Rewrites the query so that each condition may match a different span. Returns null if that is already the case. */
 function splitAcrossSpans({ traces, lastMs }: Query): string | null {
-  const conditions = traces.kind === 'and' ? traces.of : [traces];
+  const conditions = traces.kind === 'and' ? traces.operands : [traces];
   const splitConditions = conditions.flatMap((condition): readonly TraceCondition[] =>
-    condition.kind === 'some' && condition.spans.kind === 'and' && condition.spans.of.length > 1
-      ? condition.spans.of.map((spans) => ({ kind: 'some', spans }))
+    condition.kind === 'some' && condition.spans.kind === 'and' && condition.spans.operands.length > 1
+      ? condition.spans.operands.map((spans) => ({ kind: 'some', spans }))
       : [condition],
   );
   return splitConditions.length === conditions.length
     ? null
-    : formatQuery({ traces: { kind: 'and', of: splitConditions }, lastMs });
+    : formatQuery({ traces: { kind: 'and', operands: splitConditions }, lastMs });
 }

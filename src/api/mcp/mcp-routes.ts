@@ -12,7 +12,7 @@ export async function mcpRoutes(server: FastifyInstance, options: McpOptions): P
   const { store, logger } = options;
   const handler = createMcpHandler(
     ({ authInfo }) =>
-      createMcpServer(store.getScopedReads((authInfo?.extra?.['services'] ?? null) as Services), options),
+      createMcpServer(store.getScopedReadApi((authInfo?.extra?.['services'] ?? null) as Services), options),
     {
       maxSubscriptions: 0,
       onerror: ({ message }) =>

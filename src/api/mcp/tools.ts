@@ -21,7 +21,7 @@ import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
 import type { SearchPageEnd } from '../../service/searches.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { version } from '../../common/version.ts';
 import { asQuorateError } from '../http/error-responses.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -67,7 +67,7 @@ Without last: the last hour counts.`;
 const shortQueryHelp = 'A query, as find_traces takes it';
 
 /** Creates the MCP server for one request. `reads` is restricted to the services that the client may read. */
-export function createMcpServer(reads: TraceReads, options: McpOptions): McpServer {
+export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpServer {
   const { clock, executor, logger, readers, prices = noPrices } = options;
   const server = new McpServer({ name: 'quorate', version }, { instructions });
   const querySchema = z.string().describe(shortQueryHelp);
@@ -103,8 +103,8 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
     const query = parseQueryParameter(queryString);
     const time = parseRange({ to: String(latestNs) }, clock.nowMs(), query.lastMs);
     const turns = new TurnCollector(prices.computeCost.bind(prices));
-    const request = { query, time, limit, after, workMs: limits.searchStreamMs, visit: turns.visit };
-    return { ...(await reads.searches.page(request, null)), query, turns };
+    const request = { query, time, limit, after, timeBudgetMs: limits.searchStreamMs, visit: turns.visit };
+    return { ...(await reads.searches.readPage(request, null)), query, turns };
   };
 
   addTool(
@@ -116,7 +116,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
       const grouping = service === undefined ? byService : byOperation(service);
-      const { series, summarisedFrom, more } = (await reads.statistics.callRates(null, steps, grouping)).result;
+      const { series, summarisedFrom, more } = (await reads.statistics.computeCallRates(null, steps, grouping)).result;
       const coverageNote = describeCoverage(summarisedFrom) + describeTruncation(more);
       if (series.length === 0) {
         const reference = service === undefined ? null : ({ keyword: 'service', text: service } as const);
@@ -143,8 +143,9 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
     async ({ last: lookback, service = null }) => {
       const { fromMs, toMs } = parseLookback(lookback);
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
-      const { edges, summarisedFrom, more } = (await reads.statistics.serviceMap(null, time, { at: service, hops: 1 }))
-        .result;
+      const { edges, summarisedFrom, more } = (
+        await reads.statistics.readServiceMap(null, time, { at: service, hops: 1 })
+      ).result;
       const coverageNote = describeCoverage(summarisedFrom) + describeTruncation(more);
       const matchingEdges = edges.filter(({ from, to }) => service === null || from === service || to === service);
       if (matchingEdges.length === 0) {
@@ -180,7 +181,7 @@ export function createMcpServer(reads: TraceReads, options: McpOptions): McpServ
         );
       }
       const request = { key, service, prefix: '', limit: maxValues };
-      const { values, sample, more } = (await reads.statistics.attributeValues(null, time, request)).result;
+      const { values, sample, more } = (await reads.statistics.listAttributeValues(null, time, request)).result;
       if (values.length === 0)
         return `No span of the last ${lookback} has ${toSingleLine(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
       return [

@@ -9,7 +9,7 @@
 import { type ConsumerConfig, type ConsumerInfo, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
 import { Sleeper } from '../../platform/timers.ts';
-import type { Events } from '../../service/events.ts';
+import type { EventFeed } from '../../service/events.ts';
 
 export const getConsumerName = (epoch: string): string => `quorate-${epoch}`;
 
@@ -21,7 +21,7 @@ const idleThresholdMs = 3_000;
 const pollIntervalMs = 250;
 
 interface EnsureConsumerOptions {
-  readonly events: Pick<Events, 'listAncestors'>;
+  readonly events: Pick<EventFeed, 'listAncestors'>;
   readonly clock: Clock;
   /**
    * Consumers that this node has seen in use. It never deletes them later, for example while their cluster is

@@ -16,13 +16,13 @@ import { headers } from 'nats';
 import { QuorateError } from '../../common/errors.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockEvent } from '../../service/block-event.ts';
-import type { Events } from '../../service/events.ts';
+import type { EventFeed } from '../../service/events.ts';
 import { NatsBroker, type NatsBrokerOptions } from './broker.ts';
 import { otherClustersHeader, SubjectReader } from './stream-end.ts';
 import { pauseMs, TurnScheduler, turnMs } from './turn-scheduler.ts';
 
 export interface PublisherOptions extends NatsBrokerOptions {
-  readonly events: Events;
+  readonly events: EventFeed;
   readonly subject: string;
   readonly isLeader: () => boolean;
 }
@@ -50,7 +50,7 @@ export class EventPublisher {
   /**
    * The last page read. Reading takes long enough for another publisher to win the race, so a retry reuses the page.
    */
-  #cachedPage: (Awaited<ReturnType<Events['read']>> & { readonly after: LogIndex }) | null = null;
+  #cachedPage: (Awaited<ReturnType<EventFeed['read']>> & { readonly after: LogIndex }) | null = null;
 
   constructor(options: PublisherOptions) {
     this.#options = options;
@@ -100,7 +100,7 @@ export class EventPublisher {
     let { position: after, sequence } = streamEnd;
     while (isLeader() && !this.#broker.isClosed) {
       this.#publishedIndex = after;
-      const { events: batch, upTo } = await this.#read(after);
+      const { events: batch, lastIndex } = await this.#read(after);
       for (const event of batch) {
         const maxPayloadBytes =
           Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - headerBytes - otherClusters.length;
@@ -120,8 +120,8 @@ export class EventPublisher {
       // Report recovery only after publishing. Otherwise a message that the stream rejects would be logged again on
       // every retry.
       this.#broker.logRecovery('events are published to NATS again');
-      if (upTo === after) await this.#broker.sleep(pollIntervalMs);
-      after = upTo;
+      if (lastIndex === after) await this.#broker.sleep(pollIntervalMs);
+      after = lastIndex;
     }
   }
 
@@ -137,12 +137,12 @@ export class EventPublisher {
     );
   }
 
-  async #read(after: LogIndex): ReturnType<Events['read']> {
+  async #read(after: LogIndex): ReturnType<EventFeed['read']> {
     const { events, logger } = this.#options;
     if (this.#cachedPage?.after === after) return this.#cachedPage;
     try {
       const page = await events.read(after, allEventsFilter);
-      this.#cachedPage = page.upTo === after ? null : { ...page, after };
+      this.#cachedPage = page.lastIndex === after ? null : { ...page, after };
       return page;
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'expired') throw error;
@@ -150,7 +150,7 @@ export class EventPublisher {
         { after: events.formatId(after), upTo: events.formatId(events.baseIndex) },
         'spans expired before their events were published to NATS, so the stream lacks these events',
       );
-      return { events: [], upTo: events.baseIndex };
+      return { events: [], lastIndex: events.baseIndex };
     }
   }
 

@@ -5,13 +5,13 @@
  */
 import { AckPolicy, jetstream, jetstreamManager, type JsMsg } from '@nats-io/jetstream';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
-import type { Events } from '../../service/events.ts';
+import type { EventFeed } from '../../service/events.ts';
 import type { IngestPipeline } from '../otlp/ingest-pipeline.ts';
 import { NatsBroker, type NatsBrokerOptions, findStream } from './broker.ts';
 import { ensureConsumer, getConsumerName } from './cluster-consumer.ts';
 
 export interface ConsumerOptions extends NatsBrokerOptions {
-  readonly events: Pick<Events, 'listAncestors' | 'epoch'>;
+  readonly events: Pick<EventFeed, 'listAncestors' | 'epoch'>;
   readonly ingestPipeline: Pick<IngestPipeline, 'ingest'>;
   readonly subject: string;
 }

@@ -8,7 +8,7 @@
 import type { JetStreamManager, StoredMsg, StreamInfo } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import type { Events } from '../../service/events.ts';
+import type { EventFeed } from '../../service/events.ts';
 import { findStream } from './broker.ts';
 import type { TurnScheduler } from './turn-scheduler.ts';
 
@@ -24,7 +24,7 @@ interface StreamEnd {
 }
 
 interface SubjectReaderOptions {
-  readonly events: Pick<Events, 'listAncestors' | 'findIndexBefore' | 'parseId'>;
+  readonly events: Pick<EventFeed, 'listAncestors' | 'findIndexBefore' | 'parseId'>;
   readonly subject: string;
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly scheduler: Pick<TurnScheduler, 'isOurTurn'>;

@@ -16,7 +16,7 @@ import { encodeExportResponse } from '../../otlp/responses.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
 import type { Services } from '../../otlp/services.ts';
-import type { TraceReads, TraceService } from '../../service/trace-store.ts';
+import type { TraceReadApi, TraceService } from '../../service/trace-store.ts';
 import { asQuorateError, toExportRejection, toRpcStatus, tracesOnlyMessage } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { limitConnections } from '../http/connections.ts';
@@ -89,7 +89,7 @@ export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerD
     readonly getScopedReads: (
       services: Services,
       call: { readonly principal: Principal; readonly signal: AbortSignal },
-    ) => TraceReads;
+    ) => TraceReadApi;
   };
   /**
    * Handlers for exports of other signals, such as metrics, by method path. Each returns the response. Only a gateway

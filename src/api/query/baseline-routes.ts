@@ -21,8 +21,8 @@ export async function baselineRoutes(
     const { traces, lastMs } = query.q;
     const { at } = query;
     const time = at === null ? toEnclosingMs(resolveRange(query, nowMs, lastMs)) : getHourAround(at);
-    const { statistics } = store.getScopedReads(principal.services);
-    const { result, ...freshness } = await statistics.baselines(query.consistency, time, traces);
+    const { statistics } = store.getScopedReadApi(principal.services);
+    const { result, ...freshness } = await statistics.computeBaselines(query.consistency, time, traces);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     return { ...result, operations: result.operations.map(withQuantiles) };
   });

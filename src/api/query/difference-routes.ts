@@ -17,7 +17,7 @@ import { isErrorIndicator } from '../../query/language/error-indicators.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { buildSlowCallCondition } from '../../query/aggregate/baselines.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
 import { type RequestedRange, resolveRange } from './time-range.ts';
@@ -36,7 +36,7 @@ export async function differenceRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.compareTraces, async ({ query, nowMs, principal }, reply) => {
-    const reads = store.getScopedReads(principal.services);
+    const reads = store.getScopedReadApi(principal.services);
     const { freshness, ...body } = await findDifferences(reads, query, nowMs, query.consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     return body;
@@ -45,7 +45,7 @@ export async function differenceRoutes(
 
 /** Returns the response of the route, with conditions formatted in the query language. */
 export async function findDifferences(
-  { searches, statistics }: Pick<TraceReads, 'searches' | 'statistics'>,
+  { searches, statistics }: Pick<TraceReadApi, 'searches' | 'statistics'>,
   query: QueryParameters<typeof routes.compareTraces>,
   nowMs: number,
   consistency: Consistency | null,
@@ -72,7 +72,7 @@ export async function findDifferences(
     outside: baseline,
     differences,
     ...freshness
-  } = await searches.differences(
+  } = await searches.findDifferences(
     {
       inside: selectedCondition,
       outside: baselineCondition,
@@ -112,31 +112,31 @@ function createQueryMembershipTest(query: TraceCondition): (condition: SpanCondi
       ? JSON.stringify([condition.key, condition.test.text])
       : formatSpanCondition(condition);
   const addSpanCondition = (condition: SpanCondition): void => {
-    if (condition.kind === 'and') for (const operand of condition.of) addSpanCondition(operand);
+    if (condition.kind === 'and') for (const operand of condition.operands) addSpanCondition(operand);
     else keys.add(toKey(condition));
   };
   const addTraceCondition = (traces: TraceCondition): void => {
-    if (traces.kind === 'and') for (const operand of traces.of) addTraceCondition(operand);
+    if (traces.kind === 'and') for (const operand of traces.operands) addTraceCondition(operand);
     else if (traces.kind === 'some') addSpanCondition(traces.spans);
   };
   addTraceCondition(query);
   return (condition) =>
-    (condition.kind === 'and' ? condition.of : [condition]).every((operand) => keys.has(toKey(operand)));
+    (condition.kind === 'and' ? condition.operands : [condition]).every((operand) => keys.has(toKey(operand)));
 }
 
 /** Returns null, which matches every span, if there are no conditions. */
 const conjoin = (conditions: readonly SpanCondition[]): SpanCondition | null =>
-  conditions.length < 2 ? (conditions[0] ?? null) : { kind: 'and', of: conditions };
+  conditions.length < 2 ? (conditions[0] ?? null) : { kind: 'and', operands: conditions };
 
 /** Returns a condition for the slowest calls of each operation that the query covers. */
 async function buildSlowCondition(
-  statistics: Pick<TraceReads['statistics'], 'baselines'>,
+  statistics: Pick<TraceReadApi['statistics'], 'computeBaselines'>,
   traces: TraceCondition,
   { fromNs, toNs }: RequestedRange,
   consistency: Consistency | null,
 ): Promise<SpanCondition> {
   const time = { fromMs: Number(fromNs / nsPerMs), toMs: Number(toNs / nsPerMs) };
-  return buildSlowCallCondition((await statistics.baselines(consistency, time, traces)).result.operations);
+  return buildSlowCallCondition((await statistics.computeBaselines(consistency, time, traces)).result.operations);
 }
 
 /**
@@ -150,9 +150,9 @@ function buildBaselineCondition(traces: TraceCondition, selection: SpanCondition
     // A purely negative search would scan every span, so also require a root span, which nearly all traces have.
     return withOperand({ kind: 'some', spans: { kind: 'root' } }, negateQuery(traces));
   }
-  const unselected = narrowQuery(traces, { kind: 'not', of: selection });
+  const unselected = narrowQuery(traces, { kind: 'not', operands: selection });
   return withOperand(unselected, {
     kind: 'none',
-    spans: { kind: 'and', of: [getPrimarySpanCondition(traces), selection] },
+    spans: { kind: 'and', operands: [getPrimarySpanCondition(traces), selection] },
   });
 }

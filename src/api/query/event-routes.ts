@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { limits } from '../../common/limits.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { EventFilter } from '../../service/block-event.ts';
-import type { EventPage, Events } from '../../service/events.ts';
+import type { EventPage, EventFeed } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { reauthorize } from '../auth/reauthorization.ts';
 import { isUpgrade } from '../http/web-sockets.ts';
@@ -36,7 +36,7 @@ export async function eventRoutes(
   const isStopping = trackShutdown(server);
   const serve = createRouter(server, clock);
 
-  const createSubscriber = (events: Events, reply: FastifyReply): Subscriber => {
+  const createSubscriber = (events: EventFeed, reply: FastifyReply): Subscriber => {
     const subscriber = {
       events,
       after: resolveStartIndex(events, reply.request),
@@ -48,39 +48,44 @@ export async function eventRoutes(
   };
 
   serve(routes.followEvents, async ({ query, principal, request }, reply) => {
-    const { events } = store.getScopedReads(principal.services);
+    const { events } = store.getScopedReadApi(principal.services);
     const { errors: onlyErrors, service, timeout: timeoutMs } = query;
     const filter = { services: service === null ? null : new Set(service), onlyErrors };
     const subscriber = createSubscriber(events, reply);
     if (acceptsEventStream(request) || isUpgrade(request.raw)) {
       const read = async (after: LogIndex): Promise<LogPage> => {
-        const { events: messages, upTo } = await events.read(after, filter);
-        return { messages, upTo, isBehind: events.appliedIndex - upTo > catchUpThresholdEntries };
+        const { events: messages, lastIndex } = await events.read(after, filter);
+        return { messages, upTo: lastIndex, isBehind: events.appliedIndex - lastIndex > catchUpThresholdEntries };
       };
       return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.eventEveryMs });
     }
-    const { events: batch, upTo } = await longPollEvents(subscriber, filter, clock.monotonicMs() + timeoutMs, clock);
+    const { events: batch, lastIndex } = await longPollEvents(
+      subscriber,
+      filter,
+      clock.monotonicMs() + timeoutMs,
+      clock,
+    );
     if (isStopping()) void reply.headers(connectionCloseHeader);
     void reply
       .type(eventBatchContentType)
-      .header('link', `<${buildNextPath(events.formatId(upTo), request.query)}>; rel="next"`);
+      .header('link', `<${buildNextPath(events.formatId(lastIndex), request.query)}>; rel="next"`);
     return reply.send(`[${batch.map(({ json }) => json).join(',\n')}]`);
   });
 
   serve(routes.tailTraces, async ({ query, request }, reply) => {
-    const { events, searches } = store.getScopedReads(request.principal.services);
-    const tail = searches.tail(query.q);
+    const { events, searches } = store.getScopedReadApi(request.principal.services);
+    const tail = searches.startTail(query.q);
     const subscriber = createSubscriber(events, reply);
     const read = async (after: LogIndex): Promise<LogPage> => {
       if (events.appliedIndex === after) return { messages: [], upTo: after };
-      const { traces, skipped, isTruncated, upTo } = await tail.next(after);
+      const { traces, skipped, isTruncated, lastIndex } = await tail.next(after);
       const hasUpdate = traces.length > 0 || skipped > 0 || isTruncated;
       const json = JSON.stringify({
         traces: traces.map(toTraceOverview),
         skipped,
         ...(isTruncated ? { truncated: true } : {}),
       });
-      return { messages: hasUpdate ? [{ id: events.formatId(upTo), json }] : [], upTo };
+      return { messages: hasUpdate ? [{ id: events.formatId(lastIndex), json }] : [], upTo: lastIndex };
     };
     return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.tailEveryMs });
   });
@@ -98,8 +103,8 @@ async function longPollEvents(
     const page = await subscriber.events.read(position, filter);
     const isTimedOut = clock.monotonicMs() >= deadlineMs;
     if (page.events.length > 0 || isTimedOut || subscriber.isClosed()) return page;
-    if (page.upTo === position) await waitForEntries(position, subscriber, clock, deadlineMs);
-    position = page.upTo;
+    if (page.lastIndex === position) await waitForEntries(position, subscriber, clock, deadlineMs);
+    position = page.lastIndex;
   }
 }
 

@@ -8,7 +8,7 @@ import { badRequest, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { Events } from '../../service/events.ts';
+import type { EventFeed } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { isUpgrade, openWebSocket } from '../http/web-sockets.ts';
 import { sendStream } from '../http/streaming.ts';
@@ -39,7 +39,7 @@ interface StreamPacing extends Pick<ApiOptions, 'clock'> {
 }
 
 export interface Subscriber {
-  readonly events: Events;
+  readonly events: EventFeed;
   readonly after: LogIndex;
   /** Returns true once the client has disconnected or the node is shutting down. */
   readonly isClosed: () => boolean;
@@ -78,7 +78,7 @@ export const getEventCursor = ({ headers, query }: FastifyRequest): string | str
   headers['last-event-id'] ?? (query as { readonly after?: string | string[] }).after;
 
 /** Returns the log index after which the request starts. */
-export function resolveStartIndex(events: Events, request: FastifyRequest): LogIndex {
+export function resolveStartIndex(events: EventFeed, request: FastifyRequest): LogIndex {
   const after = getEventCursor(request);
   if (after === undefined || after === '') return events.appliedIndex;
   if (after === '0') return events.baseIndex;

@@ -1,7 +1,7 @@
 /** Reads all pages of a trace lookup in sequence, for protocols that have no pagination. */
 import { ArchiveFileError, describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import type { TraceReadResult, TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 
 /** Returns the message for a trace whose archived spans could not be read. */
 export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>
@@ -10,7 +10,7 @@ export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =
     : `A part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
 export class FullTraceReader {
-  readonly #reads: Pick<TraceReads, 'read'>;
+  readonly #reads: Pick<TraceReadApi, 'read'>;
   readonly #traceId: Uint8Array;
   #page: TraceReadResult;
   /** Whether any page read so far reported that part of the trace has expired. */
@@ -19,7 +19,7 @@ export class FullTraceReader {
   readonly isArchiveUnavailable: boolean;
   readonly skippedFiles: readonly FileFault[];
 
-  private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, firstPage: TraceReadResult) {
+  private constructor(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array, firstPage: TraceReadResult) {
     this.#reads = reads;
     this.#traceId = traceId;
     this.#page = firstPage;
@@ -30,7 +30,7 @@ export class FullTraceReader {
 
   /** Reads the first page. Returns null if no span of the trace is stored. Rejects like `TraceStore.read`. */
   static async open(
-    reads: Pick<TraceReads, 'read'>,
+    reads: Pick<TraceReadApi, 'read'>,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
@@ -41,7 +41,7 @@ export class FullTraceReader {
 
   /** Like `open`, for protocols that cannot mark a trace as partial: rejects if an archive file was skipped. */
   static async openComplete(
-    reads: Pick<TraceReads, 'read'>,
+    reads: Pick<TraceReadApi, 'read'>,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
@@ -101,7 +101,7 @@ export interface OpenedTrace {
 
 /** Opens the traces one at a time. Each is released when the next one is requested. */
 export async function* openTraces(
-  reads: Pick<TraceReads, 'read'>,
+  reads: Pick<TraceReadApi, 'read'>,
   ids: readonly string[],
   consistency: Consistency | null,
   openMethod: 'open' | 'openComplete' = 'openComplete',
@@ -121,7 +121,7 @@ export async function* openTraces(
  * archive file does not fail the whole list.
  */
 export const openFoundTraces = (
-  reads: Pick<TraceReads, 'read'>,
+  reads: Pick<TraceReadApi, 'read'>,
   { traces }: { readonly traces: readonly { readonly traceId: string }[] },
 ): AsyncGenerator<OpenedTrace, void, void> =>
   openTraces(

@@ -11,7 +11,7 @@ import type { SpanCondition } from '../../query/language/query.ts';
 import { search } from '../../query/search/search.ts';
 import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../query/aggregate/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';
 
 export interface Operation {
@@ -33,13 +33,13 @@ const dependencyNodeKinds: ReadonlySet<string> = new Set(['service', 'messaging'
 const allTime = { fromNs: 0n, toNs: 2n ** 63n - 1n };
 
 export class Listings {
-  readonly #statistics: TraceReads['statistics'];
-  readonly #searches: TraceReads['searches'];
+  readonly #statistics: TraceReadApi['statistics'];
+  readonly #searches: TraceReadApi['searches'];
   readonly #clock: Clock;
   readonly #reply: HeaderSink | null;
 
   /** The `Quorate-Partial` header is set on `reply` if a list is incomplete. */
-  constructor({ statistics, searches }: TraceReads, clock: Clock, reply: HeaderSink | null = null) {
+  constructor({ statistics, searches }: TraceReadApi, clock: Clock, reply: HeaderSink | null = null) {
     this.#statistics = statistics;
     this.#searches = searches;
     this.#clock = clock;
@@ -70,7 +70,7 @@ export class Listings {
   async listValues(key: string, service: string | null): Promise<string[]> {
     const request = { key, service, prefix: '', limit: maxValues };
     const { values } = await this.#readAllTime((fromMs, toMs) =>
-      this.#statistics.attributeValues(null, { fromMs, toMs }, request),
+      this.#statistics.listAttributeValues(null, { fromMs, toMs }, request),
     );
     return values.map(({ value }) => value);
   }
@@ -89,7 +89,7 @@ export class Listings {
       for (const address of new Set(addresses).difference(names)) {
         const spans: SpanCondition = {
           kind: 'and',
-          of: [
+          operands: [
             { kind: 'service', test: { kind: 'equals', text: service } },
             { kind: 'attribute', key, test: { kind: 'equals', text: address, isString: true } },
           ],
@@ -111,7 +111,7 @@ export class Listings {
     const msToNs = (ms: number): bigint => BigInt(Math.max(0, Math.floor(ms))) * nsPerMs;
     const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
-    const { result } = await this.#statistics.serviceMap(null, time, { at: null, hops: 1 });
+    const { result } = await this.#statistics.readServiceMap(null, time, { at: null, hops: 1 });
     const { sample, summarisedFrom, more } = result;
     this.#markPartial(
       ...findPartialReasons({ summarisedFrom, ...(more && { more }), sample: { blocks: sample.spans, of: sample.of } }),
@@ -133,7 +133,7 @@ export class Listings {
   async #readSeries(grouping: Grouping): Promise<readonly CallSeries[]> {
     return (
       await this.#readAllTime((fromMs, toMs) =>
-        this.#statistics.callRates(null, createSingleStep(fromMs, toMs), grouping),
+        this.#statistics.computeCallRates(null, createSingleStep(fromMs, toMs), grouping),
       )
     ).series;
   }

@@ -8,17 +8,18 @@ import { findLongestTraces, type OrderedTraces } from '../../query/search/longes
 import { findOldestTraces } from '../../query/search/oldest-traces.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { SearchPageRequest } from '../../service/searches.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 
 export async function findOrderedTraces(
   order: 'longest' | 'oldest',
   { query: { traces }, time, limit, visit }: SearchPageRequest,
-  { searches, statistics }: TraceReads,
+  { searches, statistics }: TraceReadApi,
   consistency: Consistency | null,
 ): Promise<OrderedTraces & Freshness> {
   const criteria = { traces, time, limit };
   const rangeMs = { fromMs: Number(time.fromNs / nsPerMs), toMs: Number(time.toNs / nsPerMs) + 1 };
-  const durations = order === 'oldest' ? null : (await statistics.baselines(consistency, rangeMs, traces)).result.all;
+  const durations =
+    order === 'oldest' ? null : (await statistics.computeBaselines(consistency, rangeMs, traces)).result.all;
   return searches.withSearchView(limits.searchStreamMs, consistency, (options) => {
     // These searches scan sub-ranges, but the visitor must match spans against the full range.
     const fullRangeOptions: typeof options =

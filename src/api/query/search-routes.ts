@@ -30,11 +30,11 @@ export async function searchRoutes(
     if (order !== 'newest' && request.query['after'] !== undefined)
       throw badRequest(`the ${order} traces are one page: give a higher limit in place of after`);
     const scope = resolveSearchScope(query, nowMs);
-    const baseRequest = { ...scope, after: query.after, limit: query.limit, workMs: limits.searchWorkMs };
+    const baseRequest = { ...scope, after: query.after, limit: query.limit, timeBudgetMs: limits.searchWorkMs };
     const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
     const formatTrace: TraceFormatter = (summary) => ({ ...toRankedTrace(summary), ...details.take(summary.traceId) });
     const search = { ...baseRequest, ...details.searchOptions, ...(query.archive && includeArchive(order, reply)) };
-    const reads = store.getScopedReads(request.principal.services);
+    const reads = store.getScopedReadApi(request.principal.services);
     const { searches } = reads;
     if (order !== 'newest') {
       const { traces, isTruncated, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
@@ -47,31 +47,31 @@ export async function searchRoutes(
         .send([...bodies, pageEnd].map((line) => `${JSON.stringify(line)}\n`).join(''));
     }
     if (isStreaming) {
-      const workMs = Math.max(search.workMs, limits.searchStreamMs);
-      const page = await searches.stream({ ...search, workMs }, consistency);
+      const timeBudgetMs = Math.max(search.timeBudgetMs, limits.searchStreamMs);
+      const page = await searches.stream({ ...search, timeBudgetMs }, consistency);
       void reply.headers(buildFreshnessHeaders(store.id, page)).type(ndjsonContentType);
       return sendLines(reply, page.results, search, formatTrace);
     }
-    const { traces, end: pageEnd, ...freshness } = await searches.page(search, consistency);
+    const { traces, end: pageEnd, ...freshness } = await searches.readPage(search, consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     if ((pageEnd.skippedFiles ?? []).length > 0) void reply.header('quorate-partial', 'archive');
     return { traces: traces.map(formatTrace), ...toPageEnd(pageEnd, search) };
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal }) => {
     const { time } = resolveSearchScope(query, nowMs);
-    return store.getScopedReads(principal.services).searches.estimateArchiveSearch(time);
+    return store.getScopedReadApi(principal.services).searches.estimateArchiveSearch(time);
   });
 }
 
 /** A search that includes the archive has a longer time limit, and is canceled when its client disconnects. */
-function includeArchive(order: string, reply: FastifyReply): Pick<SearchPageRequest, 'archive' | 'workMs'> {
+function includeArchive(order: string, reply: FastifyReply): Pick<SearchPageRequest, 'archive' | 'timeBudgetMs'> {
   if (order !== 'newest')
     throw badRequest(`a search of the archive gives the newest traces first: leave out order=${order}`);
   const controller = new AbortController();
   onCancel(reply, () => controller.abort());
   // The connection is idle while DuckDB reads a file.
   reply.raw.setTimeout(2 * limits.archiveSearchMs);
-  return { archive: controller.signal, workMs: limits.archiveSearchMs / 2 };
+  return { archive: controller.signal, timeBudgetMs: limits.archiveSearchMs / 2 };
 }
 
 type TraceFormatter = (summary: RankedSummary) => RankedTrace;

@@ -30,7 +30,7 @@ import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { computeSampleAccuracy } from './sample-accuracy.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
@@ -38,7 +38,7 @@ import type { routes } from '../v1/routes.ts';
 
 /** Throws `bad-request`. */
 export async function findGroups(
-  reads: TraceReads,
+  reads: TraceReadApi,
   query: QueryParameters<typeof routes.groupSpans>,
   nowMs: number,
   consistency: Consistency | null,
@@ -76,7 +76,7 @@ export async function findGroups(
  * traces if there are many.
  */
 async function groupSampledTraces(
-  { searches, statistics }: TraceReads,
+  { searches, statistics }: TraceReadApi,
   groupRequest: GroupRequest,
   traces: TraceCondition,
   consistency: Consistency | null,
@@ -100,7 +100,7 @@ async function groupSampledTraces(
   const coverage = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
   if (isComplete) return { result: { ...groups, counted: 'all', ...coverage }, ...freshness };
   // Ignoring the trace-level conditions gives an upper bound.
-  const { result } = await statistics.histogram(consistency, steps, {
+  const { result } = await statistics.computeHistogram(consistency, steps, {
     kind: 'some',
     spans: getPrimarySpanCondition(traces),
   });
@@ -124,10 +124,11 @@ const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStat
  * avoided.
  */
 function formatGroupQuery(traces: TraceCondition, group: SpanCondition): string | null {
-  const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] => (spans.kind === 'and' ? spans.of : [spans]);
+  const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] =>
+    spans.kind === 'and' ? spans.operands : [spans];
   const groupCondition: TraceCondition =
     traces.kind === 'some'
-      ? { kind: 'some', spans: { kind: 'and', of: [...flattenAnd(traces.spans), ...flattenAnd(group)] } }
+      ? { kind: 'some', spans: { kind: 'and', operands: [...flattenAnd(traces.spans), ...flattenAnd(group)] } }
       : narrowQuery(traces, group);
   const text = formatQuery({ traces: groupCondition, lastMs: null });
   return text.length > limits.queryCharactersMax ? null : text;

@@ -15,7 +15,7 @@ import {
 } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendPartialResults } from '../http/streaming.ts';
@@ -43,11 +43,11 @@ export async function statisticsRoutes(
 
   const serveStatistics = <Declared extends Route>(
     route: Declared,
-    read: (statistics: TraceReads['statistics'], input: RouteInput<Declared>) => Promise<AggregationResult<object>>,
+    read: (statistics: TraceReadApi['statistics'], input: RouteInput<Declared>) => Promise<AggregationResult<object>>,
     formatElement?: ElementFormatter,
   ): void =>
     serve(route, async (input, reply) =>
-      send(reply, await read(store.getScopedReads(input.principal.services).statistics, input), formatElement),
+      send(reply, await read(store.getScopedReadApi(input.principal.services).statistics, input), formatElement),
     );
 
   const formatSeries = (series: unknown): object => withQuantiles(series as CallSeries);
@@ -55,7 +55,7 @@ export async function statisticsRoutes(
     routes.listServices,
     (statistics, { query, nowMs }) => {
       const grouping = { service: byService, address: byAddress }[query.by];
-      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
+      return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
     },
     formatSeries,
   );
@@ -65,7 +65,7 @@ export async function statisticsRoutes(
       const grouping = { operation: byOperation, call: byCall, service: forWholeService, version: byVersion }[query.by](
         params.service,
       );
-      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
+      return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
     },
     formatSeries,
   );
@@ -77,20 +77,25 @@ export async function statisticsRoutes(
   );
   serveStatistics(routes.listAttributeValues, (statistics, { params, query, nowMs }) => {
     const request = { key: params.key, service: query.service, prefix: query.prefix ?? '', limit: query.limit };
-    return statistics.attributeValues(query.consistency, toRangeMs(resolveRange(query, nowMs)), request);
+    return statistics.listAttributeValues(query.consistency, toRangeMs(resolveRange(query, nowMs)), request);
   });
   serveStatistics(routes.suggestConditions, (statistics, { query, nowMs }) => {
     const { limit } = query;
-    return statistics.conditions(query.consistency, toRangeMs(resolveRange(query, nowMs)), query.text ?? '', limit);
+    return statistics.suggestConditions(
+      query.consistency,
+      toRangeMs(resolveRange(query, nowMs)),
+      query.text ?? '',
+      limit,
+    );
   });
   serveStatistics(routes.getServiceMap, (statistics, { query, nowMs }) => {
     if (!query.addresses) return statistics.findUnaddressedCalls(query.consistency, resolveRange(query, nowMs));
     const neighborhood = { at: query.at, hops: query.hops };
-    return statistics.serviceMap(query.consistency, resolveRange(query, nowMs), neighborhood);
+    return statistics.readServiceMap(query.consistency, resolveRange(query, nowMs), neighborhood);
   });
 
   serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {
-    const reads = store.getScopedReads(principal.services);
+    const reads = store.getScopedReadApi(principal.services);
     return send(reply, await findGroups(reads, query, nowMs, query.consistency));
   });
 
@@ -98,13 +103,13 @@ export async function statisticsRoutes(
     const { traces, lastMs } = query.q;
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const consistency = query.consistency;
-    const { searches, statistics } = store.getScopedReads(principal.services);
+    const { searches, statistics } = store.getScopedReadApi(principal.services);
     if (hasOnlySpanConditions(traces)) {
       if (headers.accept?.includes(ndjsonContentType) !== true)
-        return send(reply, await statistics.histogram(consistency, steps, traces));
+        return send(reply, await statistics.computeHistogram(consistency, steps, traces));
       return sendPartialResults(
         reply,
-        async (onPartial) => (await statistics.histogram(consistency, steps, traces, onPartial)).result,
+        async (onPartial) => (await statistics.computeHistogram(consistency, steps, traces, onPartial)).result,
       );
     }
     const {
@@ -112,12 +117,12 @@ export async function statisticsRoutes(
       sample,
       steps: effectiveSteps,
       ...freshness
-    } = await searches.histogram(traces, steps, consistency);
+    } = await searches.computeHistogram(traces, steps, consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     const { fromMs, stepMs } = effectiveSteps;
     if (sample.isComplete) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
     // Ignoring the trace-level conditions gives an upper bound.
-    const { result: upperBound } = await statistics.histogram(consistency, steps, {
+    const { result: upperBound } = await statistics.computeHistogram(consistency, steps, {
       kind: 'some',
       spans: getPrimarySpanCondition(traces),
     });

@@ -29,11 +29,11 @@ export async function traceRoutes(
   );
   const serve = createRouter(server, clock);
   serve(routes.getTrace, async ({ params: { traceId }, query, request }, reply) => {
-    const { consistency: requestedConsistency, after, asOf: upTo } = query;
+    const { consistency: requestedConsistency, after, asOf: maxIndex } = query;
     const startMs = clock.monotonicMs();
     const result = await store
-      .getScopedReads(request.principal.services)
-      .read(Buffer.from(traceId, 'hex'), requestedConsistency, { after, upTo });
+      .getScopedReadApi(request.principal.services)
+      .read(Buffer.from(traceId, 'hex'), requestedConsistency, { after, maxIndex });
     durations.add(clock.monotonicMs() - startMs);
     const { trace, next, expired, lacksArchive, skippedFiles = [], consistency, release } = result;
     // A large lookup holds its permit until the response has been sent.
@@ -49,7 +49,7 @@ export async function traceRoutes(
     const isJson = !prefersProtobuf(request.headers.accept);
     const body = isJson ? await json.encode(trace) : trace;
     if (next !== null) {
-      const carriedParameters = `${requestedConsistency === null ? '' : `&consistency=${requestedConsistency}`}${upTo === null ? '' : `&asOf=${upTo}`}`;
+      const carriedParameters = `${requestedConsistency === null ? '' : `&consistency=${requestedConsistency}`}${maxIndex === null ? '' : `&asOf=${maxIndex}`}`;
       void reply.header(
         'link',
         `</api/v1/traces/${traceId}?after=${formatPageCursor(next)}${carriedParameters}>; rel="next"`,

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../otlp/agents/turn.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
@@ -37,10 +37,10 @@ export async function turnRoutes(server: FastifyInstance, { store, clock, json, 
   const serve = createRouter(server, clock);
   serve(routes.listTurns, async ({ query, nowMs, principal, request }, reply) => {
     const offset = query.after;
-    const baseRequest = { ...resolveSearchScope(query, nowMs), after: null, workMs: limits.searchWorkMs };
+    const baseRequest = { ...resolveSearchScope(query, nowMs), after: null, timeBudgetMs: limits.searchWorkMs };
     // `limit` has no effect on this route, but an invalid value is rejected as in a search.
     void bindParameters(routes.searchTraces.query, { ...request.query }, nowMs).limit;
-    const reads = store.getScopedReads(principal.services);
+    const reads = store.getScopedReadApi(principal.services);
     // Fetch one extra trace to determine whether there is a next page.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
     const { traces, isTruncated, ...freshness } = await findOrderedTraces('oldest', search, reads, query.consistency);
@@ -55,7 +55,7 @@ export async function turnRoutes(server: FastifyInstance, { store, clock, json, 
 }
 
 async function* serializePage(
-  reads: TraceReads,
+  reads: TraceReadApi,
   { traces, offset, isTruncated }: TurnPage,
   { reader, json }: { readonly reader: SpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {

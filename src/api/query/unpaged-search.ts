@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { type RankedSummary, search, type SearchOptions, type SearchRequest } from '../../query/search/search.ts';
 import type { Freshness } from '../../service/consistency.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
 import { markPartial } from './partial-list.ts';
 
@@ -18,7 +18,7 @@ export interface UnpagedSearchResult extends Freshness {
 
 /** See `SearchOptions` for `visit`. Rejects with `unavailable` if the search times out without finding any trace. */
 export async function searchUnpaged(
-  searches: Pick<TraceReads['searches'], 'withSearchView'>,
+  searches: Pick<TraceReadApi['searches'], 'withSearchView'>,
   { limit, ...criteria }: Omit<SearchRequest, 'after'>,
   visit: NonNullable<SearchOptions['visit']>,
 ): Promise<UnpagedSearchResult> {

@@ -24,7 +24,7 @@ export async function usageRoutes(
     const calls = toCallSelection(traces);
     if (calls === null) throw badRequest('usage is counted span by span: leave out braces and conditions about traces');
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
-    const { searches } = store.getScopedReads(principal.services);
+    const { searches } = store.getScopedReadApi(principal.services);
     const request = {
       calls,
       steps,
@@ -32,7 +32,7 @@ export async function usageRoutes(
       estimateCost: prices.computeCost.bind(prices),
       shouldDeferTotals: query.deferTotals,
     };
-    const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.usage(
+    const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.aggregateUsage(
       request,
       query.consistency,
     );

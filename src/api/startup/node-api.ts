@@ -16,7 +16,7 @@ import type { Redactor } from '../../otlp/redaction/redactor.ts';
 import type { Address } from '../../platform/pipe.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asNodeId } from '../../raft/types.ts';
-import type { Events } from '../../service/events.ts';
+import type { EventFeed } from '../../service/events.ts';
 import type { TraceStore } from '../../service/trace-store.ts';
 import type { ApiResources } from './api-resources.ts';
 import { createServerOptions, bindServers } from './servers.ts';
@@ -114,7 +114,7 @@ function createApiOptions(
 async function startNats(
   config: NatsConfig,
   { cluster, clock, ingestPipeline, logger, metrics }: ApiOptions,
-  events: Events,
+  events: EventFeed,
 ): Promise<{ readonly close: () => Promise<unknown> }> {
   const { EventPublisher } = await import('../nats/event-publisher.ts');
   const { ExportConsumer } = await import('../nats/export-consumer.ts');

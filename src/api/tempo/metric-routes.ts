@@ -7,7 +7,7 @@ import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { calculateSeries } from '../../query/traceql/calculate-series.ts';
 import { compareSpans } from '../../query/traceql/compare.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
-import { isSameGrid, type SampleGrid, type Series } from '../../query/traceql/series.ts';
+import { isSameGrid, type SampleGrid, type TimeSeries } from '../../query/traceql/series.ts';
 import type { MetricOperand } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -61,7 +61,7 @@ export async function tempoMetricRoutes(
     request: FastifyRequest<CompatibilityRequest>,
     reply: FastifyReply,
     metricRequest: MetricRequest,
-    formatSeries: (series: Series) => object,
+    formatSeries: (series: TimeSeries) => object,
   ): Promise<unknown> => {
     const { spans, metric, time, getGrid } = metricRequest;
     const countSpans = createCounter(request, metricRequest);
@@ -74,7 +74,7 @@ export async function tempoMetricRoutes(
     const result =
       metric.kind === 'compare'
         ? await store
-            .getScopedReads(request.principal.services)
+            .getScopedReadApi(request.principal.services)
             .searches.withSearchView(limits.searchStreamMs, null, (view) =>
               compareSpans(spans, metric, getGrid(false), view),
             )
@@ -109,7 +109,7 @@ export async function tempoMetricRoutes(
 }
 
 interface MetricResult extends Freshness, SearchProgress {
-  readonly series: readonly Series[];
+  readonly series: readonly TimeSeries[];
   /** True if some series were omitted. */
   readonly hasMore: boolean;
   /** True if the steps are whole minutes. */
@@ -181,17 +181,17 @@ function parseStepNs(query: RawParameters, { startNs, endNs }: TempoTimeRange): 
   throw badRequest(`a step of ${text} is too small: a series has at most ${maxSamples} samples`);
 }
 
-const formatLabels = ({ labels }: Series): object[] =>
+const formatLabels = ({ labels }: TimeSeries): object[] =>
   labels.map((label) => ({ key: label.name, value: toAnyValue(label) }));
 /** Omits a value of zero, as protobuf JSON does. */
 const formatValue = (value: number): object => (value === 0 ? {} : { value });
 
-const formatRangeSeries = (series: Series): object => ({
+const formatRangeSeries = (series: TimeSeries): object => ({
   labels: formatLabels(series),
   samples: series.samples.map(({ atNs, value }) => ({ timestampMs: String(atNs / 1_000_000n), ...formatValue(value) })),
 });
 
-const formatInstantSeries = (series: Series): object => ({
+const formatInstantSeries = (series: TimeSeries): object => ({
   labels: formatLabels(series),
   ...formatValue(series.samples[0]?.value ?? 0),
 });

@@ -16,7 +16,7 @@ import {
 import type { SampleGrid } from '../../query/traceql/series.ts';
 import type { Calculation, CompareMetric, Metric, Stage } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
-import type { NodeReads } from '../../service/trace-store.ts';
+import type { NodeReadApi } from '../../service/trace-store.ts';
 import type { TempoTimeRange } from './parameters.ts';
 import { createSearchTimeoutError } from './progress.ts';
 
@@ -47,7 +47,7 @@ export type CountSpans = (metric: BaseMetric, getGrid: (isByMinute: boolean) => 
  * evaluate the metric. Otherwise it uses the per-minute rollups or, for steps shorter than a minute, estimates from a
  * sample.
  */
-export const createSpanCounter = (reads: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans => {
+export const createSpanCounter = (reads: Pick<NodeReadApi, 'searches' | 'statistics'>): CountSpans => {
   const countSpans = createBaseCounter(reads);
   return async ({ spans, metric }, getGrid) => {
     const counts = await countSpans({ spans, metric }, getGrid);
@@ -64,7 +64,7 @@ export const createSpanCounter = (reads: Pick<NodeReads, 'searches' | 'statistic
 
 /** Like `createSpanCounter`, but the returned function does not check for resent spans. */
 const createBaseCounter =
-  ({ searches, statistics }: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans =>
+  ({ searches, statistics }: Pick<NodeReadApi, 'searches' | 'statistics'>): CountSpans =>
   async ({ spans, metric }, getGrid) => {
     const minuteGrid = getGrid(true);
     const aggregator = new MetricAggregator(spans, metric, minuteGrid);
@@ -93,7 +93,7 @@ const createBaseCounter =
       return { ...freshness, ...sampled, searchedToNs: null, isByMinute: false, wholeFromNs: null };
     }
     if (usesRollups) {
-      const { isDecided, summarisedFrom, ...freshness } = await statistics.rollups(
+      const { isDecided, summarisedFrom, ...freshness } = await statistics.aggregateRollups(
         null,
         toMinuteSteps(minuteGrid),
         aggregator,

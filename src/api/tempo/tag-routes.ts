@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import { statuses } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { parseField } from '../../query/traceql/parse-expression.ts';
-import { intrinsicAliases, type Field, intrinsics, type Scalar } from '../../query/traceql/ast.ts';
+import { intrinsicAliases, type TraceqlField, intrinsics, type Scalar } from '../../query/traceql/ast.ts';
 import { listTagNames } from '../../query/traceql/tag-names.ts';
 import { listTagValues } from '../../query/traceql/tag-values.ts';
 import { TraceqlError } from '../../query/traceql/lexer.ts';
@@ -67,7 +67,7 @@ export async function tagListingRoutes(
     if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope}: it must be one of ${scopes.join(', ')}`);
     const time = parseSearchTimeRange(query, clock.nowMs());
     const limit = parseListLimit(query);
-    const { searches } = store.getScopedReads(principal.services);
+    const { searches } = store.getScopedReadApi(principal.services);
     return searches.withSearchView(limits.sampleMs, null, async (view) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
@@ -87,7 +87,7 @@ export async function tagListingRoutes(
   const listValues = (
     { query, principal }: FastifyRequest<TagNamesRequest>,
     reply: FastifyReply,
-    fields: readonly Field[],
+    fields: readonly TraceqlField[],
   ) => {
     const listing = {
       condition: parsePartialCondition(query) ?? everySpan,
@@ -95,7 +95,7 @@ export async function tagListingRoutes(
       limit: parseListLimit(query),
       onPartial: (reason: string) => markPartial(reply, reason),
     };
-    const { searches } = store.getScopedReads(principal.services);
+    const { searches } = store.getScopedReadApi(principal.services);
     return searches.withSearchView(limits.sampleMs, null, async (view) => {
       let values: readonly Scalar[] = [];
       for (const field of fields) if (values.length === 0) values = await listTagValues({ ...listing, field }, view);
@@ -142,7 +142,7 @@ export async function tagListingRoutes(
   });
 }
 
-const toAttributeField = (name: string): Field => ({ kind: 'attribute', level: '', name, type: 'any' });
+const toAttributeField = (name: string): TraceqlField => ({ kind: 'attribute', level: '', name, type: 'any' });
 
 const typeNames: Readonly<Record<string, string>> = {
   string: 'string',
@@ -176,8 +176,8 @@ function getNameVariants(tag: string): string[] {
 }
 
 /** Returns every field that the name can refer to. Throws `bad-request` if there is none. */
-function parseFields(tag: string): Field[] {
-  const fields: Field[] = [];
+function parseFields(tag: string): TraceqlField[] {
+  const fields: TraceqlField[] = [];
   let errorMessage = '';
   for (const text of getNameVariants(tag))
     try {

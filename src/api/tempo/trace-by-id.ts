@@ -7,7 +7,7 @@ import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
 import type { PageCursor } from '../../service/lookup.ts';
-import type { TraceReadResult, TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
@@ -30,7 +30,7 @@ export async function traceByIdRoutes(
     // The range is only validated: the whole trace is returned, whichever part of it the range covers.
     parseOptionalTimeRange(query, clock.nowMs());
     const id = parseTraceId(params.traceId);
-    const result = await readAllPages(store.getScopedReads(principal.services), Buffer.from(id, 'hex'));
+    const result = await readAllPages(store.getScopedReadApi(principal.services), Buffer.from(id, 'hex'));
     onDisconnect(reply, result.lastPage.release);
     void reply.headers(buildFreshnessHeaders(store.id, result.lastPage));
     const { trace, gap } = result;
@@ -62,7 +62,7 @@ interface TraceGap {
 }
 
 async function readAllPages(
-  reads: TraceReads,
+  reads: TraceReadApi,
   traceId: Uint8Array,
 ): Promise<{
   readonly trace: Uint8Array;

@@ -7,7 +7,7 @@ import { dayMs, nsPerMs, nsPerUs } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { SpanCondition, StringTest, TraceCondition } from '../../query/language/query.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { anySpanCondition, withSpanPredicate } from '../jaeger/search.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import type { Listings } from '../query/listings.ts';
@@ -55,13 +55,13 @@ export async function parseZipkinSearch(
   const serviceConditions = service == null ? [] : [await buildServiceCondition(service, listings)];
   const requireOneSpan = (spans: readonly SpanCondition[]): TraceCondition => ({
     kind: 'some',
-    spans: { kind: 'and', of: spans },
+    spans: { kind: 'and', operands: spans },
   });
   return {
     traces:
       criteria.length < 2
         ? requireOneSpan([...serviceConditions, ...criteria])
-        : { kind: 'and', of: criteria.map((criterion) => requireOneSpan([...serviceConditions, criterion])) },
+        : { kind: 'and', operands: criteria.map((criterion) => requireOneSpan([...serviceConditions, criterion])) },
     // Zipkin compares times at microsecond precision.
     time: { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(endMs) * nsPerMs + nsPerUs - 1n },
     limit,
@@ -70,7 +70,7 @@ export async function parseZipkinSearch(
 
 /** Zipkin dates a trace by its earliest root span, or by its earliest span if it has no root. */
 export function findZipkinTraces(
-  searches: Pick<TraceReads['searches'], 'withSearchView'>,
+  searches: Pick<TraceReadApi['searches'], 'withSearchView'>,
   search: ZipkinSearch,
 ): Promise<UnpagedSearchResult> {
   const { fromNs, toNs } = search.time;
@@ -101,7 +101,10 @@ async function buildServiceCondition(service: string, listings: Listings): Promi
   const storedNames = (await listings.listServices()).filter((name) => name.toLowerCase() === service);
   return {
     kind: 'or',
-    of: [...new Set([service, ...storedNames])].map((text) => ({ kind: 'service', test: { kind: 'equals', text } })),
+    operands: [...new Set([service, ...storedNames])].map((text) => ({
+      kind: 'service',
+      test: { kind: 'equals', text },
+    })),
   };
 }
 

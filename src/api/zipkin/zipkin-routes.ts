@@ -38,7 +38,7 @@ export async function zipkinRoutes(
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
   const createListings = ({ services }: Principal, reply: FastifyReply): Listings =>
-    new Listings(store.getScopedReads(services), clock, reply);
+    new Listings(store.getScopedReadApi(services), clock, reply);
   /** Lowercases, deduplicates and sorts the names, and drops empty ones. */
   const normalizeNames = (names: readonly string[]): string[] =>
     [...new Set(names.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
@@ -85,7 +85,7 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/trace/:traceId', readRoute, async ({ params, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
-    const trace = await FullTraceReader.openComplete(store.getScopedReads(principal.services), traceId, null);
+    const trace = await FullTraceReader.openComplete(store.getScopedReadApi(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
     return sendJsonStream(reply, encodeTrace(trace), () => trace.release());
   });
@@ -94,11 +94,11 @@ export async function zipkinRoutes(
     const ids = getRequiredParameter(query, 'traceIds').split(',').map(parseTraceId);
     if (ids.length < 2) throw badRequest('traceIds has one id: ask for /api/v2/trace/TRACE_ID');
     if (new Set(ids).size < ids.length) throw badRequest('traceIds has an id twice: give it once');
-    return sendTraces(reply, openTraces(store.getScopedReads(principal.services), ids, null));
+    return sendTraces(reply, openTraces(store.getScopedReadApi(principal.services), ids, null));
   });
 
   server.get<CompatibilityRequest>('/api/v2/traces', readRoute, async ({ query, principal }, reply) => {
-    const reads = store.getScopedReads(principal.services);
+    const reads = store.getScopedReadApi(principal.services);
     const search = await parseZipkinSearch(query, clock.nowMs(), new Listings(reads, clock, reply));
     const result = await findZipkinTraces(reads.searches, search);
     setSearchHeaders(reply, store.id, result);

@@ -97,7 +97,7 @@ export async function federatedEventRoutes(
     // The spans that make a trace match can arrive in different cells.
     const spanCondition = hasOnlySpanConditions(traces)
       ? getPrimarySpanCondition(traces)
-      : getPrimarySpanCondition({ kind: 'and', of: [] });
+      : getPrimarySpanCondition({ kind: 'and', operands: [] });
     return streamEvents(request, reply, fanOut, {
       path: '/api/v1/tail',
       parameters: { q: formatQuery({ traces: { kind: 'some', spans: spanCondition }, lastMs: null }) },

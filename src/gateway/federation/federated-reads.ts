@@ -13,7 +13,7 @@ import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { Consistency } from '../../service/consistency.ts';
 import { createLargeLookupSemaphore, type PageCursor } from '../../service/lookup.ts';
-import type { ReadOptions, TraceReadResult, TraceReads } from '../../service/trace-store.ts';
+import type { ReadOptions, TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 import { type ReadTarget, CellFanOut } from './fan-out.ts';
 import { FederatedSearches, type FederatedSearchOptions } from './federated-searches.ts';
 import { createFederatedStatistics } from './federated-statistics.ts';
@@ -39,9 +39,9 @@ export function createFederationOptions(
   };
 }
 
-export class FederatedReads implements TraceReads {
+export class FederatedReads implements TraceReadApi {
   readonly searches: FederatedSearches;
-  readonly statistics: TraceReads['statistics'];
+  readonly statistics: TraceReadApi['statistics'];
   readonly #options: FederationOptions;
   readonly #visibility: Visibility;
 

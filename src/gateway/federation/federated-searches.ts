@@ -32,7 +32,7 @@ import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import { isMonotoneCondition } from '../../service/partial-match.ts';
 import {
-  type Continuation,
+  type SearchContinuation,
   decodePageToken,
   sampleHistogram,
   type TraceStream,
@@ -43,7 +43,7 @@ import {
   type SearchPageRequest,
   encodePageToken,
 } from '../../service/searches.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import {
   CellFanOut,
   type FanOutOptions,
@@ -57,7 +57,7 @@ import { addCellToFaults, readAllPages } from './trace-pages.ts';
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
 
-type NodeSearches = TraceReads['searches'];
+type NodeSearches = TraceReadApi['searches'];
 
 /** The last visible log index, keyed by cell. */
 type Snapshot = Map<string, LogIndex>;
@@ -98,7 +98,7 @@ export class FederatedSearches implements NodeSearches {
     this.#visibility = visibility;
   }
 
-  async page(request: SearchPageRequest, consistency: Consistency | null): ReturnType<NodeSearches['page']> {
+  async readPage(request: SearchPageRequest, consistency: Consistency | null): ReturnType<NodeSearches['readPage']> {
     const fanOut = new CellFanOut(this.#options, consistency);
     const results = this.#search(request, fanOut);
     const traces: RankedSummary[] = [];
@@ -137,14 +137,14 @@ export class FederatedSearches implements NodeSearches {
     };
   }
 
-  differences(
+  findDifferences(
     comparisonRequest: TraceComparisonRequest,
     consistency: Consistency | null,
   ): Promise<TraceComparison & Freshness> {
     return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(comparisonRequest, options));
   }
 
-  histogram(
+  computeHistogram(
     query: TraceCondition,
     steps: TimeSteps,
     consistency: Consistency | null,
@@ -152,7 +152,7 @@ export class FederatedSearches implements NodeSearches {
     return this.withSearchView(limits.sampleMs, consistency, (options) => sampleHistogram(query, steps, options));
   }
 
-  usage(usageQuery: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
+  aggregateUsage(usageQuery: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
     return computeFederatedUsage(usageQuery, consistency, {
       options: this.#options,
       withSearchView: this.withSearchView.bind(this),
@@ -212,7 +212,7 @@ export class FederatedSearches implements NodeSearches {
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
         {
-          ...this.#createSearchOptions(fanOut, request.workMs, state, isMonotoneCondition(request.query.traces)),
+          ...this.#createSearchOptions(fanOut, request.timeBudgetMs, state, isMonotoneCondition(request.query.traces)),
           ...(request.visit === undefined ? {} : { visit: request.visit }),
         },
       );
@@ -220,7 +220,7 @@ export class FederatedSearches implements NodeSearches {
       const skippedFiles = [...state.skippedFiles.values()];
       const end = { ...pageResult, ...(skippedFiles.length > 0 && { skippedFiles }) };
       if (next === null) return { ...end, next, hasExpired: state.hasExpired };
-      const token = encodePageToken(request.query, { upTo: asIndex(0), time, position: next });
+      const token = encodePageToken(request.query, { lastIndex: asIndex(0), time, position: next });
       return { ...end, next: encodeFederatedToken(token, state.snapshot), hasExpired: false };
     } finally {
       fanOut.release();
@@ -332,11 +332,11 @@ function toExpressible(condition: SpanCondition): SpanCondition {
   switch (condition.kind) {
     case 'and':
     case 'or':
-      return { kind: condition.kind, of: condition.of.map(toExpressible) };
+      return { kind: condition.kind, operands: condition.operands.map(toExpressible) };
     case 'checked':
-      return toExpressible(condition.of);
+      return toExpressible(condition.operands);
     case 'not':
-      return isExpressible(condition.of) ? condition : everySpan;
+      return isExpressible(condition.operands) ? condition : everySpan;
     default:
       return condition;
   }
@@ -344,8 +344,8 @@ function toExpressible(condition: SpanCondition): SpanCondition {
 
 function isExpressible(condition: SpanCondition): boolean {
   if (condition.kind === 'checked') return false;
-  if (condition.kind === 'not') return isExpressible(condition.of);
-  return condition.kind === 'and' || condition.kind === 'or' ? condition.of.every(isExpressible) : true;
+  if (condition.kind === 'not') return isExpressible(condition.operands);
+  return condition.kind === 'and' || condition.kind === 'or' ? condition.operands.every(isExpressible) : true;
 }
 
 const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
@@ -355,7 +355,7 @@ const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
 function decodeFederatedToken({
   query,
   after,
-}: SearchPageRequest): (Continuation & { readonly snapshot: Snapshot }) | null {
+}: SearchPageRequest): (SearchContinuation & { readonly snapshot: Snapshot }) | null {
   if (after === null) return null;
   const [token, ...entries] = parseTokenArray(after);
   const snapshot = new Map(entries as [string, LogIndex][]);

@@ -34,7 +34,7 @@ import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { CellFanOut, type FanOutOptions, getClientCacheKey, type CellParameters } from './fan-out.ts';
 import type { FederatedSearches } from './federated-searches.ts';
 
@@ -42,7 +42,7 @@ import type { FederatedSearches } from './federated-searches.ts';
 const maxExactMapSpans = 5_000;
 const maxExactMapTraces = 500;
 
-type NodeStatistics = TraceReads['statistics'];
+type NodeStatistics = TraceReadApi['statistics'];
 
 export function createFederatedStatistics(
   options: FanOutOptions & { readonly calleeResolver: CalleeResolver; readonly visibility: Visibility },
@@ -57,7 +57,7 @@ export function createFederatedStatistics(
       ...fanOut.freshness,
     }));
   const statistics: NodeStatistics = {
-    callRates: (consistency, steps, grouping) =>
+    computeCallRates: (consistency, steps, grouping) =>
       runAggregation(consistency, (fanOut) => fetchRates(fanOut, steps, grouping)),
     operations: (consistency, { fromMs, toMs }, service) =>
       runAggregation(consistency, async (fanOut) => {
@@ -65,7 +65,7 @@ export function createFederatedStatistics(
         const { series, fromMs: _from, stepMs: _step, counted: _counted, ...rest } = rates;
         return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
       }),
-    baselines: (consistency, time, query) =>
+    computeBaselines: (consistency, time, query) =>
       runAggregation(consistency, async (fanOut) => {
         const { fromMs, toMs } = time;
         const q = formatQuery({ traces: query, lastMs: null });
@@ -82,7 +82,7 @@ export function createFederatedStatistics(
           await fanOut.fetchJson<AttributeNameList>('/api/v1/attributes', { ...toRangeParameters(time), service }),
         ),
       ),
-    attributeValues: (consistency, time, { key, ...filter }) =>
+    listAttributeValues: (consistency, time, { key, ...filter }) =>
       runAggregation(consistency, async (fanOut) => {
         const path = `/api/v1/attributes/${encodeURIComponent(key)}/values`;
         return mergeAttributeValues(
@@ -90,7 +90,7 @@ export function createFederatedStatistics(
           filter.limit,
         );
       }),
-    conditions: (consistency, time, text, limit) =>
+    suggestConditions: (consistency, time, text, limit) =>
       runAggregation(consistency, async (fanOut) =>
         mergeConditions(
           await fanOut.fetchJson<ConditionList>('/api/v1/conditions', { ...toRangeParameters(time), text, limit }),
@@ -105,7 +105,7 @@ export function createFederatedStatistics(
       }),
     findUnaddressedCalls: (consistency, time) =>
       runAggregation(consistency, (fanOut) => mergeServiceCalls(fanOut, consistency, time)),
-    serviceMap: (consistency, time, focus) => {
+    readServiceMap: (consistency, time, focus) => {
       const clientKey = getClientCacheKey(options.client);
       const clientResolver: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
         getCached: (name, ...rest) => options.calleeResolver.getCached(`${clientKey} ${name}`, ...rest),
@@ -118,7 +118,7 @@ export function createFederatedStatistics(
         focus,
       );
     },
-    histogram: (consistency, steps, query) =>
+    computeHistogram: (consistency, steps, query) =>
       runAggregation(consistency, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });

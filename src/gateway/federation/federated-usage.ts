@@ -16,7 +16,7 @@ import type { ReadView } from '../../query/read-view.ts';
 import { OpenBlockCache } from '../../query/scan/block-cache.ts';
 import { readTraceSpans } from '../../query/scan/trace-spans.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import type { TraceReads } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import { CellFanOut, type FanOutOptions, formatNsParameter } from './fan-out.ts';
 
 const traceConcurrency = 16;
@@ -27,7 +27,7 @@ export async function computeFederatedUsage(
   {
     options,
     withSearchView,
-  }: { readonly options: FanOutOptions; readonly withSearchView: TraceReads['searches']['withSearchView'] },
+  }: { readonly options: FanOutOptions; readonly withSearchView: TraceReadApi['searches']['withSearchView'] },
 ): Promise<AgentUsage & Freshness> {
   const { calls, steps, by } = usageQuery;
   const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };

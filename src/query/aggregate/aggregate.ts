@@ -156,7 +156,7 @@ export async function addRollups(
   );
   if (!areRollupsSufficient) return null;
   if (sourcesWithUnlabeled.size > 0) {
-    const scan = new SpanScan(view, { kind: 'and', of: [condition, longServiceCondition] }, coverage.wholeRange);
+    const scan = new SpanScan(view, { kind: 'and', operands: [condition, longServiceCondition] }, coverage.wholeRange);
     const { blocks, estimatedSpanCount } = await scan.plan(
       windows.filter((window) => sourcesWithUnlabeled.has(getRollupSource(window))),
     );

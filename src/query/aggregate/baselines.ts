@@ -201,19 +201,19 @@ export function buildSlowCallCondition(operations: readonly OperationBaseline[])
     if (thresholdNs === null || sumCounts(durations.counts) < minCalls || durations.longestNs <= thresholdNs) continue;
     const condition: SpanCondition = {
       kind: 'and',
-      of: [
+      operands: [
         { kind: 'service', test: { kind: 'equals', text: service } },
         { kind: 'operation', test: { kind: 'equals', text: name } },
         { kind: 'span-kind', value: spanKinds.findIndex((kindName) => kindName === kind) },
         ...addressConditions,
-        { kind: 'duration', compare: '>', ns: BigInt(thresholdNs) },
+        { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) },
       ],
     };
     queryLength += formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }).length;
     if (queryLength > limits.suggestedQueryCharactersMax) break;
     slowCallConditions.push(condition);
   }
-  return { kind: 'or', of: slowCallConditions };
+  return { kind: 'or', operands: slowCallConditions };
 }
 
 /**

@@ -62,7 +62,7 @@ export function toCallSelection(query: TraceCondition): CallSelection | null {
     const condition = getPrimarySpanCondition(query);
     return isTraceScoped(condition) ? { condition: everySpan, traces: query } : { condition, traces: null };
   }
-  const operands = query.kind === 'and' ? query.of : [query];
+  const operands = query.kind === 'and' ? query.operands : [query];
   const [first, ...others] = operands.filter(
     (operand) => !((operand.kind === 'some' || operand.kind === 'none') && isTraceScoped(operand.spans)),
   );
@@ -95,7 +95,10 @@ export async function computeAgentUsage(request: UsageRequest, options: SearchOp
     else accumulator.markIncomplete();
     return false;
   });
-  const traces = calls.traces ?? { kind: 'some', spans: { kind: 'and', of: [calls.condition, usageReportCondition] } };
+  const traces = calls.traces ?? {
+    kind: 'some',
+    spans: { kind: 'and', operands: [calls.condition, usageReportCondition] },
+  };
   const searchedToNs = await visitTraces(traces, steps.time, {
     ...options,
     visit: (traceId, spans) => counter.add(traceId, spans),
@@ -174,7 +177,7 @@ async function countToolCalls(
     const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, estimateCost);
     accumulator.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
   };
-  const condition: SpanCondition = { kind: 'and', of: [calls.condition, buildCallCondition('tool')] };
+  const condition: SpanCondition = { kind: 'and', operands: [calls.condition, buildCallCondition('tool')] };
   const feeder = new TraceSpanFeeder({ kind: 'some', spans: condition }, time, { addSpan });
   const searchedToNs =
     calls.traces === null

@@ -140,7 +140,7 @@ class OperationCounts {
       this.#counts.set(key, {
         condition: {
           kind: 'and',
-          of: [
+          operands: [
             { kind: 'service', test: { kind: 'equals', text: service } },
             { kind: 'operation', test: { kind: 'equals', text: operation } },
           ],

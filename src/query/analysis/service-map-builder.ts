@@ -55,9 +55,9 @@ export const buildDependencyCondition = ({ series, condition }: MapDependency): 
 
 const withService = (service: string, condition: SpanCondition): SpanCondition => ({
   kind: 'and',
-  of: [
+  operands: [
     { kind: 'service', test: { kind: 'equals', text: service } },
-    ...(condition.kind === 'and' ? condition.of : [condition]),
+    ...(condition.kind === 'and' ? condition.operands : [condition]),
   ],
 });
 
@@ -153,7 +153,9 @@ const isLoopback = (address: string): boolean =>
 function toEdge({ from, to, dependencies }: PendingEdge): MapEdge {
   const [first, ...others] = dependencies as [ResolvedDependency, ...ResolvedDependency[]];
   const condition: SpanCondition =
-    others.length === 0 ? first.condition : { kind: 'or', of: dependencies.map((dependency) => dependency.condition) };
+    others.length === 0
+      ? first.condition
+      : { kind: 'or', operands: dependencies.map((dependency) => dependency.condition) };
   const spans = withService(first.series.name, condition);
   const query = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
   return {

@@ -36,7 +36,7 @@ export type TraceCall<Source> = ModelCall<CallSpan<Source>> & InheritedMetadata;
 const spansPerYield = 16;
 const callSpanMatcher = compileSpanCondition({
   kind: 'or',
-  of: [usageReportCondition, buildCallCondition('agent'), buildCallCondition('tool')],
+  operands: [usageReportCondition, buildCallCondition('agent'), buildCallCondition('tool')],
 });
 
 export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<Source> => ({

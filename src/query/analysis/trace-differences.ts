@@ -358,14 +358,14 @@ function toCondition(featureKey: string): SpanCondition | null {
     const ns = BigInt((slowThresholdsMs[featureKey.codePointAt(1) ?? 0] ?? 0) * nsPerMsNumber);
     return operation?.kind !== 'and'
       ? null
-      : { kind: 'and', of: [...operation.of, { kind: 'duration', compare: '>', ns }] };
+      : { kind: 'and', operands: [...operation.operands, { kind: 'duration', operator: '>', ns }] };
   }
   if (featureKey.startsWith(operationTag)) {
     const { service, to: address, name } = parseOperation(bytes);
     if (!isValidUtf8(service, address, name)) return null;
     return {
       kind: 'and',
-      of: [
+      operands: [
         { kind: 'service', test: { kind: 'equals', text: service } },
         { kind: 'operation', test: { kind: 'equals', text: name } },
         ...(address === '' ? [] : [{ kind: 'to', test: { kind: 'equals', text: address } } as const]),

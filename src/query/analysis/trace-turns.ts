@@ -30,7 +30,7 @@ const maxSpansPerTrace = 5_000;
 const [maxPromptSpans, maxPromptSpanBytes] = [4, 1024 * 1024];
 const maxExcerptCharacters = 300;
 
-const callMatcher = compileSpanCondition({ kind: 'or', of: [usageReportCondition, buildCallCondition('tool')] });
+const callMatcher = compileSpanCondition({ kind: 'or', operands: [usageReportCondition, buildCallCondition('tool')] });
 
 /** A call of a model, a tool or an agent. Its messages are decoded from `slice` on demand. */
 interface AgentCall {

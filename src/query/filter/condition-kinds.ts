@@ -147,24 +147,24 @@ export const conditionKinds: {
     },
     cost: 0,
   }),
-  text: ({ text, by }) => {
+  text: ({ text, speaker }) => {
     const fullText = new FullTextMatcher(text);
     const requiredSubstring = fullText.commonSubstring.length >= minSubstringBytes ? fullText.commonSubstring : null;
     const residual: ResidualPredicate = {
       requiredSubstring,
       matches: (bytes, { start, end }) =>
         fullText.matches(span, bytes, start, end) &&
-        (by === undefined || containsMessageText(readSpan(emptyScope, bytes, start, end), text, by)),
+        (speaker === undefined || containsMessageText(readSpan(emptyScope, bytes, start, end), text, speaker)),
     };
     return {
       format: () =>
-        `${by === undefined ? 'text' : by === null ? 'said' : `said.${by}`}:${formatStringTest({ kind: 'equals', text })}`,
+        `${speaker === undefined ? 'text' : speaker === null ? 'said' : `said.${speaker}`}:${formatStringTest({ kind: 'equals', text })}`,
       // Summaries cannot prune by substring.
       compileForSummary: () => toSummaryPredicate(() => maybe),
       compileForSpan:
         () =>
         ({ resourceBytes, scopeBytes }) =>
-          (by === undefined &&
+          (speaker === undefined &&
             (fullText.matches(resourceSpans, resourceBytes, 0, resourceBytes.length) ||
               fullText.matches(scopeSpans, scopeBytes, 0, scopeBytes.length))) ||
           residual,
@@ -178,25 +178,25 @@ export const conditionKinds: {
     compileForSpan: () => toScopePredicate((bytes, fields) => fields.isRoot(bytes)),
     cost: 0,
   }),
-  duration: ({ compare, ns }) => ({
-    format: () => `${compare}${formatQueryDuration(ns)}`,
+  duration: ({ operator, ns }) => ({
+    format: () => `${operator}${formatQueryDuration(ns)}`,
     compileForSummary: () => {
       const thresholdNs = Number(ns);
-      const isLowerBound = compare !== '<' && compare !== '<=';
+      const isLowerBound = operator !== '<' && operator !== '<=';
       // Above 2^53 ns (104 days), a number is no longer exact.
       if (!Number.isSafeInteger(thresholdNs))
         return toSummaryPredicate(({ longestNs }) => (isLowerBound && longestNs < thresholdNs ? no : maybe));
       return toSummaryPredicate(({ shortestNs, longestNs }) => {
-        if (compare === '=' && shortestNs < longestNs)
+        if (operator === '=' && shortestNs < longestNs)
           return thresholdNs < shortestNs || thresholdNs > longestNs ? no : maybe;
-        const isMet = applyComparison(longestNs, compare, thresholdNs);
-        return isMet === applyComparison(shortestNs, compare, thresholdNs) ? (isMet ? yes : no) : maybe;
+        const isMet = applyComparison(longestNs, operator, thresholdNs);
+        return isMet === applyComparison(shortestNs, operator, thresholdNs) ? (isMet ? yes : no) : maybe;
       });
     },
     compileForSpan: () => {
       const high = Number(ns >> 32n);
       const low = Number(ns & 0xffff_ffffn);
-      return toScopePredicate((_, fields) => applyComparison(compareDuration(fields, high, low), compare, 0));
+      return toScopePredicate((_, fields) => applyComparison(compareDuration(fields, high, low), operator, 0));
     },
     cost: 0,
   }),

@@ -144,7 +144,7 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
   switch (condition.kind) {
     case 'and':
     case 'or': {
-      const compiled = condition.of.map((operand) => compile(operand, shards));
+      const compiled = condition.operands.map((operand) => compile(operand, shards));
       const isAnd = condition.kind === 'and';
       return (names, filters) => {
         const predicates = compiled.map((operand) => operand(names, filters));
@@ -152,14 +152,14 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
       };
     }
     case 'not': {
-      const compiled = compile(condition.of, shards);
+      const compiled = compile(condition.operands, shards);
       return (names, filters) => {
         const predicate = compiled(names, filters);
         return (stats) => (yes - predicate(stats)) as Ternary;
       };
     }
     case 'checked': {
-      const compiled = compile(condition.of, shards);
+      const compiled = compile(condition.operands, shards);
       return (names, filters) => {
         const predicate = compiled(names, filters);
         return (stats) => (predicate(stats) === no ? no : maybe);

@@ -72,11 +72,11 @@ function decodeScope({ resourceBytes, scopeBytes }: Scope): ScopeFields {
 function compile(condition: SpanCondition): ScopePredicate {
   switch (condition.kind) {
     case 'and':
-      return compileOperands(condition.of, false);
+      return compileOperands(condition.operands, false);
     case 'or':
-      return compileOperands(condition.of, true);
+      return compileOperands(condition.operands, true);
     case 'not': {
-      const compiled = compile(condition.of);
+      const compiled = compile(condition.operands);
       return (scope) => {
         const result = compiled(scope);
         if (typeof result === 'boolean') return !result;
@@ -84,7 +84,7 @@ function compile(condition: SpanCondition): ScopePredicate {
       };
     }
     case 'checked': {
-      const compiled = compile(condition.of);
+      const compiled = compile(condition.operands);
       return (scope) => {
         const result = compiled(scope);
         if (result === false) return false;
@@ -103,9 +103,9 @@ function compile(condition: SpanCondition): ScopePredicate {
 }
 
 function findRequiredSubstring(condition: SpanCondition): Buffer | null {
-  if (condition.kind === 'checked') return condition.requiredSubstring ?? findRequiredSubstring(condition.of);
-  if (!('of' in condition)) return getConditionHandler(condition).requiredSubstring ?? null;
-  const substrings = condition.kind === 'and' ? condition.of.map(findRequiredSubstring) : [];
+  if (condition.kind === 'checked') return condition.requiredSubstring ?? findRequiredSubstring(condition.operands);
+  if (!('operands' in condition)) return getConditionHandler(condition).requiredSubstring ?? null;
+  const substrings = condition.kind === 'and' ? condition.operands.map(findRequiredSubstring) : [];
   return substrings.reduce<Buffer | null>(
     (longest, requiredSubstring) =>
       (requiredSubstring?.length ?? 0) > (longest?.length ?? 0) ? requiredSubstring : longest,
@@ -143,6 +143,6 @@ function compileOperands(conditions: readonly SpanCondition[], shortCircuit: boo
  * Returns the relative cost of a condition. Patterns cost more than other leaves, and `checked` predicates more still.
  */
 function estimateCost(condition: SpanCondition): number {
-  if ('of' in condition) return condition.kind === 'checked' ? 4 : 2;
+  if ('operands' in condition) return condition.kind === 'checked' ? 4 : 2;
   return 'test' in condition && condition.test.kind === 'pattern' ? 3 : getConditionHandler(condition).cost;
 }

@@ -14,15 +14,15 @@ export function compileStringTest(test: StringTest): StringPredicate {
     : (bytes, start, end) => end - start >= expected.length && hasBytesAt(expected, bytes, start);
 }
 
-function compilePatternTest({ pattern, scan }: PatternTest): StringPredicate {
+function compilePatternTest({ pattern, prefixLimit }: PatternTest): StringPredicate {
   const compiled = compilePattern(pattern);
-  const maxBytes = compiled.maxBytes * (scan?.workFactor ?? 1);
+  const maxBytes = compiled.maxBytes * (prefixLimit?.workFactor ?? 1);
   // These assertions can match at the truncation point although they do not match in the whole string.
   const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
   return (bytes, start, end) => {
     const isMatch = compiled.test(decodeUtf8Range(bytes, start, Math.min(end, start + maxBytes)));
-    if (scan === undefined || end - start <= maxBytes || (isMatch && !dependsOnEnd)) return isMatch;
-    return scan.onUndecided();
+    if (prefixLimit === undefined || end - start <= maxBytes || (isMatch && !dependsOnEnd)) return isMatch;
+    return prefixLimit.onUndecided();
   };
 }
 

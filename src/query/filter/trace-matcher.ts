@@ -91,7 +91,7 @@ export class TraceMatcher {
     switch (condition.kind) {
       case 'and':
       case 'or':
-        for (const operand of condition.of) this.#addLeaves(operand);
+        for (const operand of condition.operands) this.#addLeaves(operand);
         break;
       case 'some':
       case 'none': {
@@ -185,12 +185,12 @@ export class TraceMatcher {
       case 'none':
         return (this.#leaves.get(condition) as Leaf).newestNs === null ? unranked : null;
       case 'duration':
-        return applyComparison(Number(interval.endNs - interval.startNs - condition.ns), condition.compare, 0)
+        return applyComparison(Number(interval.endNs - interval.startNs - condition.ns), condition.operator, 0)
           ? unranked
           : null;
       case 'and': {
         let lowest: bigint | null = unranked;
-        for (const operand of condition.of) {
+        for (const operand of condition.operands) {
           const rank = this.#computeRank(operand, interval);
           if (rank === null) return null;
           if (rank < lowest) lowest = rank;
@@ -199,7 +199,7 @@ export class TraceMatcher {
       }
       default: {
         let highest: bigint | null = null;
-        for (const operand of condition.of) {
+        for (const operand of condition.operands) {
           const rank = this.#computeRank(operand, interval);
           if (rank !== null && (highest === null || rank > highest)) highest = rank;
         }

@@ -21,7 +21,7 @@ export function compileValueTest(test: Exclude<ValueTest, { kind: 'exists' }>): 
     case 'equals':
       return compileEquals(test.text, test.isString);
     case 'compare': {
-      const { compare: operator, value } = test;
+      const { operator, value } = test;
       return {
         string: (bytes, start, end) =>
           applyComparison(parseDecimal(decodeUtf8Range(bytes, start, end)), operator, value),

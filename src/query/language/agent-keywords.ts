@@ -17,14 +17,20 @@ const matchSpanType = (key: string, kind: string): SpanCondition =>
 /** Generic name attributes, which apply only if another attribute identifies the kind of span. */
 const kindSpecificConditions: Readonly<Record<AgentKeyword, (test: KeywordTest) => readonly SpanCondition[]>> = {
   tool: (test) => [
-    { kind: 'and', of: [matchSpanType('traceloop.span.kind', 'tool'), matchAttribute('traceloop.entity.name', test)] },
+    {
+      kind: 'and',
+      operands: [matchSpanType('traceloop.span.kind', 'tool'), matchAttribute('traceloop.entity.name', test)],
+    },
     // LangSmith puts the tool's name in the span name, which always exists.
     test.kind === 'exists'
       ? matchSpanType('langsmith.span.kind', 'tool')
-      : { kind: 'and', of: [matchSpanType('langsmith.span.kind', 'tool'), { kind: 'operation', test }] },
+      : { kind: 'and', operands: [matchSpanType('langsmith.span.kind', 'tool'), { kind: 'operation', test }] },
   ],
   agent: (test) => [
-    { kind: 'and', of: [matchSpanType('traceloop.span.kind', 'agent'), matchAttribute('traceloop.entity.name', test)] },
+    {
+      kind: 'and',
+      operands: [matchSpanType('traceloop.span.kind', 'agent'), matchAttribute('traceloop.entity.name', test)],
+    },
   ],
   model: () => [],
   conversation: () => [],
@@ -32,13 +38,13 @@ const kindSpecificConditions: Readonly<Record<AgentKeyword, (test: KeywordTest) 
 
 export const buildAgentCondition = (keyword: AgentKeyword, test: KeywordTest): SpanCondition => ({
   kind: 'or',
-  of: [...genAiKeys[keyword].map((key) => matchAttribute(key, test)), ...kindSpecificConditions[keyword](test)],
+  operands: [...genAiKeys[keyword].map((key) => matchAttribute(key, test)), ...kindSpecificConditions[keyword](test)],
 });
 
 /** Matches calls of a model, a tool or an agent. Has false positives, so confirm with `readCallMetadata`. */
 export const buildCallCondition = (kind: 'model' | 'tool' | 'agent'): SpanCondition => ({
   kind: 'or',
-  of: [
+  operands: [
     ...callKindKeys.flatMap(([key, kinds]) =>
       Object.entries(kinds).flatMap(([name, callKind]) => (callKind === kind ? [matchSpanType(key, name)] : [])),
     ),
@@ -49,7 +55,7 @@ export const buildCallCondition = (kind: 'model' | 'tool' | 'agent'): SpanCondit
 /** Matches spans that may be model calls or may report token usage. */
 export const usageReportCondition: SpanCondition = {
   kind: 'or',
-  of: [
+  operands: [
     buildCallCondition('model'),
     ...[...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written].map((key) =>
       matchAttribute(key, { kind: 'exists' }),
@@ -61,7 +67,7 @@ export const usageReportCondition: SpanCondition = {
 export function findAgentKeyword(
   condition: SpanCondition,
 ): { readonly keyword: AgentKeyword; readonly test: KeywordTest } | null {
-  const first = condition.kind === 'or' ? condition.of[0] : undefined;
+  const first = condition.kind === 'or' ? condition.operands[0] : undefined;
   if (first?.kind !== 'attribute' || first.test.kind === 'compare') return null;
   const { key, test } = first;
   const keyword = agentKeywords.find((candidate) => genAiKeys[candidate][0] === key);

@@ -34,12 +34,12 @@ function formatTraceCondition(condition: TraceCondition, parent: ParentOperator)
     case 'none':
       return `!{${formatGroup(condition.spans)}}`;
     default:
-      return `trace${condition.compare}${formatQueryDuration(condition.ns)}`;
+      return `trace${condition.operator}${formatQueryDuration(condition.ns)}`;
   }
 }
 
 const formatGroup = (spans: SpanCondition): string =>
-  spans.kind === 'and' && spans.of.length === 0 ? '' : formatSpanCondition(spans, null);
+  spans.kind === 'and' && spans.operands.length === 0 ? '' : formatSpanCondition(spans, null);
 
 function formatSpanCondition(condition: SpanCondition, parent: ParentOperator): string {
   switch (condition.kind) {
@@ -52,10 +52,10 @@ function formatSpanCondition(condition: SpanCondition, parent: ParentOperator): 
       );
     case 'not':
       return parent === 'not'
-        ? `(-${formatSpanCondition(condition.of, 'not')})`
-        : `-${formatSpanCondition(condition.of, 'not')}`;
+        ? `(-${formatSpanCondition(condition.operands, 'not')})`
+        : `-${formatSpanCondition(condition.operands, 'not')}`;
     case 'checked':
-      return formatSpanCondition(condition.of, parent);
+      return formatSpanCondition(condition.operands, parent);
     default:
       return getConditionHandler(condition).format();
   }
@@ -63,15 +63,15 @@ function formatSpanCondition(condition: SpanCondition, parent: ParentOperator): 
 
 /** An empty `and` is formatted as `>=0s`, which always holds, and an empty `or` as `<0s`, which never does. */
 function formatOperands<Condition>(
-  { kind, of }: { readonly kind: 'and' | 'or'; readonly of: readonly Condition[] },
+  { kind, operands }: { readonly kind: 'and' | 'or'; readonly operands: readonly Condition[] },
   parent: ParentOperator,
   formatOperand: (operand: Condition, parent: ParentOperator) => string,
   subject: 'trace' | '',
 ): string {
-  const [firstOperand] = of;
+  const [firstOperand] = operands;
   if (firstOperand === undefined) return `${subject}${kind === 'and' ? '>=' : '<'}0s`;
-  if (of.length === 1) return formatOperand(firstOperand, parent);
-  const text = of.map((operand) => formatOperand(operand, kind)).join(kind === 'and' ? ' ' : ' or ');
+  if (operands.length === 1) return formatOperand(firstOperand, parent);
+  const text = operands.map((operand) => formatOperand(operand, kind)).join(kind === 'and' ? ' ' : ' or ');
   return parent === null || (parent === 'or' && kind === 'and') ? text : `(${text})`;
 }
 
@@ -84,11 +84,11 @@ function formatAgentKeyword(condition: SpanCondition): string | null {
 /** Returns `key!=value`, or null if the condition is not the expansion of that form. */
 function formatNotEquals({
   kind,
-  of: [existsCondition, negation, ...others],
+  operands: [existsCondition, negation, ...others],
 }: SpanCondition & { readonly kind: 'and' | 'or' }): string | null {
   if (kind !== 'and' || others.length > 0 || existsCondition?.kind !== 'attribute' || negation?.kind !== 'not')
     return null;
-  const { of: equalsCondition } = negation;
+  const { operands: equalsCondition } = negation;
   if (
     existsCondition.test.kind !== 'exists' ||
     equalsCondition.kind !== 'attribute' ||

@@ -9,7 +9,9 @@ export function formatAttributeTest(key: string | null, operator: '=' | '!=', te
     !(fieldKeywords as readonly string[]).includes(key) &&
     resolveKeyAlias(key) === null;
   const name = key === null ? '*' : isPlainKey ? key : quote(key);
-  return test.kind === 'compare' ? `${name}${test.compare}${test.value}` : `${name}${operator}${formatValueTest(test)}`;
+  return test.kind === 'compare'
+    ? `${name}${test.operator}${test.value}`
+    : `${name}${operator}${formatValueTest(test)}`;
 }
 
 export function formatValueTest(test: Exclude<ValueTest, { kind: 'compare' }>): string {

@@ -3,7 +3,13 @@ import { formatQuery } from './format-query.ts';
 import type { SpanCondition, StringTest, TraceCondition, ValueTest } from './query.ts';
 import { spanKinds, statuses } from './keywords.ts';
 import { parseTraceql } from '../traceql/parse.ts';
-import { type FieldComparison, asFieldComparison, type Expression, type Field, type Stage } from '../traceql/ast.ts';
+import {
+  type FieldComparison,
+  asFieldComparison,
+  type Expression,
+  type TraceqlField,
+  type Stage,
+} from '../traceql/ast.ts';
 import { TraceqlError } from '../traceql/lexer.ts';
 import { negateIf } from '../traceql/translate.ts';
 
@@ -23,11 +29,11 @@ export function translateFromTraceql(text: string): string | null | undefined {
 function translateStage(stage: Stage): TraceCondition | null {
   switch (stage.kind) {
     case 'filter':
-      return translateFilter(stage.of);
+      return translateFilter(stage.expression);
     case 'both':
     case 'either': {
       const [left, right] = [translateStage(stage.left), translateStage(stage.right)];
-      return left && right && { kind: stage.kind === 'both' ? 'and' : 'or', of: [left, right] };
+      return left && right && { kind: stage.kind === 'both' ? 'and' : 'or', operands: [left, right] };
     }
     case 'pipeline': {
       // `select` affects only the fields of the response.
@@ -42,14 +48,14 @@ function translateStage(stage: Stage): TraceCondition | null {
 /** Conditions on the whole trace become separate operands next to the group of span conditions. */
 function translateFilter(filter: Expression): TraceCondition | null {
   const conjuncts = flattenAnd(filter);
-  const traceLevel = conjuncts.map(translateTraceField);
-  const spans = conjuncts.filter((_, index) => traceLevel[index] === null).map(translateExpression);
+  const traceLevelConditions = conjuncts.map(translateTraceField);
+  const spans = conjuncts.filter((_, index) => traceLevelConditions[index] === null).map(translateExpression);
   if (spans.includes(null)) return null;
-  const traces = traceLevel.filter((condition) => condition !== null);
+  const traces = traceLevelConditions.filter((condition) => condition !== null);
   const [firstCondition] = spans;
   if (firstCondition && spans.length === 1) traces.unshift({ kind: 'some', spans: firstCondition });
-  if (spans.length > 1) traces.unshift({ kind: 'some', spans: { kind: 'and', of: spans as SpanCondition[] } });
-  return traces.length === 1 ? (traces[0] as TraceCondition) : { kind: 'and', of: traces };
+  if (spans.length > 1) traces.unshift({ kind: 'some', spans: { kind: 'and', operands: spans as SpanCondition[] } });
+  return traces.length === 1 ? (traces[0] as TraceCondition) : { kind: 'and', operands: traces };
 }
 
 const flattenAnd = (expression: Expression): Expression[] =>
@@ -60,45 +66,48 @@ function translateTraceField(expression: Expression): TraceCondition | null {
   if (comparison?.field.kind !== 'intrinsic') return null;
   const { field, operator, value } = comparison;
   if (field.name === 'traceDuration' && operator !== '!=' && typeof value === 'bigint')
-    return { kind: 'duration', compare: operator, ns: value };
+    return { kind: 'duration', operator, ns: value };
   const kind = { rootServiceName: 'service', rootName: 'operation' }[field.name as string] as 'service' | undefined;
   if (kind === undefined || (operator !== '=' && operator !== '!=')) return null;
   const nameCondition: SpanCondition = { kind, test: { kind: 'equals', text: String(value) } };
-  return { kind: 'some', spans: { kind: 'and', of: [{ kind: 'root' }, negateIf(operator === '!=', nameCondition)] } };
+  return {
+    kind: 'some',
+    spans: { kind: 'and', operands: [{ kind: 'root' }, negateIf(operator === '!=', nameCondition)] },
+  };
 }
 
 function translateExpression(expression: Expression): SpanCondition | null {
   switch (expression.kind) {
     case 'constant':
-      return { kind: expression.value === true ? 'and' : 'or', of: [] };
+      return { kind: expression.value === true ? 'and' : 'or', operands: [] };
     case 'and':
     case 'or': {
       const [left, right] = [translateExpression(expression.left), translateExpression(expression.right)];
-      return left && right && { kind: expression.kind, of: [left, right] };
+      return left && right && { kind: expression.kind, operands: [left, right] };
     }
     case 'not': {
-      const of = translateExpression(expression.of);
-      return of && { kind: 'not', of };
+      const operand = translateExpression(expression.operand);
+      return operand && { kind: 'not', operands: operand };
     }
     case 'attribute':
       return translateFieldTest(expression, { kind: 'equals', text: 'true', isString: false }, false);
     case 'exists':
     case 'missing':
-      return expression.of.kind === 'attribute'
-        ? negateIf(expression.kind === 'missing', matchAttribute(expression.of.name, { kind: 'exists' }))
+      return expression.operand.kind === 'attribute'
+        ? negateIf(expression.kind === 'missing', matchAttribute(expression.operand.name, { kind: 'exists' }))
         : null;
     case 'match': {
-      const { of, pattern, isNegated } = expression;
-      if (of.kind !== 'attribute' && of.kind !== 'intrinsic') return null;
+      const { operand, pattern, isNegated } = expression;
+      if (operand.kind !== 'attribute' && operand.kind !== 'intrinsic') return null;
       if (pattern.literals === null)
-        return translateFieldTest(of, { kind: 'pattern', pattern: anchorPattern(pattern.source) }, isNegated);
-      const tests = [...pattern.literals].map((text) => translateFieldTest(of, equalsString(text), false));
+        return translateFieldTest(operand, { kind: 'pattern', pattern: anchorPattern(pattern.source) }, isNegated);
+      const tests = [...pattern.literals].map((text) => translateFieldTest(operand, equalsString(text), false));
       const [firstTest] = tests;
       if (firstTest === undefined || tests.includes(null)) return null;
       const anyValue: SpanCondition =
-        tests.length === 1 ? (firstTest as SpanCondition) : { kind: 'or', of: tests as SpanCondition[] };
-      return isNegated && of.kind === 'attribute' && !isServiceName(of)
-        ? matchOtherValue(of.name, anyValue)
+        tests.length === 1 ? (firstTest as SpanCondition) : { kind: 'or', operands: tests as SpanCondition[] };
+      return isNegated && operand.kind === 'attribute' && !isServiceName(operand)
+        ? matchOtherValue(operand.name, anyValue)
         : negateIf(isNegated, anyValue);
     }
     default: {
@@ -114,8 +123,8 @@ function translateComparison({ field, operator, value }: FieldComparison): SpanC
   if (field.kind === 'intrinsic') {
     if (field.name === 'duration' && typeof value === 'bigint' && value >= 0n)
       return isNegated
-        ? { kind: 'not', of: { kind: 'duration', compare: '=', ns: value } }
-        : { kind: 'duration', compare: operator, ns: value };
+        ? { kind: 'not', operands: { kind: 'duration', operator: '=', ns: value } }
+        : { kind: 'duration', operator, ns: value };
     if (field.name === 'nestedSetParent' && ((operator === '<' && value === 0n) || (operator === '=' && value === -1n)))
       return { kind: 'root' };
     if (!isEquality) return null;
@@ -134,7 +143,7 @@ function translateComparison({ field, operator, value }: FieldComparison): SpanC
   return field.kind === 'attribute' && (typeof value === 'bigint' || typeof value === 'number')
     ? matchAttribute(field.name, {
         kind: 'compare',
-        compare: operator,
+        operator,
         value: Number.isSafeInteger(Number(value)) ? Number(value) : value,
       })
     : null;
@@ -148,12 +157,12 @@ const matchAttribute = (key: string, test: ValueTest): SpanCondition => ({ kind:
  */
 const matchOtherValue = (key: string, condition: SpanCondition): SpanCondition => ({
   kind: 'and',
-  of: [matchAttribute(key, { kind: 'exists' }), { kind: 'not', of: condition }],
+  operands: [matchAttribute(key, { kind: 'exists' }), { kind: 'not', operands: condition }],
 });
-const isServiceName = (field: Field): boolean =>
+const isServiceName = (field: TraceqlField): boolean =>
   field.kind === 'attribute' && field.name === 'service.name' && (field.level === 'resource' || field.level === '');
 
-function translateFieldTest(field: Field, test: ValueTest, isNegated: boolean): SpanCondition | null {
+function translateFieldTest(field: TraceqlField, test: ValueTest, isNegated: boolean): SpanCondition | null {
   const name = isServiceName(field)
     ? 'service'
     : field.kind === 'intrinsic' && field.name === 'name'

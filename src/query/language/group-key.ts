@@ -50,7 +50,9 @@ export function buildGroupCondition(key: GroupKey, text: string): SpanCondition 
 
 /** Matches spans that lack the attribute. Returns null for a field, because every span has all fields. */
 export const buildMissingKeyCondition = (key: GroupKey): SpanCondition | null =>
-  'field' in key ? null : { kind: 'not', of: { kind: 'attribute', key: key.attribute, test: { kind: 'exists' } } };
+  'field' in key
+    ? null
+    : { kind: 'not', operands: { kind: 'attribute', key: key.attribute, test: { kind: 'exists' } } };
 
 /** Matches spans that have the key but are in none of the groups in `values`. */
 export function buildOtherGroupsCondition(key: GroupKey, values: readonly string[]): SpanCondition {
@@ -58,7 +60,7 @@ export function buildOtherGroupsCondition(key: GroupKey, values: readonly string
     'field' in key ? [] : [{ kind: 'attribute', key: key.attribute, test: { kind: 'exists' } }];
   return {
     kind: 'and',
-    of: [...exists, ...values.map((text) => ({ kind: 'not', of: buildGroupCondition(key, text) }) as const)],
+    operands: [...exists, ...values.map((text) => ({ kind: 'not', of: buildGroupCondition(key, text) }) as const)],
   };
 }
 

@@ -1,18 +1,18 @@
 /** Splits a query into terms, brackets and minus signs, and checks that the brackets are balanced. */
 import { limits } from '../../common/limits.ts';
-import { type Term, TermParser } from './term-parser.ts';
+import { type QueryTerm, TermParser } from './term-parser.ts';
 import { ParseError, type QuerySource, type SourceRange } from './query-source.ts';
 
 type Punctuation = '(' | ')' | '{' | '!{' | '}' | '-';
-export type Token = (Term | (SourceRange & { readonly kind: Punctuation | 'end' })) & {
+export type QueryToken = (QueryTerm | (SourceRange & { readonly kind: Punctuation | 'end' })) & {
   /** Whether the token is outside all brackets. */
   readonly isTopLevel: boolean;
 };
 const closingBrackets = { '(': ')', '{': '}', '!{': '}' } as const;
 
-export function tokenizeQuery(source: QuerySource): Token[] {
+export function tokenizeQuery(source: QuerySource): QueryToken[] {
   const termParser = new TermParser(source);
-  const tokens: Token[] = [];
+  const tokens: QueryToken[] = [];
   const openBrackets: (SourceRange & { readonly kind: keyof typeof closingBrackets })[] = [];
   const skipSpace = (start: number): number => source.match(/\s*/y, start).end;
   for (let start = skipSpace(0); start < source.text.length; start = skipSpace(tokens.at(-1)?.end ?? start)) {

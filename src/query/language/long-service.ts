@@ -11,6 +11,6 @@ export const isLongService = (name: string): boolean => Buffer.byteLength(name) 
 
 export const longServiceCondition: SpanCondition = {
   kind: 'checked',
-  of: { kind: 'service', test: { kind: 'pattern', pattern: `(?s).{${minLongNameCharacters}}` } },
+  operands: { kind: 'service', test: { kind: 'pattern', pattern: `(?s).{${minLongNameCharacters}}` } },
   passes: ({ resourceBytes }) => readServiceName(resourceBytes).length > maxNameBytes,
 };

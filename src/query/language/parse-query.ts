@@ -30,8 +30,8 @@ import { formatQuery } from './format-query.ts';
 import { applyImplicitGroups } from './implicit-groups.ts';
 import type { Query, SpanCondition, TraceCondition } from './query.ts';
 import { translateForeignQuery } from './foreign-syntax.ts';
-import type { Term } from './term-parser.ts';
-import { type Token, tokenizeQuery } from './lexer.ts';
+import type { QueryTerm } from './term-parser.ts';
+import { type QueryToken, tokenizeQuery } from './lexer.ts';
 import { ParseError, QuerySource, type SourceRange, quoteForMessage } from './query-source.ts';
 
 /** A syntax error in a query. The message explains how to fix it. */
@@ -94,13 +94,13 @@ const untranslatableMessage =
 
 interface Compound<Condition> {
   readonly kind: 'and' | 'or';
-  readonly of: readonly Condition[];
+  readonly operands: readonly Condition[];
 }
 
 /** A recursive descent parser. The lexer has checked that brackets are balanced, and limits their depth. */
 class QueryParser {
   readonly #source: QuerySource;
-  #tokens: readonly Token[];
+  #tokens: readonly QueryToken[];
   #position = 0;
 
   constructor(text: string, validPatterns: Map<string, number>) {
@@ -114,16 +114,16 @@ class QueryParser {
   }
 
   parse(): Query {
-    const [lastToken, duplicateToken] = this.#extractTopLevel('last');
+    const [lookbackToken, duplicateToken] = this.#extractTopLevel('last');
     if (duplicateToken !== undefined)
       throw new ParseError(duplicateToken, 'Write `last:` only once.', [this.#source.removeRange(duplicateToken)]);
     const { patternBytes } = this.#source;
-    const ast = { traces: this.#parseTraces(), lastMs: lastToken?.ms ?? null };
+    const ast = { traces: this.#parseTraces(), lastMs: lookbackToken?.ms ?? null };
     return patternBytes === Infinity ? ast : { ...ast, patternBytes };
   }
 
   #parseTraces(): TraceCondition {
-    const hasToken = (...kinds: readonly Token['kind'][]): boolean =>
+    const hasToken = (...kinds: readonly QueryToken['kind'][]): boolean =>
       this.#tokens.some(({ kind }) => kinds.includes(kind));
     if (hasToken('{', '!{') || (hasToken('traces') && !hasToken('spans')))
       return this.#parseOperands(this.#parseTraceOperand);
@@ -133,13 +133,13 @@ class QueryParser {
     const first = applyImplicitGroups(this.#parseGroup());
     return traceConditions.length === 0
       ? first
-      : { kind: 'and', of: [...(first.kind === 'and' ? first.of : [first]), ...traceConditions] };
+      : { kind: 'and', operands: [...(first.kind === 'and' ? first.operands : [first]), ...traceConditions] };
   }
 
   /** Parses the contents of braces, or a whole query without braces. An empty group matches every span. */
   #parseGroup(): SpanCondition {
     return this.#isAt('}') || this.#tokens.length === 1
-      ? { kind: 'and', of: [] }
+      ? { kind: 'and', operands: [] }
       : this.#parseOperands(this.#parseSpanOperand);
   }
 
@@ -150,12 +150,12 @@ class QueryParser {
       const first = this.#isAt('or', ')', '}', 'end') ? this.#rejectMissingOperand() : parseOperand();
       const operands = [first];
       while (!this.#isAt('or', ')', '}', 'end')) operands.push(parseOperand());
-      alternatives.push(operands.length === 1 ? first : { kind: 'and', of: operands });
+      alternatives.push(operands.length === 1 ? first : { kind: 'and', operands });
     } while (this.#isAt('or') && this.#consume());
     const [firstAlternative] = alternatives;
     return firstAlternative !== undefined && alternatives.length === 1
       ? firstAlternative
-      : { kind: 'or', of: alternatives };
+      : { kind: 'or', operands: alternatives };
   }
 
   readonly #parseTraceOperand = (): TraceCondition => {
@@ -196,7 +196,7 @@ class QueryParser {
         if (this.#isAt('traces')) throw this.#createNegatedTraceError(token);
         if (this.#isAt('or', ')', '}', 'end'))
           throw new ParseError(token, 'A condition is missing after the minus.', [this.#source.removeRange(token)]);
-        return { kind: 'not', of: this.#parseSpanOperand() };
+        return { kind: 'not', operands: this.#parseSpanOperand() };
       default:
         throw token.kind === 'last' ? this.#createNestedLastError(token) : this.#createMixedLevelsError(token);
     }
@@ -207,20 +207,20 @@ class QueryParser {
     return condition;
   }
 
-  #isAt(...kinds: readonly Token['kind'][]): boolean {
+  #isAt(...kinds: readonly QueryToken['kind'][]): boolean {
     const token = this.#tokens[this.#position];
     return token !== undefined && kinds.includes(token.kind);
   }
 
-  #consume(): Token {
+  #consume(): QueryToken {
     const token = this.#tokens[this.#position++];
     if (token === undefined) throw new Error('the query was read past its end');
     return token;
   }
 
   /** Removes and returns all tokens of this kind that are outside all brackets and not negated. */
-  #extractTopLevel<Kind extends Term['kind']>(kind: Kind): (Token & { readonly kind: Kind })[] {
-    const isExtracted = (token: Token, index: number): token is Token & { readonly kind: Kind } =>
+  #extractTopLevel<Kind extends QueryTerm['kind']>(kind: Kind): (QueryToken & { readonly kind: Kind })[] {
+    const isExtracted = (token: QueryToken, index: number): token is QueryToken & { readonly kind: Kind } =>
       token.kind === kind && token.isTopLevel && this.#tokens[index - 1]?.kind !== '-';
     const extracted = this.#tokens.filter(isExtracted);
     this.#tokens = this.#tokens.filter((token, index) => !isExtracted(token, index));
@@ -245,12 +245,12 @@ class QueryParser {
     );
   }
 
-  #createNestedLastError(lastToken: SourceRange): ParseError {
-    const text = this.#source.text.slice(lastToken.start, lastToken.end);
+  #createNestedLastError(lookbackToken: SourceRange): ParseError {
+    const text = this.#source.text.slice(lookbackToken.start, lookbackToken.end);
     return new ParseError(
-      lastToken,
+      lookbackToken,
       `\`last:\` is for the whole query. Write ${quoteForMessage(text)} outside all brackets.`,
-      [`${this.#source.removeRange(lastToken)} ${text}`],
+      [`${this.#source.removeRange(lookbackToken)} ${text}`],
     );
   }
 
@@ -268,19 +268,19 @@ class QueryParser {
   #suggestBraces(): string {
     let text = '';
     let copiedEnd = 0;
-    let isBare = false;
+    let isUnbraced = false;
     let isInBraces = false;
     let bracketEnd = 0;
     for (const [index, { kind, start }] of this.#tokens.entries()) {
       if (kind === '(' && start >= bracketEnd) bracketEnd = this.#findSpanGroupEnd(index);
       const isSpan = !isInBraces && (kind === 'spans' || kind === '-' || start < bracketEnd);
-      if (isSpan !== isBare) {
+      if (isSpan !== isUnbraced) {
         const gap = this.#source.text.slice(copiedEnd, start);
-        const bareConditions = gap.trimEnd();
-        text += isBare ? wrapInBraces(bareConditions) + gap.slice(bareConditions.length) : gap;
+        const unbracedConditions = gap.trimEnd();
+        text += isUnbraced ? wrapInBraces(unbracedConditions) + gap.slice(unbracedConditions.length) : gap;
         copiedEnd = start;
       }
-      isBare = isSpan;
+      isUnbraced = isSpan;
       if (kind === '{' || kind === '!{') isInBraces = true;
       if (kind === '}') isInBraces = false;
     }
@@ -303,13 +303,13 @@ class QueryParser {
 }
 
 /** Wraps span conditions in braces. Each trace-scoped keyword gets its own pair. */
-function wrapInBraces(bareConditions: string): string {
+function wrapInBraces(unbracedConditions: string): string {
   try {
-    const ast = new QueryParser(bareConditions, new Map()).parse();
-    if (ast.traces.kind === 'some') return `{${bareConditions}}`;
+    const ast = new QueryParser(unbracedConditions, new Map()).parse();
+    if (ast.traces.kind === 'some') return `{${unbracedConditions}}`;
     return ast.traces.kind === 'or' ? `(${formatQuery(ast)})` : formatQuery(ast);
   } catch (error) {
-    if (error instanceof ParseError) return `{${bareConditions}}`;
+    if (error instanceof ParseError) return `{${unbracedConditions}}`;
     throw error;
   }
 }

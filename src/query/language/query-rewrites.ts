@@ -16,10 +16,10 @@ function findPrimarySpanCondition(query: TraceCondition): SpanCondition | null {
     case 'some':
       return query.spans;
     case 'and':
-      return query.of.map(findPrimarySpanCondition).find((spans) => spans !== null) ?? null;
+      return query.operands.map(findPrimarySpanCondition).find((spans) => spans !== null) ?? null;
     case 'or': {
-      const alternatives = query.of.map(findPrimarySpanCondition).filter((spans) => spans !== null);
-      return alternatives.length < query.of.length ? null : { kind: 'or', of: alternatives };
+      const alternatives = query.operands.map(findPrimarySpanCondition).filter((spans) => spans !== null);
+      return alternatives.length < query.operands.length ? null : { kind: 'or', operands: alternatives };
     }
     default:
       return null;
@@ -28,7 +28,7 @@ function findPrimarySpanCondition(query: TraceCondition): SpanCondition | null {
 
 /** Whether every trace with a span that meets the primary span condition matches the query. */
 export const hasOnlySpanConditions = (query: TraceCondition): boolean =>
-  query.kind === 'some' || (query.kind === 'or' && query.of.every(hasOnlySpanConditions));
+  query.kind === 'some' || (query.kind === 'or' && query.operands.every(hasOnlySpanConditions));
 
 /** A query for failed or slow calls, split into the calls and their outcome. */
 export interface OutcomeSplit {
@@ -41,20 +41,23 @@ export interface OutcomeSplit {
 /** Returns null unless the primary span condition has both outcome conditions and other conditions. */
 export function splitByOutcome(query: TraceCondition): OutcomeSplit | null {
   if (query.kind === 'and') {
-    const primaryIndex = query.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
-    const split = query.of[primaryIndex] === undefined ? null : splitByOutcome(query.of[primaryIndex]);
-    return split && { ...split, calls: { kind: 'and', of: query.of.with(primaryIndex, split.calls) } };
+    const primaryIndex = query.operands.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
+    const split = query.operands[primaryIndex] === undefined ? null : splitByOutcome(query.operands[primaryIndex]);
+    return split && { ...split, calls: { kind: 'and', operands: query.operands.with(primaryIndex, split.calls) } };
   }
   if (query.kind !== 'some') return null;
   const [outcome, calls] = [true, false].map((selectsOutcome) =>
     flattenAnd(query.spans).filter((operand) => selectsOutcome === isOutcome(operand)),
   );
   if (outcome === undefined || calls === undefined || outcome.length === 0 || calls.length === 0) return null;
-  return { outcome: { kind: 'and', of: outcome }, calls: { kind: 'some', spans: { kind: 'and', of: calls } } };
+  return {
+    outcome: { kind: 'and', operands: outcome },
+    calls: { kind: 'some', spans: { kind: 'and', operands: calls } },
+  };
 }
 
 const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] =>
-  spans.kind === 'and' ? spans.of.flatMap(flattenAnd) : [spans];
+  spans.kind === 'and' ? spans.operands.flatMap(flattenAnd) : [spans];
 
 const isOutcome = ({ kind }: SpanCondition): boolean => kind === 'status' || kind === 'duration';
 
@@ -67,20 +70,23 @@ export interface DurationRange {
 /** Returns null if the range is unbounded at both ends. */
 export function buildDurationCondition({ exclusiveMinNs, inclusiveMaxNs }: DurationRange): SpanCondition | null {
   const bounds: SpanCondition[] = [];
-  if (exclusiveMinNs !== null) bounds.push({ kind: 'duration', compare: '>', ns: exclusiveMinNs });
-  if (inclusiveMaxNs !== null) bounds.push({ kind: 'duration', compare: '<=', ns: inclusiveMaxNs });
-  return bounds.length === 0 ? null : { kind: 'and', of: bounds };
+  if (exclusiveMinNs !== null) bounds.push({ kind: 'duration', operator: '>', ns: exclusiveMinNs });
+  if (inclusiveMaxNs !== null) bounds.push({ kind: 'duration', operator: '<=', ns: inclusiveMaxNs });
+  return bounds.length === 0 ? null : { kind: 'and', operands: bounds };
 }
 
 /** Adds `condition` to the primary span condition of the query. */
 export function narrowQuery(query: TraceCondition, condition: SpanCondition): TraceCondition {
   if (findPrimarySpanCondition(query) === null) return withOperand(query, { kind: 'some', spans: condition });
   const narrow = (traces: TraceCondition): TraceCondition => {
-    if (traces.kind === 'some') return { kind: 'some', spans: { kind: 'and', of: [traces.spans, condition] } };
-    if (traces.kind === 'or') return { kind: 'or', of: traces.of.map(narrow) };
+    if (traces.kind === 'some') return { kind: 'some', spans: { kind: 'and', operands: [traces.spans, condition] } };
+    if (traces.kind === 'or') return { kind: 'or', operands: traces.operands.map(narrow) };
     if (traces.kind !== 'and') return traces;
-    const primaryIndex = traces.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
-    return { kind: 'and', of: traces.of.map((operand, index) => (index === primaryIndex ? narrow(operand) : operand)) };
+    const primaryIndex = traces.operands.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
+    return {
+      kind: 'and',
+      operands: traces.operands.map((operand, index) => (index === primaryIndex ? narrow(operand) : operand)),
+    };
   };
   return narrow(query);
 }
@@ -88,7 +94,7 @@ export function narrowQuery(query: TraceCondition, condition: SpanCondition): Tr
 /** Returns the conjunction of the query and `operand`. */
 export const withOperand = (query: TraceCondition, operand: TraceCondition): TraceCondition => ({
   kind: 'and',
-  of: [...(query.kind === 'and' ? query.of : [query]), operand],
+  operands: [...(query.kind === 'and' ? query.operands : [query]), operand],
 });
 
 /** Returns the complement of the query, by De Morgan's laws. */
@@ -101,10 +107,10 @@ export function negateQuery(query: TraceCondition): TraceCondition {
     case 'duration': {
       const { ns } = query;
       const negations = { '<': '>=', '<=': '>', '>': '<=', '>=': '<' } as const;
-      if (query.compare !== '=') return { kind: 'duration', compare: negations[query.compare], ns };
-      return { kind: 'or', of: (['<', '>'] as const).map((compare) => ({ kind: 'duration', compare, ns })) };
+      if (query.operator !== '=') return { kind: 'duration', operator: negations[query.operator], ns };
+      return { kind: 'or', operands: (['<', '>'] as const).map((compare) => ({ kind: 'duration', compare, ns })) };
     }
     default:
-      return { kind: query.kind === 'and' ? 'or' : 'and', of: query.of.map(negateQuery) };
+      return { kind: query.kind === 'and' ? 'or' : 'and', operands: query.operands.map(negateQuery) };
   }
 }

@@ -26,12 +26,12 @@ export class ParseError extends Error {
   }
 }
 
-export interface Word extends SourceRange {
+export interface WordToken extends SourceRange {
   readonly text: string;
   readonly isQuoted: boolean;
 }
 
-export interface Value extends SourceRange {
+export interface ValueToken extends SourceRange {
   /** `any` is a lone `*`. */
   readonly kind: 'text' | 'prefix' | 'pattern' | 'any';
   /** Excludes the quotes, trailing star or slashes. */
@@ -66,7 +66,7 @@ export class QuerySource {
   }
 
   /** Reads the value at `start`, whose term begins at `termStart`. */
-  readValue(start: number, termStart: number): Value {
+  readValue(start: number, termStart: number): ValueToken {
     const quoted = this.readQuoted(start);
     if (quoted !== null) {
       const isPrefix = this.text[quoted.end] === '*';
@@ -100,7 +100,7 @@ export class QuerySource {
     return this.#readPattern(start, end) ?? this.#readBareValue(start, end);
   }
 
-  #readBareValue(start: number, end: number): Value {
+  #readBareValue(start: number, end: number): ValueToken {
     const text = this.text.slice(start, end);
     const starIndex = text.indexOf('*');
     const bareValue = { start, end, isQuoted: false };
@@ -137,7 +137,7 @@ export class QuerySource {
    * without spaces may contain slashes. One with spaces ends at the next slash, which must also end the term. The last
    * slash in `url.path=/cart or url.path=/` does not end a pattern.
    */
-  #readPattern(start: number, wordEnd: number): Value | null {
+  #readPattern(start: number, wordEnd: number): ValueToken | null {
     const word = this.text.slice(start, wordEnd);
     const spacedPattern = this.match(/\/(?:\\.|[^\\/])*\/(?=[\s)}]|$)/sy, start);
     const isSpaced =
@@ -146,12 +146,12 @@ export class QuerySource {
     if (end === null) return null;
     const raw = this.text.slice(start + 1, end - 1);
     const text = raw.replaceAll(/\\./gs, (pair) => (pair === String.raw`\/` ? '/' : pair));
-    const value: Value = { start, end, kind: 'pattern', text, isQuoted: false };
+    const value: ValueToken = { start, end, kind: 'pattern', text, isQuoted: false };
     this.#validatePattern(value);
     return value;
   }
 
-  #validatePattern(value: Value): void {
+  #validatePattern(value: ValueToken): void {
     this.#patternCharacters += computePatternCost(value.text);
     if (this.#patternCharacters > limits.patternCharactersMax)
       throw new ParseError(
@@ -172,7 +172,7 @@ export class QuerySource {
   }
 
   /** Reads the quoted string at `start`, or returns null if there is no quote. */
-  readQuoted(start: number): Word | null {
+  readQuoted(start: number): WordToken | null {
     const quoteMark = this.text[start];
     if (quoteMark !== '"' && quoteMark !== "'") return this.#readAlternativeQuotes(start);
     const { text: raw, end } = this.match(quoteMark === '"' ? /"(?:[^"\\]|\\.)*"/sy : /'(?:[^'\\]|\\.)*'/sy, start);
@@ -203,7 +203,7 @@ export class QuerySource {
   }
 
   /** Reads a string in typographic quotes or backticks, in which backslashes are literal. */
-  #readAlternativeQuotes(start: number): Word | null {
+  #readAlternativeQuotes(start: number): WordToken | null {
     const closers = alternativeQuotes.find(([openers]) => openers.includes(this.text.charAt(start) || ' '))?.[1];
     if (closers === undefined) return null;
     const { end } = this.match(new RegExp(`.[^${closers}]*[${closers}]`, 'suy'), start);
@@ -224,7 +224,7 @@ export class QuerySource {
   }
 
   /** Matches a sticky regular expression at `start`. Returns an empty word if it does not match. */
-  match(stickyRegex: RegExp, start: number): Word {
+  match(stickyRegex: RegExp, start: number): WordToken {
     stickyRegex.lastIndex = start;
     const text = stickyRegex.exec(this.text)?.[0] ?? '';
     return { start, end: start + text.length, text, isQuoted: false };

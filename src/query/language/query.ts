@@ -18,34 +18,34 @@ export interface Query {
 }
 
 export type TraceCondition =
-  | { readonly kind: 'and' | 'or'; readonly of: readonly TraceCondition[] }
+  | { readonly kind: 'and' | 'or'; readonly operands: readonly TraceCondition[] }
   /** Some span of the trace meets the condition. */
   | { readonly kind: 'some'; readonly spans: SpanCondition }
   /** No span of the trace meets the condition. */
   | { readonly kind: 'none'; readonly spans: SpanCondition }
   /** Compares the time from the earliest start to the latest end in the trace. */
-  | { readonly kind: 'duration'; readonly compare: ComparisonOperator; readonly ns: bigint };
+  | { readonly kind: 'duration'; readonly operator: ComparisonOperator; readonly ns: bigint };
 
 export type ComparisonOperator = '<' | '<=' | '>' | '>=' | '=';
 
 export type SpanCondition =
   | LeafCondition
   /** An `and` without operands holds for every span, and an `or` without operands for none. */
-  | { readonly kind: 'and' | 'or'; readonly of: readonly SpanCondition[] }
-  | { readonly kind: 'not'; readonly of: SpanCondition }
+  | { readonly kind: 'and' | 'or'; readonly operands: readonly SpanCondition[] }
+  | { readonly kind: 'not'; readonly operands: SpanCondition }
   /**
-   * Holds if the span meets `of` and the predicate `passes` returns true. Represents conditions that only another
-   * language, such as TraceQL, can express.
+   * Holds if the span meets the single condition in `operands`, which is used for pruning, and the predicate `passes`
+   * returns true. Represents conditions that only another language, such as TraceQL, can express.
    */
   | {
       readonly kind: 'checked';
-      readonly of: SpanCondition;
+      readonly operands: SpanCondition;
       readonly passes: SpanPredicate;
       /** A byte sequence that every span accepted by `passes` contains, if one is known. */
       readonly requiredSubstring?: Buffer | null;
     };
 
-export const everySpan: SpanCondition = { kind: 'and', of: [] };
+export const everySpan: SpanCondition = { kind: 'and', operands: [] };
 
 /** A condition without operands. condition-kinds.ts implements each kind. */
 export type LeafCondition =
@@ -67,12 +67,12 @@ export type LeafCondition =
       readonly kind: 'text';
       readonly text: string;
       /** If present, restricts the search to the GenAI messages of this speaker, or of all speakers if null. */
-      readonly by?: Speaker | null;
+      readonly speaker?: Speaker | null;
     }
   /** The span has no parent. */
   | { readonly kind: 'root' }
   /** Compares the span's duration, which is 0 if the span ends before it starts. */
-  | { readonly kind: 'duration'; readonly compare: ComparisonOperator; readonly ns: bigint }
+  | { readonly kind: 'duration'; readonly operator: ComparisonOperator; readonly ns: bigint }
   /**
    * Tests an attribute of the span, its events, links, scope or resource. One matching occurrence is enough. A null
    * `key` selects any attribute.
@@ -91,8 +91,10 @@ export type StringTest =
 export interface PatternTest {
   readonly kind: 'pattern';
   readonly pattern: string;
-  /** For callers that must detect when a complex pattern was tested against only a prefix of a string (pattern.ts). */
-  readonly scan?: {
+  /**
+   * Set by callers that must detect when a complex pattern was tested against only a prefix of a string (pattern.ts).
+   */
+  readonly prefixLimit?: {
     /** Multiplies the default limit on the bytes that are tested. */
     readonly workFactor: number;
     /** Called if the result depends on the untested remainder of a string. Returns the result to assume. */
@@ -110,7 +112,7 @@ export type ValueTest =
   /** Applies to integers, doubles and numeric strings. */
   | {
       readonly kind: 'compare';
-      readonly compare: '<' | '<=' | '>' | '>=';
+      readonly operator: '<' | '<=' | '>' | '>=';
       /** A bigint if a number would lose precision. */
       readonly value: number | bigint;
     }

@@ -12,8 +12,8 @@ import {
   type QuerySource,
   type SourceRange,
   quoteForMessage,
-  type Value,
-  type Word,
+  type ValueToken,
+  type WordToken,
 } from './query-source.ts';
 import { parseCanonicalInteger } from '../filter/value-predicates.ts';
 import {
@@ -30,9 +30,9 @@ import {
   unitNamePrefixes,
 } from './keywords.ts';
 
-export type Term = SourceRange &
+export type QueryTerm = SourceRange &
   (
-    | { readonly kind: 'spans'; readonly condition: SpanCondition; readonly value: Value | null }
+    | { readonly kind: 'spans'; readonly condition: SpanCondition; readonly value: ValueToken | null }
     | { readonly kind: 'traces'; readonly condition: TraceCondition }
     | { readonly kind: 'last'; readonly ms: number }
     | { readonly kind: 'or' }
@@ -40,12 +40,12 @@ export type Term = SourceRange &
 
 /** A term split into its three parts, such as `service`, `:` and `checkout`. */
 interface RawTerm extends SourceRange {
-  readonly key: Word;
+  readonly key: WordToken;
   readonly operator: string;
-  readonly value: Value;
+  readonly value: ValueToken;
 }
 
-const maxLastMs = 36_500 * 86_400_000;
+const maxLookbackMs = 36_500 * 86_400_000;
 
 /** Other tools' names for `last:`, and their options. As attribute conditions, these would silently match nothing. */
 const lookbackKeywords: ReadonlySet<string> = new Set([
@@ -78,12 +78,13 @@ export class TermParser {
   }
 
   /**
-   * Parses the term at `start`, which is not a space, bracket or minus. `previous` is the value of the preceding term.
+   * Parses the term at `start`, where the source must not have a space, bracket or minus. `previousValue` is the value
+   * of the preceding term.
    */
-  parse(start: number, previous: Value | null): Term {
+  parse(start: number, previousValue: ValueToken | null): QueryTerm {
     const key = this.#source.readQuoted(start) ?? this.#source.match(/[^\s"'(){}:=!<>~]*/y, start);
     const operator = this.#source.match(/[:=!<>~]*/y, key.end);
-    if (operator.text === '') return this.#parseBareWord(key, previous);
+    if (operator.text === '') return this.#parseBareWord(key, previousValue);
     const nativeOperator = key.text === '' && operator.text === '!' ? '-' : foreignOperators.get(operator.text);
     if (nativeOperator !== undefined)
       throw this.#createForeignOperatorError(operator, nativeOperator, this.#suggestQuotedKey(key));
@@ -91,51 +92,56 @@ export class TermParser {
     return this.#parseTerm({ start, end: value.end, key, operator: operator.text, value });
   }
 
-  #parseTerm(raw: RawTerm): Term {
-    const { start, end, key, value } = raw;
+  #parseTerm(rawTerm: RawTerm): QueryTerm {
+    const { start, end, key, value } = rawTerm;
     const range = { start, end };
-    const toSpanTerm = (condition: SpanCondition): Term => ({ ...range, kind: 'spans', condition, value });
-    if (key.isQuoted) return toSpanTerm(this.#parseAttribute(raw));
-    if (key.text === '') return toSpanTerm({ kind: 'duration', ...this.#parseDurationComparison(raw) });
+    const toSpanTerm = (condition: SpanCondition): QueryTerm => ({ ...range, kind: 'spans', condition, value });
+    if (key.isQuoted) return toSpanTerm(this.#parseAttribute(rawTerm));
+    if (key.text === '') return toSpanTerm({ kind: 'duration', ...this.#parseDurationComparison(rawTerm) });
     // With any other operator, `version` and `to` are attribute names.
-    const label = raw.operator === ':' ? labelKeywords.find((candidate) => candidate === key.text) : undefined;
+    const label = rawTerm.operator === ':' ? labelKeywords.find((candidate) => candidate === key.text) : undefined;
     if (label !== undefined) return toSpanTerm(buildLabelCondition(label, value));
-    if (key.text === 'text' && raw.operator === ':')
-      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(raw) });
-    if (/^said(\.|$)/.test(key.text) && raw.operator === ':')
-      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(raw), by: this.#parseSpeaker(key) });
-    const agentKeyword = raw.operator === ':' ? agentKeywords.find((candidate) => candidate === key.text) : undefined;
+    if (key.text === 'text' && rawTerm.operator === ':')
+      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm) });
+    if (/^said(\.|$)/.test(key.text) && rawTerm.operator === ':')
+      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm), speaker: this.#parseSpeaker(key) });
+    const agentKeyword =
+      rawTerm.operator === ':' ? agentKeywords.find((candidate) => candidate === key.text) : undefined;
     if (agentKeyword !== undefined) return toSpanTerm(buildAgentCondition(agentKeyword, toValueTest(value)));
     const field = fieldKeywords.find((candidate) => candidate === key.text);
     switch (field) {
       case 'trace': {
         const id =
-          /^(?:0x)?[\da-f-]{16,}$/i.test(value.text) && /^[:=]$/.test(raw.operator) ? extractTraceId(value.text) : null;
+          /^(?:0x)?[\da-f-]{16,}$/i.test(value.text) && /^[:=]$/.test(rawTerm.operator)
+            ? extractTraceId(value.text)
+            : null;
         if (id !== null && value.kind === 'text') return toSpanTerm({ kind: 'trace-id', id });
-        return { ...range, kind: 'traces', condition: { kind: 'duration', ...this.#parseDurationComparison(raw) } };
+        return { ...range, kind: 'traces', condition: { kind: 'duration', ...this.#parseDurationComparison(rawTerm) } };
       }
       case 'last':
-        return { ...range, kind: 'last', ms: this.#parseLast(raw) };
+        return { ...range, kind: 'last', ms: this.#parseLast(rawTerm) };
       case 'service':
-        return toSpanTerm(this.#applyEqualityOperator(raw, { kind: 'service', test: toStringTest(value) }));
+        return toSpanTerm(this.#applyEqualityOperator(rawTerm, { kind: 'service', test: toStringTest(value) }));
       case 'operation':
       case 'name':
-        return toSpanTerm(this.#applyEqualityOperator(raw, { kind: 'operation', test: toStringTest(value) }));
+        return toSpanTerm(this.#applyEqualityOperator(rawTerm, { kind: 'operation', test: toStringTest(value) }));
       case 'kind':
         return toSpanTerm(
-          this.#applyEqualityOperator(raw, { kind: 'span-kind', value: this.#parseEnum(raw, spanKinds) }),
+          this.#applyEqualityOperator(rawTerm, { kind: 'span-kind', value: this.#parseEnum(rawTerm, spanKinds) }),
         );
       case 'status':
-        return toSpanTerm(this.#applyEqualityOperator(raw, { kind: 'status', value: this.#parseEnum(raw, statuses) }));
+        return toSpanTerm(
+          this.#applyEqualityOperator(rawTerm, { kind: 'status', value: this.#parseEnum(rawTerm, statuses) }),
+        );
       case undefined:
-        return toSpanTerm(this.#parseAttributeOrAlias(raw));
+        return toSpanTerm(this.#parseAttributeOrAlias(rawTerm));
       default:
-        throw this.#createUnexpectedValueError(field, raw);
+        throw this.#createUnexpectedValueError(field, rawTerm);
     }
   }
 
   /** Returns the speaker in a key such as `said.user`, or null for a plain `said`. */
-  #parseSpeaker(key: Word): Speaker | null {
+  #parseSpeaker(key: WordToken): Speaker | null {
     const name = key.text.slice('said.'.length);
     const speaker = speakers.find((candidate) => candidate === name);
     if (speaker !== undefined || key.text === 'said') return speaker ?? null;
@@ -180,29 +186,35 @@ export class TermParser {
     );
   }
 
-  /** A key that is another tool's name for a field tests that field, unless the span has an attribute of this name. */
-  #parseAttributeOrAlias(raw: RawTerm): SpanCondition {
-    const { key } = raw;
-    const fieldCondition = this.#parseAlias(raw);
+  /**
+   * Parses an attribute condition. If the key is another tool's name for a field, the condition tests that field on
+   * spans that have no attribute with this key.
+   */
+  #parseAttributeOrAlias(rawTerm: RawTerm): SpanCondition {
+    const { key } = rawTerm;
+    const fieldCondition = this.#parseAlias(rawTerm);
     if (fieldCondition?.kind === 'trace-id') return fieldCondition;
-    const attributeCondition = this.#parseAttribute(raw);
+    const attributeCondition = this.#parseAttribute(rawTerm);
     if (fieldCondition === null) return attributeCondition;
     const isAbsentCondition: SpanCondition = {
       kind: 'not',
-      of: { kind: 'attribute', key: key.text, test: { kind: 'exists' } },
+      operands: { kind: 'attribute', key: key.text, test: { kind: 'exists' } },
     };
-    return { kind: 'or', of: [attributeCondition, { kind: 'and', of: [isAbsentCondition, fieldCondition] }] };
+    return {
+      kind: 'or',
+      operands: [attributeCondition, { kind: 'and', operands: [isAbsentCondition, fieldCondition] }],
+    };
   }
 
-  #parseAlias(raw: RawTerm): SpanCondition | null {
-    const text = resolveKeyAlias(raw.key.text);
+  #parseAlias(rawTerm: RawTerm): SpanCondition | null {
+    const text = resolveKeyAlias(rawTerm.key.text);
     if (text === null) return null;
     if (text === 'error') {
-      const isNegated = /^(false|0)$/i.test(raw.value.text) !== (raw.operator === '!=');
-      return isNegated ? { kind: 'not', of: { kind: 'status', value: 2 } } : { kind: 'status', value: 2 };
+      const isNegated = /^(false|0)$/i.test(rawTerm.value.text) !== (rawTerm.operator === '!=');
+      return isNegated ? { kind: 'not', operands: { kind: 'status', value: 2 } } : { kind: 'status', value: 2 };
     }
     try {
-      const term = this.#parseTerm({ ...raw, key: { ...raw.key, text } });
+      const term = this.#parseTerm({ ...rawTerm, key: { ...rawTerm.key, text } });
       return term.kind === 'spans' ? term.condition : null;
     } catch (error) {
       if (error instanceof ParseError) return null;
@@ -211,7 +223,7 @@ export class TermParser {
   }
 
   /** Parses a term that has no operator. */
-  #parseBareWord(word: Word, previous: Value | null): Term {
+  #parseBareWord(word: WordToken, previousValue: ValueToken | null): QueryTerm {
     const range = { start: word.start, end: word.end };
     if (!word.isQuoted) {
       if (word.text === 'or' || word.text === 'OR') return { ...range, kind: 'or' };
@@ -239,9 +251,12 @@ export class TermParser {
     const nearestName = findTypoCorrection(word.text.toLowerCase(), ['error', 'root']);
     if (nearestName !== undefined) fixes.push(this.#source.replaceRange(word, nearestName));
     if (/^\d.*\D/.test(word.text)) fixes.push(this.#source.replaceRange(word, `>${word.text}`));
-    if (previous?.kind === 'text')
+    if (previousValue?.kind === 'text')
       fixes.push(
-        this.#source.replaceRange({ start: previous.start, end: word.end }, quote(`${previous.text} ${word.text}`)),
+        this.#source.replaceRange(
+          { start: previousValue.start, end: word.end },
+          quote(`${previousValue.text} ${word.text}`),
+        ),
       );
     // A word with digits is more likely an order or customer ID than a service name.
     const field = word.isQuoted ? 'operation:' : /\d/.test(word.text) ? '*=' : 'service:';
@@ -257,12 +272,12 @@ export class TermParser {
    * Returns the query with quotes around a key that contains operators, as in `guid:x-request-id=7`, or null if it has
    * none.
    */
-  #suggestQuotedKey(key: Word): string | null {
+  #suggestQuotedKey(key: WordToken): string | null {
     const fullKey = this.#source.match(/[\w.@/-]+(?:[:~]+[\w.@-]+)+(?=[=<>]|!=)/y, key.start);
     return key.isQuoted || fullKey.text === '' ? null : this.#source.replaceRange(fullKey, quote(fullKey.text));
   }
 
-  #createForeignOperatorError(operator: Word, nativeOperator: string, withQuotedKey: string | null): ParseError {
+  #createForeignOperatorError(operator: WordToken, nativeOperator: string, withQuotedKey: string | null): ParseError {
     const patternStart = this.#source.match(/\s*/y, operator.end).end;
     const pattern = operator.text.includes('~') ? this.#source.readQuoted(patternStart) : null;
     const patternText = `${nativeOperator}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
@@ -293,8 +308,8 @@ export class TermParser {
     );
   }
 
-  #applyEqualityOperator(raw: RawTerm, condition: SpanCondition): SpanCondition {
-    return this.#expectOperator(raw, [':', '=', '!=']) === '!=' ? { kind: 'not', of: condition } : condition;
+  #applyEqualityOperator(rawTerm: RawTerm, condition: SpanCondition): SpanCondition {
+    return this.#expectOperator(rawTerm, [':', '=', '!=']) === '!=' ? { kind: 'not', operands: condition } : condition;
   }
 
   #parseEnum({ key, value }: RawTerm, allowed: readonly string[]): number {
@@ -329,41 +344,44 @@ export class TermParser {
     ];
   }
 
-  #parseAttribute(raw: RawTerm): SpanCondition {
-    const { key, operator, value } = raw;
+  #parseAttribute(rawTerm: RawTerm): SpanCondition {
+    const { key, operator, value } = rawTerm;
     if (operator === ':') {
       throw new ParseError(
         key,
         `There is no field ${quoteForMessage(key.text)}. The fields are service, operation, kind, status, version, to and text, and for AI agents tool, model, agent, conversation and said. Write an attribute with \`=\`.`,
-        this.#suggestFieldFixes(raw),
+        this.#suggestFieldFixes(rawTerm),
       );
     }
-    const isAny = !key.isQuoted && key.text === '*';
-    if (!isAny && !key.isQuoted && key.text.includes('*'))
+    const isAnyKey = !key.isQuoted && key.text === '*';
+    if (!isAnyKey && !key.isQuoted && key.text.includes('*'))
       throw new ParseError(
         key,
         'The name of an attribute cannot have a star. Write the whole name, or a star alone for any attribute.',
       );
     const buildCondition = (test: ValueTest): SpanCondition => ({
       kind: 'attribute',
-      key: isAny ? null : key.text,
+      key: isAnyKey ? null : key.text,
       test,
     });
-    const compare = this.#expectOperator(raw, ['=', '!=', '<', '<=', '>', '>=']);
-    if (isAny && compare === '!=')
-      throw new ParseError(raw, 'Nearly all spans have some other value. Write a minus for spans without this one.', [
-        this.#source.replaceRange({ start: key.start, end: value.start }, '-*='),
-      ]);
-    if (compare === '=') return buildCondition(toValueTest(value));
-    if (compare !== '!=') return buildCondition({ kind: 'compare', compare, value: this.#parseNumber(raw) });
+    const checkedOperator = this.#expectOperator(rawTerm, ['=', '!=', '<', '<=', '>', '>=']);
+    if (isAnyKey && checkedOperator === '!=')
+      throw new ParseError(
+        rawTerm,
+        'Nearly all spans have some other value. Write a minus for spans without this one.',
+        [this.#source.replaceRange({ start: key.start, end: value.start }, '-*=')],
+      );
+    if (checkedOperator === '=') return buildCondition(toValueTest(value));
+    if (checkedOperator !== '!=')
+      return buildCondition({ kind: 'compare', operator: checkedOperator, value: this.#parseNumber(rawTerm) });
     if (value.kind !== 'any')
       return {
         kind: 'and',
-        of: [buildCondition({ kind: 'exists' }), { kind: 'not', of: buildCondition(toValueTest(value)) }],
+        operands: [buildCondition({ kind: 'exists' }), { kind: 'not', operands: buildCondition(toValueTest(value)) }],
       };
     const rawKey = this.#source.text.slice(key.start, key.end);
-    throw new ParseError(raw, `No attribute meets this. Write \`-${rawKey}=*\` for spans without the attribute.`, [
-      this.#source.replaceRange(raw, `-${rawKey}=*`),
+    throw new ParseError(rawTerm, `No attribute meets this. Write \`-${rawKey}=*\` for spans without the attribute.`, [
+      this.#source.replaceRange(rawTerm, `-${rawKey}=*`),
     ]);
   }
 
@@ -379,20 +397,20 @@ export class TermParser {
     );
   }
 
-  #parseDurationComparison(raw: RawTerm): { readonly compare: ComparisonOperator; readonly ns: bigint } {
-    const compare = this.#expectOperator(raw, ['>', '>=', '<', '<=', '=']);
-    return { compare, ns: this.#parseDurationNs(raw.value, 'ms') };
+  #parseDurationComparison(rawTerm: RawTerm): { readonly operator: ComparisonOperator; readonly ns: bigint } {
+    const operator = this.#expectOperator(rawTerm, ['>', '>=', '<', '<=', '=']);
+    return { operator, ns: this.#parseDurationNs(rawTerm.value, 'ms') };
   }
 
-  #parseLast(raw: RawTerm): number {
-    this.#expectOperator(raw, [':', '=']);
-    const lastMs = Number(this.#parseDurationNs(raw.value, 'h') / 1_000_000n);
-    if (lastMs > 0 && lastMs <= maxLastMs) return lastMs;
-    throw new ParseError(raw.value, '`last:` takes 1ms to 36500d, for example `last:1h`.');
+  #parseLast(rawTerm: RawTerm): number {
+    this.#expectOperator(rawTerm, [':', '=']);
+    const lastMs = Number(this.#parseDurationNs(rawTerm.value, 'h') / 1_000_000n);
+    if (lastMs > 0 && lastMs <= maxLookbackMs) return lastMs;
+    throw new ParseError(rawTerm.value, '`last:` takes 1ms to 36500d, for example `last:1h`.');
   }
 
   /** Parses a duration such as `1m30s` or `1.5s`. Fractions of a nanosecond are truncated. */
-  #parseDurationNs(value: Value, defaultUnit: string): bigint {
+  #parseDurationNs(value: ValueToken, defaultUnit: string): bigint {
     let totalNs = 0n;
     if (value.kind !== 'text' || !/^\d/.test(value.text))
       throw new ParseError(
@@ -425,12 +443,12 @@ const formatHttpStatusQuery = (code: string): string =>
   `(http.response.status_code=${code} or http.status_code=${code})`;
 
 /** A lone `*` matches any non-empty value. */
-function buildLabelCondition(kind: (typeof labelKeywords)[number], value: Value): SpanCondition {
+function buildLabelCondition(kind: (typeof labelKeywords)[number], value: ValueToken): SpanCondition {
   if (value.kind !== 'any') return { kind, test: toStringTest(value) };
-  return { kind: 'not', of: { kind, test: { kind: 'equals', text: '' } } };
+  return { kind: 'not', operands: { kind, test: { kind: 'equals', text: '' } } };
 }
 
-function toStringTest({ kind, text }: Value): StringTest {
+function toStringTest({ kind, text }: ValueToken): StringTest {
   switch (kind) {
     case 'text':
       return { kind: 'equals', text };
@@ -441,7 +459,7 @@ function toStringTest({ kind, text }: Value): StringTest {
   }
 }
 
-function toValueTest(value: Value): Exclude<ValueTest, { kind: 'compare' }> {
+function toValueTest(value: ValueToken): Exclude<ValueTest, { kind: 'compare' }> {
   if (value.kind === 'any') return { kind: 'exists' };
   const test = toStringTest(value);
   return test.kind === 'equals' ? { ...test, isString: value.isQuoted || !mayBeNonString(test.text) } : test;

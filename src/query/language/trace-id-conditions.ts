@@ -13,12 +13,12 @@ export function splitByTraceIds(condition: SpanCondition): {
   readonly rest: SpanCondition | null;
 } {
   if (condition.kind === 'trace-id') return { ids: [condition.id], rest: null };
-  const operands = condition.kind === 'and' || condition.kind === 'or' ? condition.of.map(splitByTraceIds) : [];
+  const operands = condition.kind === 'and' || condition.kind === 'or' ? condition.operands.map(splitByTraceIds) : [];
   if (condition.kind === 'or' && operands.some(({ ids }) => ids.length > 0)) {
     const residuals = operands.map(({ rest }) => rest).filter((rest) => rest !== null);
     return {
       ids: operands.flatMap(({ ids }) => ids),
-      rest: residuals.length === 0 ? null : { kind: 'or', of: residuals },
+      rest: residuals.length === 0 ? null : { kind: 'or', operands: residuals },
     };
   }
   const idOnlySplit = condition.kind === 'and' ? operands.find(({ rest }) => rest === null) : undefined;
@@ -30,5 +30,5 @@ export const isTraceIdLookup = (query: TraceCondition): boolean =>
   query.kind === 'some'
     ? splitByTraceIds(query.spans).rest === null
     : query.kind === 'and'
-      ? query.of.some(isTraceIdLookup)
-      : query.kind === 'or' && query.of.every(isTraceIdLookup);
+      ? query.operands.some(isTraceIdLookup)
+      : query.kind === 'or' && query.operands.every(isTraceIdLookup);

@@ -27,7 +27,7 @@ export async function findLongestTraces(
   for (let tailSpanCount = limit; ; tailSpanCount *= growthFactor) {
     const thresholdNs = findTailThresholdNs(durations, tailSpanCount);
     const longQuery =
-      thresholdNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', compare: '>', ns: BigInt(thresholdNs) });
+      thresholdNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) });
     const result = await findScoredTraces(
       { traces: longQuery, time, limit: Infinity },
       (span) => span.durationNs,

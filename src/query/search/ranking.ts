@@ -11,12 +11,12 @@
  */
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 
-const anySpan: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [] } };
+const anySpan: TraceCondition = { kind: 'some', spans: { kind: 'and', operands: [] } };
 
 /** Returns an equivalent condition in which every alternative has a rank. */
 export function ensureRanked(condition: TraceCondition): TraceCondition {
-  if (condition.kind === 'or') return { kind: 'or', of: condition.of.map(ensureRanked) };
-  return hasRank(condition) ? condition : { kind: 'and', of: [condition, anySpan] };
+  if (condition.kind === 'or') return { kind: 'or', operands: condition.operands.map(ensureRanked) };
+  return hasRank(condition) ? condition : { kind: 'and', operands: [condition, anySpan] };
 }
 
 function hasRank(condition: TraceCondition): boolean {
@@ -24,9 +24,9 @@ function hasRank(condition: TraceCondition): boolean {
     case 'some':
       return true;
     case 'and':
-      return condition.of.some(hasRank);
+      return condition.operands.some(hasRank);
     case 'or':
-      return condition.of.every(hasRank);
+      return condition.operands.every(hasRank);
     default:
       return false;
   }
@@ -54,9 +54,9 @@ function planPredicate(
     case 'some':
       return { spans: condition.spans, operandIndexes: [], cost: estimateCost(condition.spans) };
     case 'or': {
-      const plans = condition.of.map((operand) => planPredicate(operand, estimateCost));
+      const plans = condition.operands.map((operand) => planPredicate(operand, estimateCost));
       return {
-        spans: { kind: 'or', of: plans.map(({ spans }) => spans) },
+        spans: { kind: 'or', operands: plans.map(({ spans }) => spans) },
         operandIndexes: plans.flatMap(({ operandIndexes }) => operandIndexes),
         cost: plans.reduce((sum, { cost }) => sum + cost, 0),
       };
@@ -77,7 +77,7 @@ export function restoreDrivingPredicate(
   const remaining = [...operandIndexes];
   const resolve = (traces: TraceCondition): SpanCondition => {
     if (traces.kind === 'some') return traces.spans;
-    if (traces.kind === 'or') return { kind: 'or', of: traces.of.map(resolve) };
+    if (traces.kind === 'or') return { kind: 'or', operands: traces.operands.map(resolve) };
     const chosen = getRankedOperands(traces)[remaining.shift() ?? -1];
     if (chosen === undefined) throw new RangeError('the query has no such driver');
     return resolve(chosen);
@@ -98,5 +98,5 @@ export function areOperandIndexesValid(condition: TraceCondition, operandIndexes
 
 /** Returns the operands of an `and` that can supply the driving predicate. */
 function getRankedOperands(condition: TraceCondition): TraceCondition[] {
-  return condition.kind === 'and' ? condition.of.filter(hasRank) : [];
+  return condition.kind === 'and' ? condition.operands.filter(hasRank) : [];
 }

@@ -167,13 +167,13 @@ async function chooseDrivingPredicate(
 
 /** Whether a span can meet the condition only through an attribute test. */
 function requiresAttribute(condition: SpanCondition): boolean {
-  if (condition.kind === 'and') return condition.of.some(requiresAttribute);
-  if (condition.kind === 'or') return condition.of.every(requiresAttribute);
-  if (condition.kind === 'checked') return requiresAttribute(condition.of);
+  if (condition.kind === 'and') return condition.operands.some(requiresAttribute);
+  if (condition.kind === 'or') return condition.operands.every(requiresAttribute);
+  if (condition.kind === 'checked') return requiresAttribute(condition.operands);
   return condition.kind === 'attribute';
 }
 
-const noSpan: SpanCondition = { kind: 'or', of: [] };
+const noSpan: SpanCondition = { kind: 'or', operands: [] };
 
 class Search {
   readonly #options: SearchOptions;

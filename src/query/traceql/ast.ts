@@ -12,29 +12,29 @@ export type AttributeLevel = '' | 'span' | 'resource' | 'event' | 'link' | 'inst
 /** Attributes have the type `any`. Statuses and kinds are keywords such as `error`. */
 export type ValueType = 'string' | 'int' | 'float' | 'bool' | 'duration' | 'status' | 'kind' | 'nil' | 'any';
 
-/** Integers and durations (in ns) are bigints, and doubles are numbers. A missing `Value` is undefined. */
+/** Integers and durations (in ns) are bigints, and doubles are numbers. A missing `TraceqlValue` is undefined. */
 export type Scalar = string | bigint | number | boolean;
-export type Value = Scalar | readonly Scalar[] | undefined;
+export type TraceqlValue = Scalar | readonly Scalar[] | undefined;
 
-export type Attribute = {
+export type AttributeField = {
   readonly kind: 'attribute';
   readonly level: AttributeLevel;
   readonly name: string;
   readonly type: 'any';
 };
-export type Intrinsic = { readonly kind: 'intrinsic'; readonly name: IntrinsicName; readonly type: ValueType };
+export type IntrinsicField = { readonly kind: 'intrinsic'; readonly name: IntrinsicName; readonly type: ValueType };
 /** A named value of a span or its trace. */
-export type Field = Attribute | Intrinsic;
+export type TraceqlField = AttributeField | IntrinsicField;
 export type Constant = { readonly kind: 'constant'; readonly value: Scalar; readonly type: ValueType };
 
 export type CompareOperator = '=' | '!=' | '<' | '<=' | '>' | '>=';
 export type ArithmeticOperator = '+' | '-' | '*' | '/' | '%' | '^';
 
 export type Expression =
-  | Field
+  | TraceqlField
   | Constant
   /** `exists` is `x != nil`, and `missing` is `x = nil`. */
-  | { readonly kind: 'exists' | 'missing' | 'not' | 'minus'; readonly of: Expression; readonly type: ValueType }
+  | { readonly kind: 'exists' | 'missing' | 'not' | 'minus'; readonly operand: Expression; readonly type: ValueType }
   | {
       readonly kind: 'compare';
       readonly operator: CompareOperator;
@@ -45,7 +45,7 @@ export type Expression =
   /** `=~`, or `!~` if `isNegated`. The pattern must match the whole string. */
   | {
       readonly kind: 'match';
-      readonly of: Expression;
+      readonly operand: Expression;
       readonly pattern: AnchoredPattern;
       readonly isNegated: boolean;
       readonly type: 'bool';
@@ -67,8 +67,8 @@ export interface AnchoredPattern {
 }
 
 /**
- * A structural operator. It selects the matching spans of the right side, with the prefix `!` the unmatched ones, and
- * with the prefix `&` the matching spans of both sides.
+ * A structural operator. It selects the spans of the right side that are related to a span of the left side. With the
+ * prefix `!` it selects the unrelated ones instead, and with the prefix `&` the related spans of both sides.
  */
 export interface Relation {
   readonly operator: '>' | '<' | '>>' | '<<' | '~';
@@ -76,19 +76,19 @@ export interface Relation {
 }
 
 export type Stage =
-  | { readonly kind: 'filter'; readonly of: Expression }
+  | { readonly kind: 'filter'; readonly expression: Expression }
   | { readonly kind: 'both' | 'either'; readonly left: Stage; readonly right: Stage }
   | { readonly kind: 'related'; readonly relation: Relation; readonly left: Stage; readonly right: Stage }
   | { readonly kind: 'pipeline'; readonly stages: readonly Stage[] }
-  | { readonly kind: 'by'; readonly of: Expression }
-  | { readonly kind: 'select'; readonly fields: readonly Field[] }
+  | { readonly kind: 'by'; readonly expression: Expression }
+  | { readonly kind: 'select'; readonly fields: readonly TraceqlField[] }
   /** Merges all spansets into one. */
   | { readonly kind: 'coalesce' }
   | {
       readonly kind: 'aggregate';
       readonly fn: 'count' | 'avg' | 'min' | 'max' | 'sum';
       /** Null for `count`. */
-      readonly of: Expression | null;
+      readonly expression: Expression | null;
       readonly operator: CompareOperator;
       readonly value: bigint | number;
     };
@@ -107,10 +107,10 @@ export const metricFunctions = [
 export interface Metric {
   readonly kind: (typeof metricFunctions)[number];
   /** Null for `rate` and `count_over_time`. */
-  readonly of: Field | null;
+  readonly measuredField: TraceqlField | null;
   /** The arguments of `quantile_over_time`, from 0 to 1. */
   readonly quantiles: readonly number[];
-  readonly by: readonly Field[];
+  readonly groupByFields: readonly TraceqlField[];
   /** Applied to the resulting series in order. */
   readonly seriesFilters: readonly SeriesFilter[];
   /** `with(extrapolate=true)`: also estimates the spans that a sampler dropped. */
@@ -202,17 +202,17 @@ const traceLevelIntrinsics: ReadonlySet<string> = new Set([
 ] satisfies IntrinsicName[]);
 
 /** Whether evaluating the field requires the whole trace. */
-export const isTraceLevelField = (field: Field): boolean =>
+export const isTraceLevelField = (field: TraceqlField): boolean =>
   field.kind === 'intrinsic' && traceLevelIntrinsics.has(field.name);
 
 /** Returns `event` or `link` for a field at that level, otherwise null. */
-export function getEventOrLinkLevel({ kind, name, ...field }: Field): 'event' | 'link' | null {
-  const level = kind === 'attribute' ? (field as Attribute).level : name.split(':')[0];
+export function getEventOrLinkLevel({ kind, name, ...field }: TraceqlField): 'event' | 'link' | null {
+  const level = kind === 'attribute' ? (field as AttributeField).level : name.split(':')[0];
   return level === 'event' || level === 'link' ? level : null;
 }
 
 /** Returns all fields in an expression, from left to right. */
-export function listFields(expression: Expression): Field[] {
+export function listFields(expression: Expression): TraceqlField[] {
   switch (expression.kind) {
     case 'attribute':
     case 'intrinsic':
@@ -224,14 +224,14 @@ export function listFields(expression: Expression): Field[] {
     case 'not':
     case 'minus':
     case 'match':
-      return listFields(expression.of);
+      return listFields(expression.operand);
     default:
       return [...listFields(expression.left), ...listFields(expression.right)];
   }
 }
 
 export interface FieldComparison {
-  readonly field: Field;
+  readonly field: TraceqlField;
   readonly operator: CompareOperator;
   readonly value: Scalar;
 }

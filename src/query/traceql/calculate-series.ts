@@ -1,12 +1,12 @@
 /** Arithmetic on metrics, such as an error ratio: `({ status = error } | rate()) / ({} | rate())`. */
 import { applyArithmetic } from './arithmetic.ts';
 import type { TypedAttribute } from './pipeline.ts';
-import { applySeriesFilter, type Series } from './series.ts';
+import { applySeriesFilter, type TimeSeries } from './series.ts';
 import type { ArithmeticOperator, Calculation } from './ast.ts';
 
 const nameLabel = '__name__';
 
-type SeriesOperand = readonly Series[] | bigint | number;
+type SeriesOperand = readonly TimeSeries[] | bigint | number;
 
 /**
  * Joins series that have equal labels. A series without labels pairs with every series of the other side, and a number
@@ -16,18 +16,21 @@ export function calculateSeries(
   { operator, seriesFilters }: Pick<Calculation, 'operator' | 'seriesFilters'>,
   left: SeriesOperand,
   right: SeriesOperand,
-): Series[] {
+): TimeSeries[] {
   let series =
     typeof left === 'object' && typeof right === 'object'
       ? joinSeries(left, operator, right)
       : typeof left === 'object'
         ? mapSamples(left, (value) => applyArithmetic(value, operator, right as number))
-        : mapSamples(right as readonly Series[], (value) => applyArithmetic(left, operator, value));
+        : mapSamples(right as readonly TimeSeries[], (value) => applyArithmetic(left, operator, value));
   for (const filter of seriesFilters) series = applySeriesFilter(series, filter);
   return series.filter(({ samples }) => samples.length > 0);
 }
 
-const mapSamples = (series: readonly Series[], transform: (value: number) => bigint | number | undefined): Series[] =>
+const mapSamples = (
+  series: readonly TimeSeries[],
+  transform: (value: number) => bigint | number | undefined,
+): TimeSeries[] =>
   series.map(({ labels, samples }) => ({
     labels,
     samples: samples
@@ -35,9 +38,13 @@ const mapSamples = (series: readonly Series[], transform: (value: number) => big
       .filter(({ value }) => Number.isFinite(value)),
   }));
 
-function joinSeries(left: readonly Series[], operator: ArithmeticOperator, right: readonly Series[]): Series[] {
+function joinSeries(
+  left: readonly TimeSeries[],
+  operator: ArithmeticOperator,
+  right: readonly TimeSeries[],
+): TimeSeries[] {
   const [leftByLabels, rightByLabels] = [indexByLabels(left), indexByLabels(right)];
-  const series: Series[] = [];
+  const series: TimeSeries[] = [];
   for (const key of (rightByLabels.has('') ? leftByLabels : rightByLabels).keys()) {
     const [leftSeries, rightSeries] = [
       leftByLabels.get(key) ?? leftByLabels.get(''),
@@ -55,7 +62,7 @@ function joinSeries(left: readonly Series[], operator: ArithmeticOperator, right
   return series;
 }
 
-const indexByLabels = (series: readonly Series[]): ReadonlyMap<string, Series> =>
+const indexByLabels = (series: readonly TimeSeries[]): ReadonlyMap<string, TimeSeries> =>
   new Map(
     series.map((item) => [
       item.labels

@@ -17,14 +17,14 @@ import type { TimeRangeNs } from '../time-range.ts';
 import { compileExpressionPredicate, toElements, toTraceqlValue, evaluateExpression } from './evaluate.ts';
 import { estimateScanBytes, getGridTimeRange } from './metrics.ts';
 import { compileStages, type TypedAttribute } from './pipeline.ts';
-import { type SampleGrid, findSampleIndex, type Series } from './series.ts';
+import { type SampleGrid, findSampleIndex, type TimeSeries } from './series.ts';
 import { buildSpanTree, type TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 import { type CompareMetric, type IntrinsicName, intrinsics, type Scalar, type Stage } from './ast.ts';
 import { toExactCondition, toCandidateCondition } from './translate.ts';
 
 export interface CompareResult {
-  readonly series: readonly Series[];
+  readonly series: readonly TimeSeries[];
   /** Whether some values were not counted. */
   readonly hasMore: boolean;
   /** Whether only a sample of the spans was counted. */
@@ -48,8 +48,8 @@ export async function compareSpans(
   grid: SampleGrid,
   options: SearchOptions,
 ): Promise<CompareResult> {
-  const counts = new ValueCounts(grid, comparison.maxValues);
-  const filter = stage.kind === 'filter' ? toExactCondition(stage.of) : null;
+  const counts = new ValueCounter(grid, comparison.maxValues);
+  const filter = stage.kind === 'filter' ? toExactCondition(stage.expression) : null;
   const selectionCondition = toExactCondition(comparison.selection);
   const isRemote = options.remote !== undefined;
   const isSmall = !isRemote && estimateScanBytes(getGridTimeRange(grid), options) <= maxFullScanBytes;
@@ -74,27 +74,27 @@ async function countSpans(
   selectedTime: TimeRangeNs | null,
   time: TimeRangeNs,
   options: SearchOptions,
-  counts: ValueCounts,
+  counts: ValueCounter,
 ): Promise<boolean> {
   const selectionRange = selectedTime === null ? time : intersectRanges(time, selectedTime);
   const segments = [
-    { side: 'selection', of: [filter, selectionCondition], time: selectionRange },
-    { side: 'baseline', of: [filter, { kind: 'not', of: selectionCondition }], time: selectionRange },
-    { side: 'baseline', of: [filter], time: { fromNs: time.fromNs, toNs: selectionRange.fromNs - 1n } },
-    { side: 'baseline', of: [filter], time: { fromNs: selectionRange.toNs + 1n, toNs: time.toNs } },
+    { side: 'selection', operands: [filter, selectionCondition], time: selectionRange },
+    { side: 'baseline', operands: [filter, { kind: 'not', operands: selectionCondition }], time: selectionRange },
+    { side: 'baseline', operands: [filter], time: { fromNs: time.fromNs, toNs: selectionRange.fromNs - 1n } },
+    { side: 'baseline', operands: [filter], time: { fromNs: selectionRange.toNs + 1n, toNs: time.toNs } },
   ] as const;
   let isSample = false;
   for (const segment of segments) {
     if (segment.time.fromNs > segment.time.toNs) continue;
-    const sampled: { readonly span: DecodedSpan; readonly weight: number }[] = [];
-    const condition: SpanCondition = { kind: 'and', of: segment.of };
+    const sampledSpans: { readonly span: DecodedSpan; readonly weight: number }[] = [];
+    const condition: SpanCondition = { kind: 'and', operands: segment.operands };
     const request = { condition, time: segment.time, maxSpans: limits.comparedSpansMax };
     const deadlineMs = Math.min(options.deadlineMs, options.clock.monotonicMs() + limits.sampleMs);
     const sampledFraction = await sampleSpans(request, { ...options, deadlineMs }, (span, weight) =>
-      sampled.push({ span: decodeStoredSpan(span), weight }),
+      sampledSpans.push({ span: decodeStoredSpan(span), weight }),
     );
-    isSample ||= sampledFraction < 1 || sampled.some(({ weight }) => weight > 1);
-    for (const { span, weight } of sampled) counts.add(segment.side, span, null, weight / sampledFraction);
+    isSample ||= sampledFraction < 1 || sampledSpans.some(({ weight }) => weight > 1);
+    for (const { span, weight } of sampledSpans) counts.add(segment.side, span, null, weight / sampledFraction);
   }
   return isSample;
 }
@@ -106,7 +106,7 @@ async function countTraces(
   time: TimeRangeNs,
   maxTraces: number,
   options: SearchOptions,
-  counts: ValueCounts,
+  counts: ValueCounter,
 ): Promise<boolean> {
   const [runStages, matchesSelection] = [compileStages(stage), compileExpressionPredicate(selection)];
   const isSelected = (span: DecodedSpan, treeSpan: TreeSpan): boolean =>
@@ -122,7 +122,7 @@ async function countTraces(
     };
     return sampleTraces({ traces: toCandidateCondition(sampledStage), time: timeRange, maxTraces, visit }, options);
   };
-  const selectedStage: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', of: selection }] };
+  const selectedStage: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', expression: selection }] };
   const samples = await Promise.all([
     sampleSide('selection', selectedStage, selectedTime === null ? time : intersectRanges(time, selectedTime)),
     sampleSide('baseline', stage, time),
@@ -150,7 +150,7 @@ interface AttributeCounters {
   readonly values: Map<string, Counter>;
 }
 
-class ValueCounts {
+class ValueCounter {
   readonly #grid: SampleGrid;
   readonly #maxValues: number;
   readonly #sides: Readonly<Record<Side, Map<string, AttributeCounters>>> = {
@@ -204,7 +204,7 @@ class ValueCounts {
   }
 
   /** Returns, for each side and attribute, the number of spans that have the attribute and its most frequent values. */
-  result(): Series[] {
+  result(): TimeSeries[] {
     return (['baseline', 'selection'] as const).flatMap((side) =>
       [...this.#sides[side].values()].flatMap(({ allValues, values }) => [
         this.#toSeries(`${side}_total`, allValues),
@@ -216,7 +216,7 @@ class ValueCounts {
     );
   }
 
-  #toSeries(group: string, { label, spanCounts }: Counter): Series {
+  #toSeries(group: string, { label, spanCounts }: Counter): TimeSeries {
     const { firstNs, stepNs, count: sampleCount } = this.#grid;
     return {
       labels: [{ name: '__meta_type', value: group, type: 'string' }, label],

@@ -6,12 +6,12 @@ import type { TreeSpan } from './span-tree.ts';
 import {
   type CompareOperator,
   type Expression,
-  type Field,
+  type TraceqlField,
   listFields,
   type IntrinsicName,
   getEventOrLinkLevel,
   type Scalar,
-  type Value,
+  type TraceqlValue,
 } from './ast.ts';
 import { matchesAnchoredPattern } from './anchored-pattern.ts';
 
@@ -40,7 +40,9 @@ export function compileExpressionPredicate(
 /**
  * Returns a function that expands a span into one context per combination of event and link, if `fields` refer to them.
  */
-export function createContextExpander(fields: readonly Field[]): (context: EvalContext) => readonly EvalContext[] {
+export function createContextExpander(
+  fields: readonly TraceqlField[],
+): (context: EvalContext) => readonly EvalContext[] {
   const levels = new Set(fields.map(getEventOrLinkLevel));
   return (context) => {
     const { events, links } = context.span;
@@ -52,7 +54,7 @@ export function createContextExpander(fields: readonly Field[]): (context: EvalC
   };
 }
 
-export function evaluateExpression(expression: Expression, context: EvalContext): Value {
+export function evaluateExpression(expression: Expression, context: EvalContext): TraceqlValue {
   switch (expression.kind) {
     case 'constant':
       return expression.value;
@@ -61,16 +63,16 @@ export function evaluateExpression(expression: Expression, context: EvalContext)
     case 'intrinsic':
       return intrinsicReaders[expression.name](context);
     case 'exists':
-      return evaluateExpression(expression.of, context) !== undefined;
+      return evaluateExpression(expression.operand, context) !== undefined;
     case 'missing':
       return (
         listFields(expression).every((field) => hasEventOrLink(field, context)) &&
-        evaluateExpression(expression.of, context) === undefined
+        evaluateExpression(expression.operand, context) === undefined
       );
     case 'not':
-      return evaluateExpression(expression.of, context) === false;
+      return evaluateExpression(expression.operand, context) === false;
     case 'minus': {
-      const value = evaluateExpression(expression.of, context);
+      const value = evaluateExpression(expression.operand, context);
       return typeof value === 'bigint' || typeof value === 'number' ? -value : undefined;
     }
     case 'and':
@@ -82,7 +84,7 @@ export function evaluateExpression(expression: Expression, context: EvalContext)
         evaluateExpression(expression.left, context) === true || evaluateExpression(expression.right, context) === true
       );
     case 'match':
-      return testValue(expression, evaluateExpression(expression.of, context));
+      return testValue(expression, evaluateExpression(expression.operand, context));
     case 'compare': {
       const left = toElements(evaluateExpression(expression.left, context));
       const right = toElements(evaluateExpression(expression.right, context));
@@ -104,7 +106,7 @@ export function evaluateExpression(expression: Expression, context: EvalContext)
  * `event.x = nil` requires an event that lacks `x`, so it is false for a span without events. The same applies to
  * links.
  */
-function hasEventOrLink(field: Field, context: EvalContext): boolean {
+function hasEventOrLink(field: TraceqlField, context: EvalContext): boolean {
   const level = getEventOrLinkLevel(field);
   return level === null || context[level] !== null;
 }
@@ -122,7 +124,7 @@ export function testScalar(comparison: Expression, value: Scalar): boolean {
 /**
  * Like `testScalar`, but also for arrays. One passing element is enough, except that `!=` and `!~` must hold for all.
  */
-export function testValue(comparison: Expression, value: Value): boolean {
+export function testValue(comparison: Expression, value: TraceqlValue): boolean {
   const elements = toElements(value);
   const holds = elements.some((element) => testScalar(comparison, element));
   if (!holds || elements.length === 1) return holds;
@@ -133,14 +135,14 @@ export function testValue(comparison: Expression, value: Value): boolean {
   return true;
 }
 
-const isScalar = (value: Value): value is Scalar => value !== undefined && typeof value !== 'object';
+const isScalar = (value: TraceqlValue): value is Scalar => value !== undefined && typeof value !== 'object';
 
 /** A scalar has one element, and a missing value has none. */
-export const toElements = (value: Value): readonly Scalar[] =>
+export const toElements = (value: TraceqlValue): readonly Scalar[] =>
   value === undefined ? [] : typeof value === 'object' ? value : [value];
 
 function lookUpAttribute(
-  { level, name }: Extract<Field, { kind: 'attribute' }>,
+  { level, name }: Extract<TraceqlField, { kind: 'attribute' }>,
   { span, event, link }: EvalContext,
 ): AttributeValue | undefined {
   switch (level) {
@@ -167,7 +169,7 @@ export const findAttributeValue = (attributes: Attributes, name: string): Attrib
   attributes.findLast(([key]) => key === name)?.[1];
 
 /** Maps, bytes and empty values cannot be queried, and count as missing. */
-export function toTraceqlValue(value: AttributeValue | undefined): Value {
+export function toTraceqlValue(value: AttributeValue | undefined): TraceqlValue {
   if (value === undefined || value === null) return undefined;
   if (typeof value !== 'object') return value;
   return Array.isArray(value)
@@ -177,10 +179,10 @@ export function toTraceqlValue(value: AttributeValue | undefined): Value {
 
 const createTreeFieldReader =
   (name: 'left' | 'right' | 'parent' | 'children') =>
-  ({ treeSpan }: EvalContext): Value =>
+  ({ treeSpan }: EvalContext): TraceqlValue =>
     treeSpan === null ? undefined : BigInt(treeSpan[name]);
 
-const intrinsicReaders: Readonly<Record<IntrinsicName, (context: EvalContext) => Value>> = {
+const intrinsicReaders: Readonly<Record<IntrinsicName, (context: EvalContext) => TraceqlValue>> = {
   duration: ({ span }) => computeDuration(span),
   name: ({ span }) => span.name,
   status: ({ span }) => statuses[span.status.code] ?? 'unset',

@@ -1,10 +1,10 @@
 /**
- * Parses queries that are still being typed. Grafana's editor sends one on every keystroke, to request the names and
- * values that fit the conditions that are already complete.
+ * Parses queries that are still being typed. Grafana's editor sends such a query on every keystroke, to request the
+ * names and values that fit its completed conditions.
  */
 import { parseTraceql } from './parse.ts';
 import { type Expression, listFields, type Stage } from './ast.ts';
-import { type Token, tokenizeTraceql, TraceqlError } from './lexer.ts';
+import { type TraceqlToken, tokenizeTraceql, TraceqlError } from './lexer.ts';
 
 const comparisons: readonly string[] = ['=', '!=', '<', '<=', '>', '>=', '=~', '!~'];
 const closers: Readonly<Record<string, string>> = { '{': '}', '(': ')' };
@@ -27,13 +27,13 @@ export function parseIncompleteQuery(text: string): Expression | null {
 }
 
 function findFirstFilter(stage: Stage): Expression | null {
-  if (stage.kind === 'filter') return listFields(stage.of).length === 0 ? null : stage.of;
+  if (stage.kind === 'filter') return listFields(stage.expression).length === 0 ? null : stage.expression;
   const [first] = stage.kind === 'pipeline' ? stage.stages : [];
   return first === undefined ? null : findFirstFilter(first);
 }
 
 /** Returns the tokens before the first `|` or unterminated string, plus one terminating token. */
-function tokenizePrefix(text: string): Token[] {
+function tokenizePrefix(text: string): TraceqlToken[] {
   try {
     const tokens = tokenizeTraceql(text);
     const pipeIndex = tokens.findIndex((token) => getSymbol(token) === '|');
@@ -44,10 +44,10 @@ function tokenizePrefix(text: string): Token[] {
   }
 }
 
-const getSymbol = (token: Token | undefined): string => (token?.kind === 'symbol' ? token.symbol : '');
-const isName = (token: Token | undefined): boolean => token?.kind === 'attribute' || token?.kind === 'word';
+const getSymbol = (token: TraceqlToken | undefined): string => (token?.kind === 'symbol' ? token.symbol : '');
+const isName = (token: TraceqlToken | undefined): boolean => token?.kind === 'attribute' || token?.kind === 'word';
 /** Whether the token ends a condition. */
-const isConditionEnd = (token: Token | undefined): boolean =>
+const isConditionEnd = (token: TraceqlToken | undefined): boolean =>
   token === undefined || ['}', ')', '&&', '||'].includes(getSymbol(token));
 
 /**
@@ -55,12 +55,12 @@ const isConditionEnd = (token: Token | undefined): boolean =>
  * condition that is missing before a closing bracket is not filled in, because Tempo applies no filter in that case
  * either.
  */
-function completeQuery(text: string, prefixTokens: readonly Token[]): string {
+function completeQuery(text: string, prefixTokens: readonly TraceqlToken[]): string {
   const tokens = prefixTokens.slice(0, -1);
   const parts: string[] = [];
   const pendingClosers: string[] = [];
   for (let index = 0; index < tokens.length; index += 1) {
-    const token = tokens[index] as Token;
+    const token = tokens[index] as TraceqlToken;
     const symbol = getSymbol(token);
     const isWithoutValue = comparisons.includes(getSymbol(tokens[index + 1])) && isConditionEnd(tokens[index + 2]);
     if (

@@ -21,7 +21,7 @@ const symbols = [
 ] as const;
 export type TokenSymbol = (typeof symbols)[number];
 
-export type Token = { readonly offset: number } & (
+export type TraceqlToken = { readonly offset: number } & (
   | { readonly kind: 'end' }
   | { readonly kind: 'symbol'; readonly symbol: TokenSymbol }
   | { readonly kind: 'word'; readonly word: string }
@@ -54,8 +54,8 @@ export function parseTraceqlDuration(raw: string): bigint {
 }
 
 /** Throws a TraceqlError. */
-export function tokenizeTraceql(query: string): Token[] {
-  const tokens: Token[] = [];
+export function tokenizeTraceql(query: string): TraceqlToken[] {
+  const tokens: TraceqlToken[] = [];
   const matchAtOffset = (pattern: RegExp): RegExpExecArray | null => {
     pattern.lastIndex = offset;
     return pattern.exec(query);
@@ -74,12 +74,15 @@ function readToken(
   query: string,
   offset: number,
   matchAtOffset: (pattern: RegExp) => RegExpExecArray | null,
-): [Token, length: number] {
+): [TraceqlToken, length: number] {
   const toConstantToken = (
     type: Constant['type'],
     value: Constant['value'],
     [matched]: RegExpExecArray,
-  ): [Token, number] => [{ kind: 'constant', constant: { kind: 'constant', type, value }, offset }, matched.length];
+  ): [TraceqlToken, number] => [
+    { kind: 'constant', constant: { kind: 'constant', type, value }, offset },
+    matched.length,
+  ];
   let match = matchAtOffset(stringPattern);
   if (match !== null) {
     const [raw] = match;

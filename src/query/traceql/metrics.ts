@@ -22,7 +22,7 @@ import { type SearchProgress, searchTraces } from './find-traces.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import { type Field, isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
+import { type TraceqlField, isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
 import { toExactCondition } from './translate.ts';
 
 export interface MetricResult extends SearchProgress {
@@ -78,8 +78,8 @@ export async function measureSpans(
 const maxSampledSpansPerBlock = 256;
 
 /**
- * Estimates a metric from an even sample, as large as the deadline allows. `sampled` is null if there was no time for
- * any.
+ * Estimates a metric from an evenly spread sample, as large as the deadline allows. `sampled` is null if the deadline
+ * passed before any block was read.
  */
 export async function sampleMetric(
   condition: SpanCondition,
@@ -106,12 +106,12 @@ export async function sampleMetric(
 }
 
 /** Returns the condition that selects the metric's spans, or null if the metric needs whole traces. */
-export function getMetricSpanCondition(stage: Stage, { of, by }: Metric): SpanCondition | null {
-  const isSpanLevel = ![of, ...by].some((field) => field !== null && isTraceLevelField(field));
-  return stage.kind === 'filter' && isSpanLevel ? toExactCondition(stage.of) : null;
+export function getMetricSpanCondition(stage: Stage, { measuredField, groupByFields }: Metric): SpanCondition | null {
+  const isSpanLevel = ![measuredField, ...groupByFields].some((field) => field !== null && isTraceLevelField(field));
+  return stage.kind === 'filter' && isSpanLevel ? toExactCondition(stage.expression) : null;
 }
 
-const isDuration = ({ kind, name }: Field): boolean => kind === 'intrinsic' && name === 'duration';
+const isDuration = ({ kind, name }: TraceqlField): boolean => kind === 'intrinsic' && name === 'duration';
 
 async function scanTraces(
   stage: Stage,
@@ -133,16 +133,20 @@ async function scanTraces(
 }
 
 function createSpanAdder(
-  { of, by, isExtrapolated }: Metric,
+  { measuredField, groupByFields, isExtrapolated }: Metric,
   series: MetricSeries,
 ): (context: EvalContext, sampleWeight?: number) => void {
-  const fields = by.map((field) => ({ field, name: formatLabelName(field), expand: createContextExpander([field]) }));
-  const expandMeasured = of === null ? null : createContextExpander([of]);
+  const fields = groupByFields.map((field) => ({
+    field,
+    name: formatLabelName(field),
+    expand: createContextExpander([field]),
+  }));
+  const expandMeasured = measuredField === null ? null : createContextExpander([measuredField]);
   return (context, sampleWeight = 1) => {
     let value = 0;
-    if (of !== null && expandMeasured !== null) {
+    if (measuredField !== null && expandMeasured !== null) {
       const [expanded = context] = expandMeasured(context);
-      const fieldValue = evaluateExpression(of, expanded);
+      const fieldValue = evaluateExpression(measuredField, expanded);
       // Skip spans without a numeric value.
       if (typeof fieldValue !== 'bigint' && typeof fieldValue !== 'number') return;
       value = Number(fieldValue);
@@ -158,10 +162,12 @@ function createSpanAdder(
   };
 }
 
-const formatLabelName = (field: Field): string =>
+const formatLabelName = (field: TraceqlField): string =>
   field.kind === 'attribute' ? `${field.level}.${field.name}` : field.name;
 
-/** Accumulates a metric from spans or, if `usesRollups`, from rollups. Those require a grid of whole minutes. */
+/**
+ * Accumulates a metric from spans or, if `usesRollups` is true, from rollups. Rollups require a grid of whole minutes.
+ */
 export class MetricAggregator implements Aggregator<MetricSeries> {
   readonly #metric: Metric;
   readonly #series: MetricSeries;
@@ -169,23 +175,26 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   readonly #needsOnlyTimes: boolean;
   /** Null if rollups lack what the metric needs. */
   readonly #pruner: Pruner | null;
-  readonly #labels: readonly { readonly field: Field; readonly read: ReturnType<typeof createLabelReader> }[];
+  readonly #labels: readonly { readonly field: TraceqlField; readonly read: ReturnType<typeof createLabelReader> }[];
   readonly addDecodedSpan: (context: EvalContext) => void;
   spanCount = 0;
 
   constructor(stage: Stage, metric: Metric, grid: SampleGrid) {
-    const { kind, of, by, isExtrapolated } = metric;
+    const { kind, measuredField, groupByFields, isExtrapolated } = metric;
     this.#metric = metric;
     this.#series = new MetricSeries(metric, grid);
     this.addDecodedSpan = createSpanAdder(metric, this.#series);
-    this.#needsOnlyTimes = !isExtrapolated && by.length === 0 && (of === null || isDuration(of));
-    this.#labels = by.map((field) => ({ field, read: createLabelReader(field) }));
+    this.#needsOnlyTimes =
+      !isExtrapolated && groupByFields.length === 0 && (measuredField === null || isDuration(measuredField));
+    this.#labels = groupByFields.map((field) => ({ field, read: createLabelReader(field) }));
     const isCount =
       kind === 'rate' ||
       kind === 'count_over_time' ||
-      (['histogram_over_time', 'quantile_over_time'].includes(kind) && of !== null && isDuration(of));
+      (['histogram_over_time', 'quantile_over_time'].includes(kind) &&
+        measuredField !== null &&
+        isDuration(measuredField));
     const isInRollups = isCount && !isExtrapolated && this.#labels.every(({ read }) => read !== null);
-    const condition = isInRollups && stage.kind === 'filter' ? toExactCondition(stage.of) : null;
+    const condition = isInRollups && stage.kind === 'filter' ? toExactCondition(stage.expression) : null;
     this.#pruner = condition && compilePruner(condition);
   }
 
@@ -194,13 +203,13 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   }
 
   addRollup(labels: RollupLabels | null, row: Rollup): boolean {
-    const { by } = this.#metric;
+    const { groupByFields } = this.#metric;
     // The overflow series can have any operation name.
     const isOverflow = labels?.isOverflow === true;
     const matches = this.#pruner?.evaluate(isOverflow ? { ...labels, isTruncated: true } : labels) ?? null;
     if (matches === false) return true;
-    if (matches === null || (labels === null && by.length > 0)) return false;
-    if (isOverflow && by.some(({ name }) => name === 'name')) return false;
+    if (matches === null || (labels === null && groupByFields.length > 0)) return false;
+    if (isOverflow && groupByFields.some(({ name }) => name === 'name')) return false;
     const seriesLabels = this.#labels.map(({ field, read }): TypedAttribute => ({
       name: formatLabelName(field),
       value: labels === null ? undefined : read?.(labels),
@@ -234,7 +243,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   }
 }
 
-function createLabelReader(field: Field): ((labels: RollupLabels) => string) | null {
+function createLabelReader(field: TraceqlField): ((labels: RollupLabels) => string) | null {
   if (field.kind === 'attribute')
     return field.level === 'resource' && field.name === 'service.name' ? ({ service }) => service : null;
   switch (field.name) {

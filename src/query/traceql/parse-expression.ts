@@ -7,12 +7,12 @@ import {
   type ArithmeticOperator,
   type CompareOperator,
   type Expression,
-  type Field,
+  type TraceqlField,
   intrinsics,
   type ValueType,
 } from './ast.ts';
 import { compileAnchoredPattern, computeAnchoredPatternCost } from './anchored-pattern.ts';
-import { type TokenSymbol, type Token, tokenizeTraceql, TraceqlError } from './lexer.ts';
+import { type TokenSymbol, type TraceqlToken, tokenizeTraceql, TraceqlError } from './lexer.ts';
 
 export const compareOperators: readonly string[] = ['=', '!=', '<', '<=', '>', '>='] satisfies CompareOperator[];
 /** Operators with higher precedence bind more tightly. */
@@ -57,10 +57,10 @@ const isStringType = (type: ValueType): boolean => type === 'string' || type ===
 export const isBooleanType = (type: ValueType): boolean => type === 'bool' || type === 'any';
 
 /** Parses a tag name, such as `span.user` or `name`. Throws a TraceqlError. */
-export const parseField = (text: string): Field => new ExpressionParser(text).parseSingleField();
+export const parseField = (text: string): TraceqlField => new ExpressionParser(text).parseSingleField();
 
 export class ExpressionParser {
-  readonly #tokens: readonly Token[];
+  readonly #tokens: readonly TraceqlToken[];
   #position = 0;
   #depth = 0;
   #patternCharacters = 0;
@@ -69,22 +69,22 @@ export class ExpressionParser {
     this.#tokens = tokenizeTraceql(text);
   }
 
-  parseSingleField(): Field {
+  parseSingleField(): TraceqlField {
     const field = this.parseField();
     this.expectEnd();
     return field;
   }
 
-  protected get token(): Token {
-    return this.#tokens[this.#position] as Token;
+  protected get token(): TraceqlToken {
+    return this.#tokens[this.#position] as TraceqlToken;
   }
 
   /** Starts with the current token. */
-  protected get remainingTokens(): readonly Token[] {
+  protected get remainingTokens(): readonly TraceqlToken[] {
     return this.#tokens.slice(this.#position);
   }
 
-  protected next(): Token {
+  protected next(): TraceqlToken {
     const token = this.token;
     if (token.kind !== 'end') this.#position += 1;
     return token;
@@ -98,7 +98,7 @@ export class ExpressionParser {
     return this.token.kind === 'word' && this.token.word === word;
   }
 
-  protected expect(symbol: TokenSymbol): void {
+  protected expectSymbol(symbol: TokenSymbol): void {
     if (!this.isSymbol(symbol)) this.fail(`expected ${symbol}, found ${formatToken(this.token)}`);
     this.next();
   }
@@ -112,7 +112,7 @@ export class ExpressionParser {
     if (this.token.kind !== 'end') this.fail(`unexpected ${formatToken(this.token)}`);
   }
 
-  protected fail(message: string, { offset }: Pick<Token, 'offset'> = this.token): never {
+  protected fail(message: string, { offset }: Pick<TraceqlToken, 'offset'> = this.token): never {
     throw new TraceqlError(message, offset);
   }
 
@@ -126,9 +126,9 @@ export class ExpressionParser {
   }
 
   protected parseParenthesized<Result>(parse: () => Result): Result {
-    this.expect('(');
+    this.expectSymbol('(');
     const result = this.parseNested(parse);
-    this.expect(')');
+    this.expectSymbol(')');
     return result;
   }
 
@@ -141,7 +141,7 @@ export class ExpressionParser {
     return result;
   }
 
-  protected parseField(): Field {
+  protected parseField(): TraceqlField {
     const token = this.token;
     const operand = this.parseOperand();
     if (operand.kind === 'attribute' || operand.kind === 'intrinsic') return operand;
@@ -181,22 +181,24 @@ export class ExpressionParser {
     }
   }
 
-  #parseUnary(token: Extract<Token, { kind: 'symbol' }>): Expression {
+  #parseUnary(token: Extract<TraceqlToken, { kind: 'symbol' }>): Expression {
     switch (token.symbol) {
       case '(': {
         const expression = this.parseNested(() => this.parseExpression(0));
-        this.expect(')');
+        this.expectSymbol(')');
         return expression;
       }
       case '-': {
-        const of = this.parseNested(() => this.parseExpression(minusPrecedence));
-        if (!isNumericType(of.type)) return this.fail('only a number can be negative', token);
-        if (of.kind === 'constant') return { ...of, value: -(of.value as number) };
-        return { kind: 'minus', of, type: of.type };
+        const operand = this.parseNested(() => this.parseExpression(minusPrecedence));
+        if (!isNumericType(operand.type)) return this.fail('only a number can be negative', token);
+        if (operand.kind === 'constant') return { ...operand, value: -(operand.value as number) };
+        return { kind: 'minus', operand, type: operand.type };
       }
       case '!': {
-        const of = this.parseNested(() => this.parseExpression(notPrecedence));
-        return isBooleanType(of.type) ? { kind: 'not', of, type: 'bool' } : this.fail('! needs a condition', token);
+        const operand = this.parseNested(() => this.parseExpression(notPrecedence));
+        return isBooleanType(operand.type)
+          ? { kind: 'not', operand, type: 'bool' }
+          : this.fail('! needs a condition', token);
       }
       case '{':
         return this.fail(
@@ -208,7 +210,7 @@ export class ExpressionParser {
     }
   }
 
-  protected parseKeyword(word: string, token: Token): Expression {
+  protected parseKeyword(word: string, token: TraceqlToken): Expression {
     if (word === 'true' || word === 'false') return { kind: 'constant', value: word === 'true', type: 'bool' };
     const limit = integerLimits.get(word);
     if (limit !== undefined) return { kind: 'constant', value: limit, type: 'int' };
@@ -226,7 +228,7 @@ export class ExpressionParser {
     );
   }
 
-  #buildBinary(left: Expression, token: Extract<Token, { kind: 'symbol' }>, right: Expression): Expression {
+  #buildBinary(left: Expression, token: Extract<TraceqlToken, { kind: 'symbol' }>, right: Expression): Expression {
     const { symbol } = token;
     if (left.type === 'nil' || right.type === 'nil') return this.#buildNilComparison(left, token, right);
     const areCompatible =
@@ -259,16 +261,21 @@ export class ExpressionParser {
     return this.#buildArithmetic(left, symbol as ArithmeticOperator, right);
   }
 
-  #buildNilComparison(left: Expression, token: Extract<Token, { kind: 'symbol' }>, right: Expression): Expression {
-    const of = left.type === 'nil' ? right : left;
+  #buildNilComparison(
+    left: Expression,
+    token: Extract<TraceqlToken, { kind: 'symbol' }>,
+    right: Expression,
+  ): Expression {
+    const operand = left.type === 'nil' ? right : left;
     if (token.symbol !== '=' && token.symbol !== '!=') return this.fail(`${token.symbol} is not for nil`, token);
     const alwaysExists =
-      of.kind === 'intrinsic' || (of.kind === 'attribute' && of.level === 'resource' && of.name === 'service.name');
+      operand.kind === 'intrinsic' ||
+      (operand.kind === 'attribute' && operand.level === 'resource' && operand.name === 'service.name');
     if (token.symbol === '=' && alwaysExists) this.fail('this is never nil: every span has it', token);
-    return { kind: token.symbol === '=' ? 'missing' : 'exists', of, type: 'bool' };
+    return { kind: token.symbol === '=' ? 'missing' : 'exists', operand, type: 'bool' };
   }
 
-  #buildMatch(of: Expression, token: Extract<Token, { kind: 'symbol' }>, pattern: Expression): Expression {
+  #buildMatch(operand: Expression, token: Extract<TraceqlToken, { kind: 'symbol' }>, pattern: Expression): Expression {
     if (pattern.kind !== 'constant' || typeof pattern.value !== 'string')
       return this.fail(`${token.symbol} needs a pattern in quotes`, token);
     this.#patternCharacters += computeAnchoredPatternCost(pattern.value);
@@ -280,7 +287,7 @@ export class ExpressionParser {
     try {
       return {
         kind: 'match',
-        of,
+        operand,
         pattern: compileAnchoredPattern(pattern.value),
         isNegated: token.symbol === '!~',
         type: 'bool',
@@ -317,7 +324,7 @@ function padTraceId(left: Expression, right: Expression): Expression {
   return { ...right, value: right.value.padStart(32, '0') };
 }
 
-function formatToken(token: Token): string {
+function formatToken(token: TraceqlToken): string {
   switch (token.kind) {
     case 'end':
       return 'the end of the query';

@@ -12,7 +12,7 @@ import {
   type CompareOperator,
   type CompareMetric,
   type Expression,
-  type Field,
+  type TraceqlField,
   listFields,
   type Metric,
   metricFunctions,
@@ -21,7 +21,7 @@ import {
   type Stage,
   type TraceqlQuery,
 } from './ast.ts';
-import { type TokenSymbol, type Token, TraceqlError } from './lexer.ts';
+import { type TokenSymbol, type TraceqlToken, TraceqlError } from './lexer.ts';
 
 /** The default number of values per attribute in `compare()`. */
 const defaultCompareValues = 10n;
@@ -32,7 +32,7 @@ const comparePrecedence = 2;
 const metricPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = { '+': 1, '-': 1, '*': 2, '/': 2 };
 /** Each metric can cost as much as a search. */
 const maxMetrics = 8;
-const allSpans: Stage = { kind: 'filter', of: { kind: 'constant', value: true, type: 'bool' } };
+const allSpans: Stage = { kind: 'filter', expression: { kind: 'constant', value: true, type: 'bool' } };
 const relationPrecedence = 2;
 
 /** Throws a TraceqlError. An empty query selects all spans. */
@@ -57,7 +57,7 @@ class TraceqlParser extends ExpressionParser {
         this.parseList(() => {
           const token = this.token;
           const hint = this.expectWord();
-          this.expect('=');
+          this.expectSymbol('=');
           const value = this.parseOperand();
           const isTrue = value.kind === 'constant' && value.value === true;
           // Other hints only tune Tempo's execution, and are ignored.
@@ -140,8 +140,8 @@ class TraceqlParser extends ExpressionParser {
   #parseNumberOperand(): bigint | number {
     const token = this.next();
     if (token.kind === 'symbol' && token.symbol === '-') {
-      const of = this.parseNested(() => this.#parseMetricOperand());
-      return typeof of === 'object' ? this.fail('only a number can be negative', token) : -of;
+      const operand = this.parseNested(() => this.#parseMetricOperand());
+      return typeof operand === 'object' ? this.fail('only a number can be negative', token) : -operand;
     }
     const value =
       token.kind === 'word' ? this.parseKeyword(token.word, token) : token.kind === 'constant' && token.constant;
@@ -162,20 +162,20 @@ class TraceqlParser extends ExpressionParser {
         this.next();
         integers.push(this.#parseInteger());
       }
-      return { selection: filter.of, numbers: integers };
+      return { selection: filter.expression, numbers: integers };
     });
-    const [maxValues = defaultCompareValues, start = 0n, end = 0n, ...others] = numbers;
+    const [maxValues = defaultCompareValues, startNs = 0n, endNs = 0n, ...extraArguments] = numbers;
     if (maxValues < 1n) this.fail('compare() needs a number of values from 1 on', token);
-    if (numbers.length === 2 || others.length > 0)
+    if (numbers.length === 2 || extraArguments.length > 0)
       this.fail('compare() takes a filter, a number of values, and the start and end of the selection', token);
-    const isAnyTime = start === 0n && end === 0n;
-    if (!isAnyTime && (start < 1n || end <= start))
+    const isAnyTime = startNs === 0n && endNs === 0n;
+    if (!isAnyTime && (startNs < 1n || endNs <= startNs))
       this.fail('the selection must start before it ends, both in nanoseconds since 1970', token);
     return {
       kind: 'compare',
       selection,
       maxValues: Number(maxValues),
-      time: isAnyTime ? null : { fromNs: start, toNs: end - 1n },
+      time: isAnyTime ? null : { fromNs: startNs, toNs: endNs - 1n },
     };
   }
 
@@ -193,24 +193,31 @@ class TraceqlParser extends ExpressionParser {
     if (kind === undefined) return null;
     this.next();
     const hasNoField = kind === 'rate' || kind === 'count_over_time';
-    const { of, quantiles } = this.parseParenthesized(() => {
+    const { measuredField, quantiles } = this.parseParenthesized(() => {
       const field = hasNoField ? null : this.parseField();
       const numbers: number[] = [];
       while (this.isSymbol(',')) {
         this.next();
         numbers.push(this.#parseNumber());
       }
-      return { of: field, quantiles: numbers };
+      return { measuredField: field, quantiles: numbers };
     });
     if ((kind === 'quantile_over_time') !== quantiles.length > 0)
       this.fail(`${kind} ${quantiles.length > 0 ? 'takes no numbers' : 'needs a number from 0 to 1'}`, token);
     if (quantiles.some((quantile) => quantile > 1)) this.fail('a quantile is a number from 0 to 1', token);
-    let by: Field[] = [];
+    let groupByFields: TraceqlField[] = [];
     if (this.isWord('by')) {
       this.next();
-      by = this.parseParenthesized(() => this.parseList(() => this.parseField()));
+      groupByFields = this.parseParenthesized(() => this.parseList(() => this.parseField()));
     }
-    return { kind, of, quantiles, by, seriesFilters: this.#parseSeriesFilters(), isExtrapolated: false };
+    return {
+      kind,
+      measuredField,
+      quantiles,
+      groupByFields,
+      seriesFilters: this.#parseSeriesFilters(),
+      isExtrapolated: false,
+    };
   }
 
   #parseSeriesFilters(): SeriesFilter[] {
@@ -245,12 +252,12 @@ class TraceqlParser extends ExpressionParser {
     const word = this.expectWord();
     switch (word) {
       case 'by':
-        return { kind: 'by', of: this.parseParenthesized(() => this.#parseFieldExpression()) };
+        return { kind: 'by', expression: this.parseParenthesized(() => this.#parseFieldExpression()) };
       case 'select':
         return { kind: 'select', fields: this.parseParenthesized(() => this.parseList(() => this.parseField())) };
       case 'coalesce':
-        this.expect('(');
-        this.expect(')');
+        this.expectSymbol('(');
+        this.expectSymbol(')');
         return { kind: 'coalesce' };
       case 'count':
       case 'avg':
@@ -265,8 +272,8 @@ class TraceqlParser extends ExpressionParser {
 
   #parseAggregate(fn: 'count' | 'avg' | 'min' | 'max' | 'sum'): Stage {
     const token = this.token;
-    const of = this.parseParenthesized(() => (fn === 'count' ? null : this.#parseFieldExpression()));
-    if (of !== null && !isNumericType(of.type)) this.fail(`${fn}() needs a number`, token);
+    const expression = this.parseParenthesized(() => (fn === 'count' ? null : this.#parseFieldExpression()));
+    if (expression !== null && !isNumericType(expression.type)) this.fail(`${fn}() needs a number`, token);
     const operatorToken = this.next();
     if (operatorToken.kind !== 'symbol' || !compareOperators.includes(operatorToken.symbol))
       return this.fail(`compare ${fn}() with a number, for example ${fn}() > 1`, operatorToken);
@@ -276,7 +283,7 @@ class TraceqlParser extends ExpressionParser {
     return {
       kind: 'aggregate',
       fn,
-      of,
+      expression,
       operator: operatorToken.symbol as CompareOperator,
       value: value.value as bigint | number,
     };
@@ -313,13 +320,15 @@ class TraceqlParser extends ExpressionParser {
   }
 
   #parseFilter(): Filter {
-    this.expect('{');
+    this.expectSymbol('{');
     const token = this.token;
-    const of: Expression = this.isSymbol('}')
+    const expression: Expression = this.isSymbol('}')
       ? { kind: 'constant', value: true, type: 'bool' }
       : this.parseNested(() => this.parseExpression(0));
-    this.expect('}');
-    return isBooleanType(of.type) ? { kind: 'filter', of } : this.fail('expected a condition in the braces', token);
+    this.expectSymbol('}');
+    return isBooleanType(expression.type)
+      ? { kind: 'filter', expression }
+      : this.fail('expected a condition in the braces', token);
   }
 }
 
@@ -332,7 +341,7 @@ function withExtrapolation(metric: Metric | CompareMetric | Calculation): Metric
   return { ...metric, left: extrapolateOperand(metric.left), right: extrapolateOperand(metric.right) };
 }
 
-const isStartOfNumber = (token: Token): boolean =>
+const isStartOfNumber = (token: TraceqlToken): boolean =>
   token.kind === 'constant'
     ? isNumericType(token.constant.type)
     : token.kind === 'symbol'

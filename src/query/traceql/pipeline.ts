@@ -7,14 +7,14 @@ import { compileExpressionPredicate, evaluateExpression } from './evaluate.ts';
 import { applyRelation } from './relations.ts';
 import type { TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import type { Expression, Scalar, Stage, Value, ValueType } from './ast.ts';
+import type { Expression, Scalar, Stage, TraceqlValue, ValueType } from './ast.ts';
 import { translateTraceqlExpression } from './translate.ts';
 
 /** An attribute of a spanset or span in the results, or a label of a series. Cells send it to gateways in this form. */
 export interface TypedAttribute {
   /** For example, `count()`. */
   readonly name: string;
-  readonly value: Value;
+  readonly value: TraceqlValue;
   readonly type: ValueType;
 }
 
@@ -38,7 +38,7 @@ export function compileStages(stage: Stage): (trace: readonly TreeSpan[]) => Job
 function compile(stage: Stage): CompiledStage {
   switch (stage.kind) {
     case 'filter':
-      return compileFilter(stage.of);
+      return compileFilter(stage.expression);
     case 'pipeline': {
       const compiledStages = stage.stages.map(compile);
       return function* (sets) {
@@ -52,7 +52,7 @@ function compile(stage: Stage): CompiledStage {
     case 'related':
       return compileJoin(stage);
     case 'by':
-      return (sets) => groupSets(sets, stage.of);
+      return (sets) => groupSets(sets, stage.expression);
     case 'aggregate':
       return (sets) => filterByAggregate(sets, stage);
     case 'coalesce':
@@ -120,38 +120,45 @@ function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related'
   };
 }
 
-function* groupSets(sets: readonly SpanSet[], of: Expression): Job<SpanSet[]> {
+function* groupSets(sets: readonly SpanSet[], expression: Expression): Job<SpanSet[]> {
   const groups: SpanSet[] = [];
-  const name = `by(${formatExpression(of)})`;
+  const name = `by(${formatExpression(expression)})`;
   for (const { spans, attributes } of sets) {
-    const byValue = new Map<string, { readonly value: Value; readonly spans: TreeSpan[] }>();
+    const byValue = new Map<string, { readonly value: TraceqlValue; readonly spans: TreeSpan[] }>();
     for (const [index, span] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
-      const value = evaluateOnSpan(of, span) ?? 'nil';
+      const value = evaluateOnSpan(expression, span) ?? 'nil';
       const key = `${typeof value} ${String(value)}`;
       const group = byValue.get(key);
       if (group === undefined) byValue.set(key, { value, spans: [span] });
       else group.spans.push(span);
     }
     for (const group of byValue.values())
-      groups.push({ spans: group.spans, attributes: [...attributes, { name, value: group.value, type: of.type }] });
+      groups.push({
+        spans: group.spans,
+        attributes: [...attributes, { name, value: group.value, type: expression.type }],
+      });
   }
   return groups;
 }
 
 function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { kind: 'aggregate' }>): Job<SpanSet[]> {
-  const { fn, of, operator, value: threshold } = stage;
+  const { fn, expression, operator, value: threshold } = stage;
   const matchingSets: SpanSet[] = [];
   for (const set of sets) {
     const accumulator = new NumberAccumulator();
     for (const [index, span] of set.spans.entries()) {
       if (index % spansPerYield === 0) yield;
-      if (of !== null) accumulator.add(evaluateOnSpan(of, span));
+      if (expression !== null) accumulator.add(evaluateOnSpan(expression, span));
     }
-    const value = of === null ? BigInt(set.spans.length) : accumulator.result(fn, of.type === 'duration');
+    const value =
+      expression === null ? BigInt(set.spans.length) : accumulator.result(fn, expression.type === 'duration');
     if (value === undefined || !compareScalars(value, operator, threshold)) continue;
-    const name = `${fn}(${of === null ? '' : formatExpression(of)})`;
-    matchingSets.push({ spans: set.spans, attributes: [...set.attributes, { name, value, type: of?.type ?? 'int' }] });
+    const name = `${fn}(${expression === null ? '' : formatExpression(expression)})`;
+    matchingSets.push({
+      spans: set.spans,
+      attributes: [...set.attributes, { name, value, type: expression?.type ?? 'int' }],
+    });
   }
   return matchingSets;
 }
@@ -163,7 +170,7 @@ class NumberAccumulator {
   #min: bigint | number | undefined;
   #max: bigint | number | undefined;
 
-  add(value: Value): void {
+  add(value: TraceqlValue): void {
     if (typeof value !== 'bigint' && typeof value !== 'number') return;
     this.#count += 1;
     this.#sum = applyArithmetic(this.#sum, '+', value) ?? this.#sum;
@@ -191,7 +198,7 @@ class NumberAccumulator {
   }
 }
 
-function evaluateOnSpan(expression: Expression, treeSpan: TreeSpan): Value {
+function evaluateOnSpan(expression: Expression, treeSpan: TreeSpan): TraceqlValue {
   const span: DecodedSpan = decodeStoredSpan(treeSpan.slice);
   const [event = null] = span.events;
   const [link = null] = span.links;
@@ -214,11 +221,11 @@ function formatExpression(expression: Expression): string {
     case 'or':
       return `${formatExpression(expression.left)} ${expression.kind === 'and' ? '&&' : '||'} ${formatExpression(expression.right)}`;
     case 'match':
-      return `${formatExpression(expression.of)} ${expression.isNegated ? '!~' : '=~'} \`${expression.pattern.source}\``;
+      return `${formatExpression(expression.operand)} ${expression.isNegated ? '!~' : '=~'} \`${expression.pattern.source}\``;
     case 'exists':
     case 'missing':
-      return `${formatExpression(expression.of)} ${expression.kind === 'exists' ? '!=' : '='} nil`;
+      return `${formatExpression(expression.operand)} ${expression.kind === 'exists' ? '!=' : '='} nil`;
     default:
-      return `${expression.kind === 'not' ? '!' : '-'}${formatExpression(expression.of)}`;
+      return `${expression.kind === 'not' ? '!' : '-'}${formatExpression(expression.operand)}`;
   }
 }

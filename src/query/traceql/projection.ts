@@ -6,7 +6,7 @@ import { hasAttribute, testScalar, createContextExpander, evaluateExpression, ty
 import type { SpanSet, TypedAttribute } from './pipeline.ts';
 import type { TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import { type Expression, type Field, listFields, type Stage, type Value } from './ast.ts';
+import { type Expression, type TraceqlField, listFields, type Stage, type TraceqlValue } from './ast.ts';
 
 export interface ProjectedSpan {
   /** 16 hex digits. */
@@ -27,7 +27,7 @@ export interface ProjectedSpanSet {
 }
 
 interface FieldReference {
-  readonly field: Field;
+  readonly field: TraceqlField;
   /** The comparison in which the field occurs, if any. */
   readonly comparison: Expression | null;
 }
@@ -86,13 +86,13 @@ export function compileProjection(
 }
 
 /** Returns the level at which the value was found, or '' for an intrinsic. */
-function resolveLevel(field: Field, { span }: EvalContext): string {
+function resolveLevel(field: TraceqlField, { span }: EvalContext): string {
   if (field.kind !== 'attribute') return '';
   return field.level === '' && hasAttribute(span, field.name) ? 'span' : field.level || 'resource';
 }
 
 /** For an array, returns the first element for which the comparison holds. */
-function selectMatchingElement(value: Value, comparison: Expression): Value {
+function selectMatchingElement(value: TraceqlValue, comparison: Expression): TraceqlValue {
   return typeof value === 'object' ? value.find((element) => testScalar(comparison, element)) : value;
 }
 
@@ -113,9 +113,9 @@ function listStageReferences(stage: Stage): FieldReference[] {
   switch (stage.kind) {
     case 'filter':
     case 'by':
-      return listExpressionReferences(stage.of);
+      return listExpressionReferences(stage.expression);
     case 'aggregate':
-      return stage.of === null ? [] : listExpressionReferences(stage.of);
+      return stage.expression === null ? [] : listExpressionReferences(stage.expression);
     case 'select':
       return stage.fields.map((field) => ({ field, comparison: null }));
     case 'pipeline':
@@ -131,13 +131,13 @@ const isField = ({ kind }: Expression): boolean => kind === 'attribute' || kind 
 
 function listExpressionReferences(expression: Expression): FieldReference[] {
   const isComparison =
-    (expression.kind === 'match' && isField(expression.of)) ||
+    (expression.kind === 'match' && isField(expression.operand)) ||
     (expression.kind === 'compare' &&
       ((isField(expression.left) && expression.right.kind === 'constant') ||
         (isField(expression.right) && expression.left.kind === 'constant')));
   if (isComparison) return listFields(expression).map((field) => ({ field, comparison: expression }));
   if (expression.kind === 'and' || expression.kind === 'or')
     return [...listExpressionReferences(expression.left), ...listExpressionReferences(expression.right)];
-  if (expression.kind === 'not') return listExpressionReferences(expression.of);
+  if (expression.kind === 'not') return listExpressionReferences(expression.operand);
   return listFields(expression).map((field) => ({ field, comparison: null }));
 }

@@ -23,36 +23,36 @@ export function applyRelation(
   return [...new Set([...matched, ...left.filter(compileRelation(inverseOperators[operator], right))])];
 }
 
-function compileRelation(operator: Relation['operator'], others: readonly TreeSpan[]): RelationPredicate {
+function compileRelation(operator: Relation['operator'], relatedSpans: readonly TreeSpan[]): RelationPredicate {
   // Spans that are not connected to a root have no relatives.
-  const connected = others.filter(({ left }) => left > 0);
+  const connectedSpans = relatedSpans.filter(({ left }) => left > 0);
   switch (operator) {
     case '>': {
-      const parents = new Set(connected.map(({ left }) => left));
+      const parents = new Set(connectedSpans.map(({ left }) => left));
       return ({ parent }) => parents.has(parent);
     }
     case '<': {
-      const parents = new Set(connected.map(({ parent }) => parent));
+      const parents = new Set(connectedSpans.map(({ parent }) => parent));
       return ({ left }) => left > 0 && parents.has(left);
     }
     case '~': {
       const siblings = new Map<number, Set<TreeSpan>>();
-      for (const span of connected) siblings.set(span.parent, (siblings.get(span.parent) ?? new Set()).add(span));
+      for (const span of connectedSpans) siblings.set(span.parent, (siblings.get(span.parent) ?? new Set()).add(span));
       return (span) => {
         const group = siblings.get(span.parent);
         return group !== undefined && group.size > (group.has(span) ? 1 : 0);
       };
     }
     case '>>': {
-      const ancestors = Float64Array.from(connected, ({ left }) => left).sort();
-      const rightByLeft = new Map(connected.map(({ left, right }) => [left, right]));
+      const ancestors = Float64Array.from(connectedSpans, ({ left }) => left).sort();
+      const rightByLeft = new Map(connectedSpans.map(({ left, right }) => [left, right]));
       // Intervals are nested or disjoint, so a span has an ancestor if an interval that starts before it ends after it.
       let maxRight = 0;
       const maxRightByPrefix = ancestors.map((left) => (maxRight = Math.max(maxRight, rightByLeft.get(left) ?? 0)));
       return ({ left }) => left > 0 && (maxRightByPrefix[countBelow(ancestors, left) - 1] ?? 0) > left;
     }
     default: {
-      const descendants = Float64Array.from(connected, ({ left }) => left).sort();
+      const descendants = Float64Array.from(connectedSpans, ({ left }) => left).sort();
       return ({ left, right }) => countBelow(descendants, right) > countBelow(descendants, left + 1);
     }
   }

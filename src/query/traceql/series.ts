@@ -30,7 +30,7 @@ export function findSampleIndex({ firstNs, stepNs, count, afterNs }: SampleGrid,
   return index < 0 || index >= count ? null : index;
 }
 
-export interface Series {
+export interface TimeSeries {
   readonly labels: readonly TypedAttribute[];
   readonly samples: readonly { readonly atNs: bigint; readonly value: number }[];
 }
@@ -180,9 +180,9 @@ export class MetricSeries {
     return series;
   }
 
-  /** Omits the steps that start before `fromNs`, because their counts are incomplete. */
-  result(fromNs: bigint | null): Series[] {
-    const { kind, by: groupLabels, seriesFilters } = this.#metric;
+  /** Returns the final series. Omits the steps that start before `fromNs`, because their counts are incomplete. */
+  result(fromNs: bigint | null): TimeSeries[] {
+    const { kind, groupByFields: groupLabels, seriesFilters } = this.#metric;
     // Report zeros rather than no series if nothing matched.
     if (this.#series.size === 0 && groupLabels.length === 0 && (kind === 'rate' || kind === 'count_over_time'))
       this.#series.set('', { labels: [], steps: [] });
@@ -196,9 +196,9 @@ export class MetricSeries {
     return series.filter(({ samples }) => samples.length > 0);
   }
 
-  #finalize({ labels, steps }: SeriesAccumulator): Series[] {
-    const { kind, of, quantiles } = this.#metric;
-    const unit = of?.type === 'duration' ? nsPerSecond : 1;
+  #finalize({ labels, steps }: SeriesAccumulator): TimeSeries[] {
+    const { kind, measuredField, quantiles } = this.#metric;
+    const unitDivisor = measuredField?.type === 'duration' ? nsPerSecond : 1;
     const stepSeconds = Number(this.#grid.stepNs) / nsPerSecond;
     switch (kind) {
       case 'rate':
@@ -213,7 +213,7 @@ export class MetricSeries {
         return [...buckets]
           .toSorted((a, b) => a - b)
           .map((bucket) => {
-            const bucketLabel: TypedAttribute = { name: '__bucket', value: 2 ** bucket / unit, type: 'float' };
+            const bucketLabel: TypedAttribute = { name: '__bucket', value: 2 ** bucket / unitDivisor, type: 'float' };
             return this.#buildSeries([...labels, bucketLabel], steps, (step) => step.buckets[bucket] ?? 0, 0);
           });
       }
@@ -223,16 +223,16 @@ export class MetricSeries {
           return this.#buildSeries(
             [...labels, label],
             steps,
-            (step) => estimateQuantile(step.buckets, quantile) / unit,
+            (step) => estimateQuantile(step.buckets, quantile) / unitDivisor,
             0,
           );
         });
       default: {
         const measure = {
-          min_over_time: ({ min }: StepAccumulator) => min / unit,
-          max_over_time: ({ max }: StepAccumulator) => max / unit,
-          sum_over_time: ({ sum }: StepAccumulator) => sum / unit,
-          avg_over_time: ({ sum, count }: StepAccumulator) => sum / count / unit,
+          min_over_time: ({ min }: StepAccumulator) => min / unitDivisor,
+          max_over_time: ({ max }: StepAccumulator) => max / unitDivisor,
+          sum_over_time: ({ sum }: StepAccumulator) => sum / unitDivisor,
+          avg_over_time: ({ sum, count }: StepAccumulator) => sum / count / unitDivisor,
         }[kind];
         return [this.#buildSeries(withDefaultName(labels, kind), steps, measure, null)];
       }
@@ -245,7 +245,7 @@ export class MetricSeries {
     steps: SeriesAccumulator['steps'],
     measure: (step: StepAccumulator) => number,
     emptyValue: number | null,
-  ): Series {
+  ): TimeSeries {
     const { firstNs, stepNs, count } = this.#grid;
     const samples: { atNs: bigint; value: number }[] = [];
     for (let index = 0; index < count; index += 1) {
@@ -271,41 +271,44 @@ function estimateQuantile(buckets: readonly number[], quantile: number): number 
   const [lowest] = nonEmptyBuckets;
   if (lowest === undefined) return 0;
   const getCount = (bucket: number): number => buckets[bucket] ?? 0;
-  let remaining = Math.max(1, Math.ceil(quantile * nonEmptyBuckets.reduce((sum, bucket) => sum + getCount(bucket), 0)));
+  let remainingRank = Math.max(
+    1,
+    Math.ceil(quantile * nonEmptyBuckets.reduce((sum, bucket) => sum + getCount(bucket), 0)),
+  );
   let previousBucket = lowest - 1;
   for (const bucket of nonEmptyBuckets) {
-    if (remaining <= getCount(bucket))
-      return 2 ** (previousBucket + (bucket - previousBucket) * (remaining / getCount(bucket)));
-    remaining -= getCount(bucket);
+    if (remainingRank <= getCount(bucket))
+      return 2 ** (previousBucket + (bucket - previousBucket) * (remainingRank / getCount(bucket)));
+    remainingRank -= getCount(bucket);
     previousBucket = bucket;
   }
   return 2 ** previousBucket;
 }
 
 /** Filters each step independently, so the resulting series can have gaps. */
-export function applySeriesFilter(series: readonly Series[], filter: SeriesFilter): Series[] {
+export function applySeriesFilter(series: readonly TimeSeries[], filter: SeriesFilter): TimeSeries[] {
   if (filter.kind === 'compare')
     return series.map(({ labels, samples }) => ({
       labels,
       samples: samples.filter(({ value }) => compareScalars(value, filter.operator, filter.value)),
     }));
   const sign = filter.kind === 'topk' ? -1 : 1;
-  const byTime = new Map<bigint, { readonly item: Series; readonly value: number; readonly title: string }[]>();
+  const byTime = new Map<bigint, { readonly item: TimeSeries; readonly value: number; readonly title: string }[]>();
   for (const item of series) {
-    const title = item.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
+    const labelString = item.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
     for (const { atNs, value } of item.samples) {
       const entriesAtTime = byTime.get(atNs);
-      if (entriesAtTime === undefined) byTime.set(atNs, [{ item, value, title }]);
-      else entriesAtTime.push({ item, value, title });
+      if (entriesAtTime === undefined) byTime.set(atNs, [{ item, value, title: labelString }]);
+      else entriesAtTime.push({ item, value, title: labelString });
     }
   }
-  const retained = new Map<bigint, ReadonlySet<Series>>();
+  const retainedSeriesByTime = new Map<bigint, ReadonlySet<TimeSeries>>();
   for (const [atNs, entries] of byTime) {
     const rankedEntries = entries.toSorted((a, b) => sign * (a.value - b.value) || (a.title < b.title ? sign : -sign));
-    retained.set(atNs, new Set(rankedEntries.slice(0, filter.count).map(({ item }) => item)));
+    retainedSeriesByTime.set(atNs, new Set(rankedEntries.slice(0, filter.count).map(({ item }) => item)));
   }
   return series.map((item) => ({
     labels: item.labels,
-    samples: item.samples.filter(({ atNs }) => retained.get(atNs)?.has(item)),
+    samples: item.samples.filter(({ atNs }) => retainedSeriesByTime.get(atNs)?.has(item)),
   }));
 }

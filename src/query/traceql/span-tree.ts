@@ -106,7 +106,7 @@ function chooseParent(node: TreeNode, parents: readonly TreeNode[]): TreeNode | 
 function* assignNestedSet(roots: TreeNode[]): Generator<void, void, void> {
   let counter = 1;
   const stack: { readonly node: TreeNode; readonly unvisited: TreeNode[] }[] = [];
-  const enter = (node: TreeNode, parent: number): void => {
+  const visitNode = (node: TreeNode, parent: number): void => {
     node.treeSpan.left = counter;
     node.treeSpan.parent = parent;
     node.treeSpan.children = node.children.length;
@@ -114,12 +114,12 @@ function* assignNestedSet(roots: TreeNode[]): Generator<void, void, void> {
     stack.push({ node, unvisited: node.children.sort(compareLatestFirst) });
   };
   for (const root of roots.sort((a, b) => compareLatestFirst(b, a))) {
-    enter(root, -1);
+    visitNode(root, -1);
     for (let top = stack.at(-1); top !== undefined; top = stack.at(-1)) {
       if (counter % spansPerYield === 0) yield;
       const next = top.unvisited.pop();
       if (next !== undefined) {
-        enter(next, top.node.treeSpan.left);
+        visitNode(next, top.node.treeSpan.left);
         continue;
       }
       top.node.treeSpan.right = counter;

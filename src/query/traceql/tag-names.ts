@@ -21,14 +21,14 @@ const maxInitialBatches = 5;
 const maxTargetedBatches = 20;
 /** Spans with the same service, name and status nearly always have the same attributes. */
 const maxSimilarSpans = 4;
-/** The first this many spans are always decoded, so that the list for a small store is complete. */
+/** This many spans are always decoded before sampling starts, so that the list for a small store is complete. */
 const maxUnsampledSpans = 2_000;
 /** Maximum number of names that the second scan searches for. */
 const maxTargetedNames = 200;
 
 /**
- * Lists the names on the spans that meet the condition. Without a condition, lists all names in the index, and reports
- * those that the scans did not encounter at the `span` level.
+ * Lists the attribute names of the spans that meet the condition. Without a condition, lists all names in the index.
+ * The index does not record levels, so a name that the scans did not encounter is reported at the `span` level.
  */
 export async function listTagNames(
   condition: SpanCondition | null,
@@ -88,7 +88,7 @@ export async function listTagNames(
     .slice(0, maxTargetedNames)
     .map((key): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } }));
   if (targets.length > 0)
-    await scanNames({ kind: 'or', of: targets }, range, maxTargetedBatches, () =>
+    await scanNames({ kind: 'or', operands: targets }, range, maxTargetedBatches, () =>
       unseenNames.slice(0, maxTargetedNames).every(isKnown),
     );
   for (const name of unseenNames) if (!isKnown(name)) names.get('span')?.add(name);

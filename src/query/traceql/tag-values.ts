@@ -10,10 +10,10 @@ import type { TimeRangeNs } from '../time-range.ts';
 import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import { type Field, isTraceLevelField, type Scalar, type Stage } from './ast.ts';
+import { type TraceqlField, isTraceLevelField, type Scalar, type Stage } from './ast.ts';
 
 export interface TagValuesRequest {
-  readonly field: Field;
+  readonly field: TraceqlField;
   /** Only values on spans that meet this condition are listed. */
   readonly condition: SpanCondition;
   readonly time: TimeRangeNs;
@@ -36,7 +36,7 @@ const unlistedIntrinsics: readonly string[] = [
 ];
 /** Maximum number of batches of blocks to scan. */
 const maxBatches = 25;
-const everyTrace: Stage = { kind: 'filter', of: { kind: 'constant', value: true, type: 'bool' } };
+const everyTrace: Stage = { kind: 'filter', expression: { kind: 'constant', value: true, type: 'bool' } };
 
 /** The result is unordered. If it is incomplete, it has the values of the newest spans. */
 export async function listTagValues(request: TagValuesRequest, options: SearchOptions): Promise<Scalar[]> {
@@ -73,7 +73,7 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
   }
   let batchCount = 0;
   const { searchedToNs } = await scanSpans(
-    { condition: { kind: 'and', of: [condition, ...buildExistenceConditions(field)] }, time },
+    { condition: { kind: 'and', operands: [condition, ...buildExistenceConditions(field)] }, time },
     options,
     (scope, bytes, { start, end }) =>
       add({ span: decodeStoredSpan({ scope, bytes, start, end }), treeSpan: null, event: null, link: null }),
@@ -88,7 +88,7 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
   return [...values.values()];
 }
 
-const buildExistenceConditions = ({ kind, name }: Field): SpanCondition[] =>
+const buildExistenceConditions = ({ kind, name }: TraceqlField): SpanCondition[] =>
   kind === 'attribute' && name !== 'service.name' ? [{ kind: 'attribute', key: name, test: { kind: 'exists' } }] : [];
 
 /** Reads service or span names from the window summaries. Returns null if the summaries cannot provide the result. */
@@ -98,7 +98,7 @@ async function listValuesFromLabels(
 ): Promise<string[] | null> {
   const readName = createLabelReader(field);
   if (readName === null) return null;
-  const { evaluate } = compilePruner(condition);
+  const { evaluate: evaluateLabels } = compilePruner(condition);
   const names = new Set<string>();
   for (const window of options.windows(time).toReversed()) {
     if (await window.hasDeletedSpans()) return null;
@@ -107,7 +107,7 @@ async function listValuesFromLabels(
       return [...names];
     }
     for (const labels of await readLabels(options, window)) {
-      const isMet = evaluate(labels);
+      const isMet = evaluateLabels(labels);
       if (isMet === null) return null;
       const name = isMet ? readName(labels) : null;
       if (name !== null) names.add(name);
@@ -121,7 +121,7 @@ async function listValuesFromLabels(
  * Returns null if the field is not a label. The reader returns null for the overflow series, which has no operation
  * name.
  */
-function createLabelReader(field: Field): ((labels: SeriesLabels) => string | null) | null {
+function createLabelReader(field: TraceqlField): ((labels: SeriesLabels) => string | null) | null {
   if (field.kind === 'intrinsic')
     return field.name === 'name'
       ? ({ operation, isTruncated }) => (isTruncated && operation === '' ? null : operation)

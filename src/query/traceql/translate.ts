@@ -21,13 +21,13 @@ import {
   type CompareOperator,
   getEventOrLinkLevel,
   type Expression,
-  type Field,
+  type TraceqlField,
   listFields,
   isTraceLevelField,
   type Stage,
 } from './ast.ts';
 
-const noSpan: SpanCondition = { kind: 'or', of: [] };
+const noSpan: SpanCondition = { kind: 'or', operands: [] };
 
 export interface Translation {
   readonly condition: SpanCondition;
@@ -35,30 +35,30 @@ export interface Translation {
   readonly isExact: boolean;
 }
 
-const toExact = (condition: SpanCondition): Translation => ({ condition, isExact: true });
+const toExactTranslation = (condition: SpanCondition): Translation => ({ condition, isExact: true });
 
 /** Returns a condition on single spans. It can be inexact, for example if the expression depends on the whole trace. */
 export function translateTraceqlExpression(expression: Expression): Translation {
   if (expression.kind === 'and' || expression.kind === 'or') {
     const operands = [translateTraceqlExpression(expression.left), translateTraceqlExpression(expression.right)];
-    const condition: SpanCondition = { kind: expression.kind, of: operands.map((operand) => operand.condition) };
+    const condition: SpanCondition = { kind: expression.kind, operands: operands.map((operand) => operand.condition) };
     // All tests on events must hold for the same event, so such an `and` cannot be split.
     const isSeparable =
       expression.kind === 'or' || !listFields(expression).some((field) => getEventOrLinkLevel(field) !== null);
     return { condition, isExact: isSeparable && operands.every((operand) => operand.isExact) };
   }
-  if (expression.kind === 'constant') return toExact(expression.value === true ? everySpan : noSpan);
+  if (expression.kind === 'constant') return toExactTranslation(expression.value === true ? everySpan : noSpan);
   // A missing attribute is neither true nor false, so only boolean operands can simply be negated.
-  if (expression.kind === 'not' && expression.of.type === 'bool') {
-    const { condition, isExact } = translateTraceqlExpression(expression.of);
+  if (expression.kind === 'not' && expression.operand.type === 'bool') {
+    const { condition, isExact } = translateTraceqlExpression(expression.operand);
     if (isExact && !listFields(expression).some((field) => getEventOrLinkLevel(field) !== null))
-      return toExact({ kind: 'not', of: condition });
+      return toExactTranslation({ kind: 'not', operands: condition });
   }
-  const native = toNativeCondition(expression);
-  if (native !== null) return toExact(native);
+  const nativeCondition = toNativeCondition(expression);
+  if (nativeCondition !== null) return toExactTranslation(nativeCondition);
   const impliedCondition = deriveImpliedCondition(expression);
   if (listFields(expression).some(isTraceLevelField)) return { condition: impliedCondition, isExact: false };
-  return toExact(withResidualPredicate(impliedCondition, expression));
+  return toExactTranslation(withResidualPredicate(impliedCondition, expression));
 }
 
 /** Returns a condition that matches exactly the same spans, or null if the expression needs the whole trace. */
@@ -68,14 +68,14 @@ export function toExactCondition(expression: Expression): SpanCondition | null {
   return listFields(expression).some(isTraceLevelField) ? null : withResidualPredicate(condition, expression);
 }
 
-/** Matches the spans that meet both `of`, which is used for pruning, and the expression. */
-function withResidualPredicate(of: SpanCondition, expression: Expression): SpanCondition {
+/** Matches the spans that meet both `pruningCondition` and the expression. */
+function withResidualPredicate(pruningCondition: SpanCondition, expression: Expression): SpanCondition {
   const predicate = compileExpressionPredicate(expression);
   const testDecodedSpan = (scope: Scope, bytes: Uint8Array, fields: SpanFields): boolean =>
     predicate(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), null);
   return {
     kind: 'checked',
-    of,
+    operands: pruningCondition,
     passes: compileSpanAttributePredicate(expression) ?? testDecodedSpan,
     requiredSubstring: findLinkedId(expression),
   };
@@ -96,16 +96,16 @@ function findLinkedId(expression: Expression): Buffer | null {
 
 /** Returns the equivalent native condition, or null if there is none. */
 function toNativeCondition(expression: Expression): SpanCondition | null {
-  if (expression.kind === 'exists') return alwaysExists(expression.of) ? everySpan : null;
+  if (expression.kind === 'exists') return alwaysExists(expression.operand) ? everySpan : null;
   if (expression.kind === 'match') {
-    const { of, pattern, isNegated } = expression;
-    const name = toNativeField(of);
+    const { operand, pattern, isNegated } = expression;
+    const name = toNativeField(operand);
     if (name === null) return null;
     const tests: readonly StringTest[] =
       pattern.literals === null
         ? [{ kind: 'pattern', pattern: `^(?:${pattern.source})$` }]
         : [...pattern.literals].map((text) => ({ kind: 'equals', text }));
-    return negateIf(isNegated, { kind: 'or', of: tests.map((test) => ({ kind: name, test })) });
+    return negateIf(isNegated, { kind: 'or', operands: tests.map((test) => ({ kind: name, test })) });
   }
   const comparison = asFieldComparison(expression);
   if (comparison === null) return null;
@@ -141,11 +141,11 @@ function alwaysExists(expression: Expression): boolean {
 
 function toDurationCondition(operator: CompareOperator, ns: bigint): SpanCondition {
   if (ns < 0n) return operator === '>' || operator === '>=' || operator === '!=' ? everySpan : noSpan;
-  return operator === '!=' ? negateIf(true, toDurationCondition('=', ns)) : { kind: 'duration', compare: operator, ns };
+  return operator === '!=' ? negateIf(true, toDurationCondition('=', ns)) : { kind: 'duration', operator, ns };
 }
 
-export const negateIf = (isNegated: boolean, of: SpanCondition): SpanCondition =>
-  isNegated ? { kind: 'not', of } : of;
+export const negateIf = (isNegated: boolean, condition: SpanCondition): SpanCondition =>
+  isNegated ? { kind: 'not', operands: condition } : condition;
 
 function toNativeField(expression: Expression): 'service' | 'operation' | null {
   if (expression.kind === 'intrinsic') return expression.name === 'name' ? 'operation' : null;
@@ -169,15 +169,15 @@ function deriveImpliedCondition(expression: Expression): SpanCondition {
       };
     const number = Number(value);
     if (operator !== '!=' && typeof value !== 'string' && Math.abs(number) < Number.MAX_SAFE_INTEGER)
-      return { kind: 'attribute', key, test: { kind: 'compare', compare: operator, value: number } };
+      return { kind: 'attribute', key, test: { kind: 'compare', operator, value: number } };
   }
   // Apart from nil checks and negations, a test fails if its attribute is missing.
   return canHoldWithoutAttribute(expression)
     ? everySpan
-    : { kind: 'and', of: listFields(expression).flatMap(buildExistenceConditions) };
+    : { kind: 'and', operands: listFields(expression).flatMap(buildExistenceConditions) };
 }
 
-function buildExistenceConditions(field: Field): SpanCondition[] {
+function buildExistenceConditions(field: TraceqlField): SpanCondition[] {
   if (field.kind !== 'attribute' || field.name === 'service.name') return [];
   return [{ kind: 'attribute', key: field.name, test: { kind: 'exists' } }];
 }
@@ -196,7 +196,7 @@ function canHoldWithoutAttribute(expression: Expression): boolean {
     case 'exists':
     case 'minus':
     case 'match':
-      return canHoldWithoutAttribute(expression.of);
+      return canHoldWithoutAttribute(expression.operand);
     default:
       return canHoldWithoutAttribute(expression.left) || canHoldWithoutAttribute(expression.right);
   }
@@ -206,30 +206,30 @@ function canHoldWithoutAttribute(expression: Expression): boolean {
 export function toCandidateCondition(stage: Stage): TraceCondition {
   switch (stage.kind) {
     case 'filter':
-      return { kind: 'some', spans: translateTraceqlExpression(stage.of).condition };
+      return { kind: 'some', spans: translateTraceqlExpression(stage.expression).condition };
     case 'both':
     case 'either':
       return {
         kind: stage.kind === 'both' ? 'and' : 'or',
-        of: [toCandidateCondition(stage.left), toCandidateCondition(stage.right)],
+        operands: [toCandidateCondition(stage.left), toCandidateCondition(stage.right)],
       };
     case 'related': {
       const { relation, left, right } = stage;
       if (relation.selects === 'unmatched') return toCandidateCondition(right);
-      return { kind: 'and', of: [toCandidateCondition(left), toCandidateCondition(right)] };
+      return { kind: 'and', operands: [toCandidateCondition(left), toCandidateCondition(right)] };
     }
     case 'pipeline': {
       // Filters only remove spans, so the remaining spans meet all of them.
       const conditions = stage.stages
         .filter((child) => child.kind === 'filter')
-        .map(({ of }) => translateTraceqlExpression(of).condition);
+        .map(({ expression }) => translateTraceqlExpression(expression).condition);
       const operands = stage.stages
         .filter((child) => compoundStageKinds.includes(child.kind))
         .map(toCandidateCondition);
       if (conditions.length > 0 || operands.length === 0)
-        operands.push({ kind: 'some', spans: { kind: 'and', of: conditions } });
+        operands.push({ kind: 'some', spans: { kind: 'and', operands: conditions } });
       const [firstOperand] = operands;
-      return firstOperand !== undefined && operands.length === 1 ? firstOperand : { kind: 'and', of: operands };
+      return firstOperand !== undefined && operands.length === 1 ? firstOperand : { kind: 'and', operands };
     }
     default:
       return { kind: 'some', spans: everySpan };
@@ -255,13 +255,13 @@ function compileSpanAttributePredicate(expression: Expression): SpanPredicate | 
   switch (expression.kind) {
     case 'exists':
     case 'missing': {
-      if (expression.of !== field) return null;
+      if (expression.operand !== field) return null;
       const mustExist = expression.kind === 'exists';
       return (...span) => (toTraceqlValue(readValue(...span)) !== undefined) === mustExist;
     }
     case 'compare':
     case 'match': {
-      const sides = expression.kind === 'match' ? [expression.of] : [expression.left, expression.right];
+      const sides = expression.kind === 'match' ? [expression.operand] : [expression.left, expression.right];
       if (!sides.includes(field)) return null;
       return (...span) => testValue(expression, toTraceqlValue(readValue(...span)));
     }

@@ -1,6 +1,7 @@
 /**
- * Finds other attributes and callers that explain a change equally well, such as a version and its pods, or a platform
- * and the service that only it calls. The data cannot identify which one is the cause, so they are presented together.
+ * Finds other attributes and callers that explain a change equally well, such as a version and the pods that run it, or
+ * a platform and a service that only this platform calls. The data cannot identify which one is the cause, so they are
+ * presented together.
  */
 import type { ChangeAlternative } from '../../common/api-types.ts';
 import { sumRange, type CallChange } from './change-detection.ts';
@@ -49,12 +50,12 @@ export function findAlternatives({ primary, related }: ChangeGroup): ChangeAlter
     )
     .toSorted((a, b) => b.affectedCalls - a.affectedCalls);
   // Keep one of several alternatives with identical counts, such as a pod and its host.
-  const distinct = new Map(
+  const distinctCandidates = new Map(
     candidates
       .toReversed()
       .map((candidate) => [`${candidate.affectedCalls} ${candidate.calls} ${candidate.isCaller}`, candidate]),
   );
-  return [...distinct.values()]
+  return [...distinctCandidates.values()]
     .toReversed()
     .slice(0, maxAlternatives)
     .map(({ other: relatedChange, isCaller, affectedCalls, calls }) => ({

@@ -1,10 +1,10 @@
 /**
- * Adds the calls of complete traces to the call table. A span counts as failed or slow only if none of its outgoing
- * calls was, so a problem is attributed to its origin rather than to every caller. Outgoing calls inherit the
- * attributes of their request, so that a slow query can be attributed to a tenant.
+ * Adds the calls of complete traces to the call table. A span counts as failed only if none of its outgoing calls
+ * failed, and as slow only if none of them was slow, so a problem is attributed to its origin rather than to every
+ * caller. Outgoing calls inherit the attributes of their request, so that a slow query can be attributed to a tenant.
  */
 import { minuteMs } from '../../common/units.ts';
-import { CallTable, type CountedCall, type Operation } from './call-table.ts';
+import { CallTable, type CallObservation, type WatchedOperation } from './call-table.ts';
 import { ResourceKeySelector } from './resource-keys.ts';
 import { RequestKeySelector } from './request-keys.ts';
 import { type CallAttribute, isOutgoingCall, isRequest, type WatchedSpan } from './watched-span.ts';
@@ -54,15 +54,15 @@ export class CallCounter {
     }
   }
 
-  #countCall(operation: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
+  #countCall(operation: WatchedOperation, attributes: readonly CallAttribute[], call: CallObservation): void {
     if (operation.serviceTotal !== null) this.table.add(operation.serviceTotal, attributes, call);
     this.table.add(operation, attributes, call);
   }
 
   /** Returns null if the span is neither a request nor an outgoing call, or is outside the table's time range. */
-  #getOperation(span: WatchedSpan): Operation | null {
+  #getOperation(span: WatchedSpan): WatchedOperation | null {
     const isRequestSpan = isRequest(span);
-    if ((!isRequestSpan && !isOutgoingCall(span)) || !this.table.covers(Math.floor(span.startMs / minuteMs)))
+    if ((!isRequestSpan && !isOutgoingCall(span)) || !this.table.coversMinute(Math.floor(span.startMs / minuteMs)))
       return null;
     const { resource, name, kind, peer } = span;
     return this.table.getOperation({
@@ -96,7 +96,11 @@ export class CallCounter {
       : this.#requestKeys.getAttributes((trace[requestIndex] as WatchedSpan).attributes);
   }
 
-  #recordCaller(trace: readonly WatchedSpan[], span: WatchedSpan, operations: readonly (Operation | null)[]): void {
+  #recordCaller(
+    trace: readonly WatchedSpan[],
+    span: WatchedSpan,
+    operations: readonly (WatchedOperation | null)[],
+  ): void {
     const ancestor = trace[span.parent];
     const { service } = span.resource;
     if (ancestor === undefined || ancestor.resource.service === service || !isRequest(span)) return;
@@ -105,7 +109,10 @@ export class CallCounter {
     if (caller?.isRequest === false) caller.callee = service;
   }
 
-  /** On overflow, the entries are discarded. Edges that are still active are soon recorded again. */
+  /**
+   * Records an edge of the call graph. If a size limit is reached, the existing edges are discarded. Edges that are
+   * still active are soon recorded again.
+   */
   #recordCallee(caller: string, callee: string): void {
     const callees = this.callees.get(caller);
     if (callees?.has(callee) === true) return;

@@ -6,7 +6,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { invariant } from '../../raft/invariant.ts';
-import type { Attribute, CallAttribute } from './watched-span.ts';
+import type { StringAttribute, CallAttribute } from './watched-span.ts';
 
 /** Three hours, plus a few earlier minutes as a baseline. */
 export const retainedMinutes = 184;
@@ -16,7 +16,7 @@ const rowBytes = retainedMinutes * bytesPerMinute + 128;
 /** Reserved for operations, attribute keys and incomplete traces. */
 const overheadBytes = 1024 * 1024;
 const maxRows = Math.floor((limits.watchedCallsBytesMax - overheadBytes) / rowBytes);
-const maxCount = 65_535;
+const maxUint16 = 65_535;
 /**
  * The first calls of an operation are not broken down by attribute. Otherwise span names that contain IDs would fill
  * the table with rows that are never used again.
@@ -26,7 +26,7 @@ export const minCallsForBreakdown = 20;
 const evictionFraction = 1 / 8;
 
 /** The calls of one service that have the same name, kind and peer address. */
-export interface Operation {
+export interface WatchedOperation {
   /** The key in `CallTable.operations`. */
   readonly id: string;
   readonly service: string;
@@ -34,14 +34,14 @@ export interface Operation {
   readonly name: string | null;
   readonly kind: number;
   /** The target of an outgoing call. */
-  readonly peer: Attribute | null;
+  readonly peer: StringAttribute | null;
   /** True for requests that the service handles, and false for its outgoing calls. */
   readonly isRequest: boolean;
   readonly baseline: LatencyBaseline;
   /** The service that handles these calls, if it is instrumented too. */
   callee: string | null;
   /** The total of all requests to the service, if this operation contributes to it. */
-  readonly serviceTotal: Operation | null;
+  readonly serviceTotal: WatchedOperation | null;
   /** Keyed by attribute ID. The key '' holds all calls. */
   readonly rows: Map<string, SeriesRow>;
   callCount: number;
@@ -49,14 +49,14 @@ export interface Operation {
 }
 
 /** The identity of an operation. */
-export type OperationLabels = Pick<Operation, 'service' | 'name' | 'kind' | 'peer' | 'isRequest'>;
+export type OperationLabels = Pick<WatchedOperation, 'service' | 'name' | 'kind' | 'peer' | 'isRequest'>;
 
 export interface SeriesRow {
   readonly attribute: CallAttribute | null;
   readonly slot: number;
 }
 
-export interface CountedCall {
+export interface CallObservation {
   readonly minute: number;
   readonly hasFailed: boolean;
   readonly isSlow: boolean;
@@ -75,7 +75,7 @@ export interface PrefixSums {
 const columnCount = 3;
 
 export class CallTable {
-  readonly operations = new Map<string, Operation>();
+  readonly operations = new Map<string, WatchedOperation>();
   /** Indexed by minute, then column, then slot, so that an expired minute is one contiguous range to clear. */
   readonly #counts = new Uint16Array(retainedMinutes * columnCount * maxRows);
   readonly #logDurations = new Float32Array(retainedMinutes * maxRows);
@@ -97,8 +97,12 @@ export class CallTable {
   /** Advances the ring buffer, clearing the minutes that expire. */
   advanceTo(minute: number): void {
     if (minute <= this.#lastMinute) return;
-    for (let next = Math.max(this.#lastMinute + 1, minute - retainedMinutes + 1); next <= minute; next += 1) {
-      const index = next % retainedMinutes;
+    for (
+      let clearedMinute = Math.max(this.#lastMinute + 1, minute - retainedMinutes + 1);
+      clearedMinute <= minute;
+      clearedMinute += 1
+    ) {
+      const index = clearedMinute % retainedMinutes;
       this.#counts.fill(0, index * columnCount * maxRows, (index + 1) * columnCount * maxRows);
       this.#logDurations.fill(0, index * maxRows, (index + 1) * maxRows);
     }
@@ -106,11 +110,11 @@ export class CallTable {
   }
 
   /** Whether the minute is within the ring buffer. Spans can arrive late or come from a wrong clock. */
-  covers(minute: number): boolean {
+  coversMinute(minute: number): boolean {
     return minute <= this.#lastMinute && minute > this.#lastMinute - retainedMinutes;
   }
 
-  getOperation(labels: OperationLabels): Operation {
+  getOperation(labels: OperationLabels): WatchedOperation {
     const { service, name, kind, peer, isRequest } = labels;
     const id = `${service}\0${kind}\0${name ?? '\0'}\0${peer?.value ?? ''}`;
     const existing = this.operations.get(id);
@@ -127,14 +131,14 @@ export class CallTable {
       callCount: 0,
       isEvicted: false,
     };
-    const operation: Operation = { ...labels, id, ...initialState };
+    const operation: WatchedOperation = { ...labels, id, ...initialState };
     this.operations.set(id, operation);
     return operation;
   }
 
   /** Counts the call in the operation's total row, and in the row of each attribute. */
-  add(requestedOperation: Operation, attributes: readonly CallAttribute[], call: CountedCall): void {
-    invariant(this.covers(call.minute), 'the minute is counted');
+  add(requestedOperation: WatchedOperation, attributes: readonly CallAttribute[], call: CallObservation): void {
+    invariant(this.coversMinute(call.minute), 'the minute is counted');
     // The operation may have been evicted since the caller obtained it.
     const operation = requestedOperation.isEvicted ? this.getOperation(requestedOperation) : requestedOperation;
     operation.callCount += 1;
@@ -143,10 +147,10 @@ export class CallTable {
       for (const attribute of attributes) this.#addToRow(this.#getRow(operation, attribute), call);
   }
 
-  #addToRow({ slot }: SeriesRow, { minute, hasFailed, isSlow, durationMs }: CountedCall): void {
+  #addToRow({ slot }: SeriesRow, { minute, hasFailed, isSlow, durationMs }: CallObservation): void {
     const index = (minute % retainedMinutes) * columnCount * maxRows + slot;
     const calls = this.#counts[index] as number;
-    if (calls === maxCount) return;
+    if (calls === maxUint16) return;
     this.#counts[index] = calls + 1;
     if (hasFailed) this.#counts[index + maxRows] = (this.#counts[index + maxRows] as number) + 1;
     if (isSlow) this.#counts[index + 2 * maxRows] = (this.#counts[index + 2 * maxRows] as number) + 1;
@@ -155,7 +159,7 @@ export class CallTable {
       (this.#logDurations[logIndex] as number) + Math.log2(Math.max(durationMs, minDurationMs));
   }
 
-  #getRow(operation: Operation, attribute: CallAttribute | null): SeriesRow {
+  #getRow(operation: WatchedOperation, attribute: CallAttribute | null): SeriesRow {
     if (operation.isEvicted) return this.#getRow(this.getOperation(operation), attribute);
     const id = attribute === null ? '' : attribute.id;
     const existing = operation.rows.get(id);
@@ -185,7 +189,7 @@ export class CallTable {
     for (const operation of this.operations.values()) if (!operation.rows.has('')) this.#evictOperation(operation);
   }
 
-  #evictOperation(operation: Operation): void {
+  #evictOperation(operation: WatchedOperation): void {
     for (const row of operation.rows.values()) {
       this.#clearRow(row);
       this.#freeSlots.push(row.slot);
@@ -227,8 +231,8 @@ export class CallTable {
   }
 }
 
-export function createPrefixSums(minutes: number): PrefixSums {
-  const [calls, failed, slow, logDuration] = Array.from({ length: 4 }, () => new Float64Array(minutes + 1));
+export function createPrefixSums(minuteCount: number): PrefixSums {
+  const [calls, failed, slow, logDuration] = Array.from({ length: 4 }, () => new Float64Array(minuteCount + 1));
   return { calls, failed, slow, logDuration } as PrefixSums;
 }
 
@@ -247,7 +251,7 @@ const intervalMinutes = 5;
 const minSamples = 20;
 /** Further calls in an interval are ignored. */
 const maxSamples = 512;
-/** Three hours. */
+/** Three hours of five-minute intervals. */
 const retainedIntervals = 36;
 
 /**

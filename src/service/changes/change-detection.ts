@@ -15,7 +15,7 @@ import {
   type CallTable,
   copyPrefixSums,
   createPrefixSums,
-  type Operation,
+  type WatchedOperation,
   type PrefixSums,
 } from './call-table.ts';
 import type { CallAttribute } from './watched-span.ts';
@@ -31,7 +31,7 @@ export interface MinuteRange {
 
 export interface CallChange extends MinuteRange {
   readonly kind: ChangeKind;
-  readonly operation: Operation;
+  readonly operation: WatchedOperation;
   /** Null if the change affects all calls of the operation. */
   readonly attribute: CallAttribute | null;
   /** The significance of the change, on the scale of a z-score. */
@@ -64,7 +64,7 @@ const thresholds: Readonly<
   slow: { minScore: 6, minScoreVsOtherValues: 4.5, minCount: 5, minRateIncrease: 0.1 },
 };
 const rateChangeKinds = ['failed', 'slow'] as const;
-/** Minimum score of a row against its own calls outside the range. */
+/** Minimum score of a row's calls in the range, when compared with the same row's calls outside the range. */
 const minScoreVsHistory = 3;
 /**
  * Minimum score for slow calls to an instrumented service. That service reports its own slowness, so the caller's
@@ -88,8 +88,8 @@ const minBaselineCalls = 20;
 const minComparisonCalls = 10;
 const minBaselineMinutes = 5;
 /**
- * Start minutes within this distance of the best one are plausible change points if their likelihood ratio statistic
- * (the squared score) is within the margin.
+ * A start minute is a plausible change point if it is within `changePointRadiusMinutes` of the best one, and its
+ * likelihood ratio statistic (the squared score) is within `changePointScoreMargin` of the best.
  */
 const changePointRadiusMinutes = 15;
 const changePointScoreMargin = 6;
@@ -106,16 +106,21 @@ export const isSignificant = (
   computeSignedLikelihoodRoot(affectedCalls, calls, otherAffectedCalls, otherCalls) > thresholds[kind].minScore;
 
 /** The minutes and services of the table to analyze. */
-export interface DetectionScope extends MinuteRange {
+export interface DetectionRequest extends MinuteRange {
   readonly table: CallTable;
   readonly visibility: Visibility;
 }
 
 /**
- * Returns the most significant change of each row and kind, highest score first. Its minutes are relative to the start
- * of the scope. Yields after each row.
+ * Returns the most significant change of each row and kind, highest score first. The minutes of a change are relative
+ * to `start`. Yields after each row.
  */
-export function* detectChanges({ table, visibility, start, end }: DetectionScope): Generator<void, CallChange[], void> {
+export function* detectChanges({
+  table,
+  visibility,
+  start,
+  end,
+}: DetectionRequest): Generator<void, CallChange[], void> {
   const ranges = listCandidateRanges(end - start);
   const changes: CallChange[] = [];
   // Reuse one buffer, because thousands of rows are tested and few have changed.
@@ -147,14 +152,19 @@ export function* detectChanges({ table, visibility, start, end }: DetectionScope
 }
 
 class OperationChangeDetector {
-  readonly #operation: Operation;
+  readonly #operation: WatchedOperation;
   readonly #operationSums: PrefixSums;
   readonly #ranges: readonly MinuteRange[];
   readonly #hasInstrumentedCallee: boolean;
   readonly #minuteCount: number;
   readonly #dispersionScale: number;
 
-  constructor(operation: Operation, operationSums: PrefixSums, ranges: readonly MinuteRange[], visibility: Visibility) {
+  constructor(
+    operation: WatchedOperation,
+    operationSums: PrefixSums,
+    ranges: readonly MinuteRange[],
+    visibility: Visibility,
+  ) {
     this.#operation = operation;
     this.#operationSums = operationSums;
     this.#ranges = ranges;
@@ -169,7 +179,7 @@ class OperationChangeDetector {
       attribute !== null && (this.#operationSums.calls[this.#minuteCount] as number) - calls <= minCallsForBreakdown;
     if (calls < minCalls || isOnlyValue) return [];
     return rateChangeKinds.flatMap((kind) => {
-      // The service total mixes operations with different latencies.
+      // Skip latency for the total of a service, because it mixes operations with different latencies.
       if (kind === 'slow' && this.#operation.name === null) return [];
       if ((sums[kind][this.#minuteCount] as number) < thresholds[kind].minCount) return [];
       let bestCandidate: { readonly range: MinuteRange; readonly score: number } | null = null;
@@ -339,7 +349,7 @@ class OperationChangeDetector {
 }
 
 /** Whether the calls go to a visible service that sends spans itself. */
-export const hasInstrumentedCallee = ({ callee }: Operation, visibility: Visibility): boolean =>
+export const hasInstrumentedCallee = ({ callee }: WatchedOperation, visibility: Visibility): boolean =>
   callee !== null && visibility.allowsService(callee);
 
 export const sumRange = (sums: Float64Array, start: number, end: number): number =>
@@ -349,7 +359,10 @@ const rangeLengths = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100
 /** The spacing of candidate start minutes is their distance from the end divided by this number. */
 const startResolution = 32;
 
-/** Lists ongoing and finished ranges. Their start minutes are sparser the further back they lie. */
+/**
+ * Lists the ranges of minutes to test, both ongoing and finished. Their start minutes are sparser the further back they
+ * lie.
+ */
 function listCandidateRanges(minuteCount: number): MinuteRange[] {
   const ranges: MinuteRange[] = [];
   let start = minBaselineMinutes;

@@ -12,7 +12,7 @@ import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { allEventsFilter, type BlockEvent } from '../block-event.ts';
-import type { Events } from '../events.ts';
+import type { EventFeed } from '../events.ts';
 import { createChangeEvent, encodeChange } from './change-event.ts';
 import { isSameChange } from './same-change.ts';
 import type { ChangeService } from './change-service.ts';
@@ -21,13 +21,13 @@ const pollIntervalMs = 20;
 
 export class ChangePublisher {
   readonly #node: RaftNode;
-  readonly #events: Events;
-  readonly #changes: ChangeService;
+  readonly #eventFeed: EventFeed;
+  readonly #changeService: ChangeService;
 
-  constructor(node: RaftNode, events: Events, changes: ChangeService) {
+  constructor(node: RaftNode, eventFeed: EventFeed, changeService: ChangeService) {
     this.#node = node;
-    this.#events = events;
-    this.#changes = changes;
+    this.#eventFeed = eventFeed;
+    this.#changeService = changeService;
   }
 
   /**
@@ -39,11 +39,11 @@ export class ChangePublisher {
     const { role, term } = replica.status;
     if (role !== 'leader' || detectedChanges.length === 0) return;
     await replica.linearize();
-    const previouslyPublished = await this.#changes.listPublished();
+    const previouslyPublished = await this.#changeService.listPublished();
     if (previouslyPublished === null) return;
-    const published = [...previouslyPublished];
+    const publishedChanges = [...previouslyPublished];
     for (const change of detectedChanges) {
-      if (published.some((other) => isSameChange(other, change))) continue;
+      if (publishedChanges.some((other) => isSameChange(other, change))) continue;
       if (replica.control.proposeChangeEvent(encodeChange(change), term) !== 'appended') return;
       const { last: index } = replica.status;
       const { clock } = this.#node.context.platform;
@@ -53,10 +53,10 @@ export class ChangePublisher {
       const entry = await this.#node.context.filteredLog.read(index, clock.monotonicMs() + limits.readDeadlineMs);
       // Another leader has overwritten the entry.
       if (entry.term !== term) return;
-      published.push(change);
+      publishedChanges.push(change);
       const event = createChangeEvent(change, allEventsFilter, {
-        id: this.#events.formatId(index),
-        source: this.#events.source,
+        id: this.#eventFeed.formatId(index),
+        source: this.#eventFeed.source,
       });
       if (event !== null) yield event;
     }

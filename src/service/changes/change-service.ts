@@ -17,11 +17,11 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { NodeContext } from '../../replication/log-group.ts';
-import type { Events } from '../events.ts';
-import type { Searches } from '../searches.ts';
+import type { EventFeed } from '../events.ts';
+import type { SearchService } from '../searches.ts';
 import { findAlternatives } from './alternatives.ts';
 import { type CallChange, detectChanges } from './change-detection.ts';
-import { retainedMinutes, type Operation } from './call-table.ts';
+import { retainedMinutes, type WatchedOperation } from './call-table.ts';
 import { decodeChange } from './change-event.ts';
 import { countChange, type ChangeCountDeps } from './count-change.ts';
 import { type ChangeGroup, groupChangesByCause } from './change-groups.ts';
@@ -29,16 +29,18 @@ import { type WatchState, type WatchedLog, ChangeWatcher } from './watcher.ts';
 
 export interface ChangeServiceOptions {
   readonly nodeContext: NodeContext;
-  readonly events: Pick<Events, 'appliedIndex' | 'logTimeMs' | 'findIndexBefore'>;
+  readonly events: Pick<EventFeed, 'appliedIndex' | 'logTimeMs' | 'findIndexBefore'>;
   readonly throttle: QueryThrottle;
   /** Returns the read operations for a client with this visibility. */
-  readonly createReads: (visibility: Visibility) => ChangeCountDeps & { readonly searches: Pick<Searches, 'page'> };
+  readonly createReadApi: (
+    visibility: Visibility,
+  ) => ChangeCountDeps & { readonly searches: Pick<SearchService, 'readPage'> };
 }
 
 /** The latest result for one visibility. It stays valid until the watcher has counted another minute. */
 interface CachedResult {
   response: ChangesResponse;
-  refresh: Promise<void> | null;
+  pendingRefresh: Promise<void> | null;
 }
 
 /** An ongoing change can appear to have ended a minute or two ago. */
@@ -97,8 +99,8 @@ export class ChangeService {
     // The watcher was idle, so the cached changes may have ended long ago.
     if (this.#watcher.state === null) this.#getCache().clear();
     this.#watcher.wake();
-    const cached = this.#getCachedResult(visibility);
-    const isDone = (): boolean => this.#isCurrent(cached);
+    const cachedResult = this.#getCachedResult(visibility);
+    const isDone = (): boolean => this.#isCurrent(cachedResult);
     const deadlineMs = clock.monotonicMs() + refreshTimeoutMs;
     await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, {
       deadlineMs,
@@ -106,9 +108,11 @@ export class ChangeService {
     });
     const { state } = this.#watcher;
     if (state !== null && this.#watcher.isUpToDate && !isDone())
-      cached.refresh ??= this.#refresh(cached, state, visibility).finally(() => (cached.refresh = null));
-    await waitUntil(clock, () => cached.refresh === null, { deadlineMs, pollIntervalMs });
-    return isDone() ? cached.response : { ...cached.response, isReading: true };
+      cachedResult.pendingRefresh ??= this.#refresh(cachedResult, state, visibility).finally(
+        () => (cachedResult.pendingRefresh = null),
+      );
+    await waitUntil(clock, () => cachedResult.pendingRefresh === null, { deadlineMs, pollIntervalMs });
+    return isDone() ? cachedResult.response : { ...cachedResult.response, isReading: true };
   }
 
   /**
@@ -134,7 +138,10 @@ export class ChangeService {
   }
 
   #getCachedResult(visibility: Visibility): CachedResult {
-    return this.#getCache().getOrCreate(visibility.cacheKey, () => ({ response: pendingResponse, refresh: null }));
+    return this.#getCache().getOrCreate(visibility.cacheKey, () => ({
+      response: pendingResponse,
+      pendingRefresh: null,
+    }));
   }
 
   /** Whether no further minute has been counted since the result was computed. */
@@ -143,22 +150,22 @@ export class ChangeService {
     return isUpToDate && analyzedRange?.toMs === (state?.endMinute ?? 0) * minuteMs;
   }
 
-  async #refresh(cached: CachedResult, state: WatchState, visibility: Visibility): Promise<void> {
+  async #refresh(cachedResult: CachedResult, state: WatchState, visibility: Visibility): Promise<void> {
     const { nodeContext, throttle } = this.#options;
     const { table, callees } = state.counter;
     const end = state.endMinute;
     const start = Math.min(table.findFirstMinute(visibility), end);
     const analyzedRange = { fromMs: (end - retainedMinutes) * minuteMs, toMs: end * minuteMs };
     try {
-      const detected = start < end ? await throttle.run(detectChanges({ table, visibility, start, end })) : [];
-      const groups = groupChangesByCause(detected, callees, visibility).slice(0, maxChanges);
+      const detectedChanges = start < end ? await throttle.run(detectChanges({ table, visibility, start, end })) : [];
+      const groups = groupChangesByCause(detectedChanges, callees, visibility).slice(0, maxChanges);
       const changes: DetectedChange[] = [];
       for (const group of groups) {
         const change = await this.#describeChange(group, { start, end }, visibility);
         if (change.spans > 0) changes.push(change);
       }
       changes.sort(compareOngoingFirst);
-      cached.response = { changes, looked: analyzedRange, isReading: false, share: state.samplingFraction };
+      cachedResult.response = { changes, looked: analyzedRange, isReading: false, share: state.samplingFraction };
     } catch (error) {
       nodeContext.logger.warn(
         { error: toError(error).message },
@@ -169,17 +176,17 @@ export class ChangeService {
 
   async #describeChange(
     group: ChangeGroup,
-    { start: scopeStart, end: scopeEnd }: { readonly start: number; readonly end: number },
+    { start: firstMinute, end: endMinute }: { readonly start: number; readonly end: number },
     visibility: Visibility,
   ): Promise<DetectedChange> {
     const { primary: change } = group;
     const { kind, operation, attribute, changePointRange, baseline, durationMs, baselineMs } = change;
-    const toEpochMs = (minute: number): number => (scopeStart + minute) * minuteMs;
-    const isOngoing = scopeStart + change.end >= scopeEnd - ongoingToleranceMinutes;
+    const toEpochMs = (minute: number): number => (firstMinute + minute) * minuteMs;
+    const isOngoing = firstMinute + change.end >= endMinute - ongoingToleranceMinutes;
     const time = { fromNs: msToNs(toEpochMs(change.start)), toNs: msToNs(toEpochMs(change.end)) - 1n };
     const { affectedQuery, totalQuery } = buildQueries(change);
-    const reads = this.#options.createReads(visibility);
-    const counts = await countChange({ affectedQuery, totalQuery, time }, reads);
+    const readApi = this.#options.createReadApi(visibility);
+    const counts = await countChange({ affectedQuery, totalQuery, time }, readApi);
     return {
       kind,
       service: operation.service,
@@ -196,7 +203,7 @@ export class ChangeService {
       tookMs: durationMs,
       usualMs: baselineMs,
       alternatives: findAlternatives(group),
-      affects: await findAffectedRoots(affectedQuery, time, reads.searches),
+      affects: await findAffectedRoots(affectedQuery, time, readApi.searches),
     };
   }
 }
@@ -204,23 +211,23 @@ export class ChangeService {
 const msToNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 
 const maxRootSampleTraces = 40;
-const rootSampleWorkMs = 300;
+const rootSampleTimeBudgetMs = 300;
 const maxAffectedRoots = 3;
 
 /** Finds the external requests that a change affects: the roots of some matching traces, most frequent first. */
 async function findAffectedRoots(
   affectedQuery: TraceCondition,
   time: TimeRangeNs,
-  searches: Pick<Searches, 'page'>,
+  searchService: Pick<SearchService, 'readPage'>,
 ): Promise<NonNullable<DetectedChange['affects']>> {
   const request = {
     query: { traces: affectedQuery, lastMs: null },
     time,
     limit: maxRootSampleTraces,
     after: null,
-    workMs: rootSampleWorkMs,
+    timeBudgetMs: rootSampleTimeBudgetMs,
   };
-  const { traces } = await searches.page(request, null);
+  const { traces } = await searchService.readPage(request, null);
   const roots = traces.flatMap(({ root }) => (root === null ? [] : { service: root.service, operation: root.name }));
   return [...Map.groupBy(roots, ({ service, operation }) => `${service}\0${operation}`).values()]
     .toSorted((a, b) => b.length - a.length)
@@ -235,12 +242,16 @@ interface ChangeQueries {
   readonly totalQuery: TraceCondition;
 }
 
-const kinds = { server: 2, consumer: 5 } as const;
+const spanKindCodes = { server: 2, consumer: 5 } as const;
 const failedSpanCondition: SpanCondition = { kind: 'status', value: 2 };
 /** The same definition of a request as in the list of services. */
 const requestSpanCondition: SpanCondition = {
   kind: 'or',
-  of: [{ kind: 'span-kind', value: kinds.server }, { kind: 'span-kind', value: kinds.consumer }, { kind: 'root' }],
+  operands: [
+    { kind: 'span-kind', value: spanKindCodes.server },
+    { kind: 'span-kind', value: spanKindCodes.consumer },
+    { kind: 'root' },
+  ],
 };
 
 /** Builds the queries that find the calls of a change. */
@@ -256,11 +267,14 @@ function buildQueries({ kind, operation, attribute }: CallChange): ChangeQueries
     ...(isOnRequest ? [] : attributeConditions),
   ];
   const buildQuery = (...extraConditions: readonly SpanCondition[]): TraceCondition => {
-    const spans: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [...callConditions, ...extraConditions] } };
+    const spans: TraceCondition = {
+      kind: 'some',
+      spans: { kind: 'and', operands: [...callConditions, ...extraConditions] },
+    };
     if (!isOnRequest) return spans;
     return {
       kind: 'and',
-      of: [spans, { kind: 'some', spans: { kind: 'and', of: [serviceCondition, ...attributeConditions] } }],
+      operands: [spans, { kind: 'some', spans: { kind: 'and', operands: [serviceCondition, ...attributeConditions] } }],
     };
   };
   switch (kind) {
@@ -270,7 +284,7 @@ function buildQueries({ kind, operation, attribute }: CallChange): ChangeQueries
       return {
         affectedQuery: buildQuery({
           kind: 'duration',
-          compare: '>',
+          operator: '>',
           ns: toRoundedNs(operation.baseline.slowThresholdMs),
         }),
         totalQuery: buildQuery(),
@@ -278,12 +292,12 @@ function buildQueries({ kind, operation, attribute }: CallChange): ChangeQueries
     default:
       return {
         affectedQuery: buildQuery(),
-        totalQuery: { kind: 'some', spans: { kind: 'and', of: [serviceCondition, requestSpanCondition] } },
+        totalQuery: { kind: 'some', spans: { kind: 'and', operands: [serviceCondition, requestSpanCondition] } },
       };
   }
 }
 
-function buildOperationConditions({ name, kind, peer }: Operation): SpanCondition[] {
+function buildOperationConditions({ name, kind, peer }: WatchedOperation): SpanCondition[] {
   return [
     { kind: 'operation', test: { kind: 'equals', text: name ?? '' } },
     { kind: 'span-kind', value: kind },

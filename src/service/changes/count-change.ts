@@ -6,13 +6,13 @@ import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/lang
 import type { TraceCondition } from '../../query/language/query.ts';
 import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { Searches } from '../searches.ts';
-import type { Statistics } from '../statistics.ts';
+import type { SearchService } from '../searches.ts';
+import type { StatisticsService } from '../statistics.ts';
 
 /** The read operations of one client, limited to the services that it may see. */
 export interface ChangeCountDeps {
-  readonly searches: Pick<Searches, 'histogram'>;
-  readonly statistics: Pick<Statistics, 'histogram'>;
+  readonly searches: Pick<SearchService, 'computeHistogram'>;
+  readonly statistics: Pick<StatisticsService, 'computeHistogram'>;
 }
 
 export interface ChangeCountRequest {
@@ -45,19 +45,19 @@ async function countSpans(
   ): Promise<{ readonly spans: number; readonly counted: CountAccuracy }> => {
     let sum = 0;
     for (let { toNs } = time; ;) {
-      const { result } = await statistics.histogram(null, createStepsWithin({ ...time, toNs }, minuteMs), spans);
+      const { result } = await statistics.computeHistogram(null, createStepsWithin({ ...time, toNs }, minuteMs), spans);
       const { counts, counted, fromMs, searchedTo } = result;
-      const remainingSteps =
+      const remainingStepCount =
         searchedTo === null ? 0 : Math.ceil((Number(BigInt(searchedTo) / 1_000_000n) - fromMs) / minuteMs);
-      const isStuck = remainingSteps >= counts.length;
-      sum += sumCounts(isStuck ? counts : counts.slice(Math.max(0, remainingSteps)));
-      if (remainingSteps <= 0 || isStuck) return { spans: sum, counted };
-      toNs = BigInt(fromMs + remainingSteps * minuteMs) * 1_000_000n - 1n;
+      const madeNoProgress = remainingStepCount >= counts.length;
+      sum += sumCounts(madeNoProgress ? counts : counts.slice(Math.max(0, remainingStepCount)));
+      if (remainingStepCount <= 0 || madeNoProgress) return { spans: sum, counted };
+      toNs = BigInt(fromMs + remainingStepCount * minuteMs) * 1_000_000n - 1n;
     }
   };
   if (hasOnlySpanConditions(query)) return countBySpanCondition(query);
   const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
-  const { histogram, sample } = await searches.histogram(query, steps, null);
+  const { histogram, sample } = await searches.computeHistogram(query, steps, null);
   const spans = sumCounts(histogram.counts);
   if (sample.isComplete) return { spans, counted: 'all' };
   // Ignoring the trace-level conditions gives an upper bound.

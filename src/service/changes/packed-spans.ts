@@ -13,7 +13,7 @@ import { hasBytesAt } from '../../query/filter/string-predicates.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
 import {
-  type Attribute,
+  type StringAttribute,
   isOutgoingCall,
   isRequest,
   isIncomingCall,
@@ -37,13 +37,13 @@ const recordLayout = {
 const hasFailedFlag = 1;
 const isRootFlag = 2;
 const chunkBytes = 16_384;
-const maxBytes = 8 * 1024 * 1024;
+const maxAllocatedBytes = 8 * 1024 * 1024;
 const noAttributes: ReadonlyMap<string, string> = new Map();
 
 /** Zipkin clients use the same span ID for the client and server sides of a call. */
 const makeSpanKey = (id: string, isServerSide: boolean): string => (isServerSide ? `${id}\0` : id);
 
-export class PackedSpans {
+export class PackedSpanBuffer {
   /** Oldest first. A record larger than `chunkBytes` gets a dedicated chunk. */
   readonly #chunks: Buffer[] = [];
   readonly #freeChunks: Buffer[] = [];
@@ -52,11 +52,11 @@ export class PackedSpans {
   #usedBytes = 0;
   /** Scratch space for the attribute indexes of the span being added. */
   readonly #selectedAttributes: number[] = [];
-  #bytes = 0;
+  #allocatedBytes = 0;
 
   /** True if the oldest records must be released. */
   get isFull(): boolean {
-    return this.#bytes > maxBytes;
+    return this.#allocatedBytes > maxAllocatedBytes;
   }
 
   /** A lower bound on the address of the next record. */
@@ -124,7 +124,7 @@ export class PackedSpans {
           ? Buffer.allocUnsafeSlow(length)
           : (this.#freeChunks.pop() ?? Buffer.allocUnsafeSlow(chunkBytes));
       this.#chunks.push(chunk);
-      this.#bytes += chunk.length;
+      this.#allocatedBytes += chunk.length;
       this.#usedBytes = 0;
     }
     const start = this.#usedBytes;
@@ -194,8 +194,8 @@ export class PackedSpans {
       this.#firstChunkNumber += 1
     ) {
       const chunk = this.#chunks.shift() as Buffer;
-      this.#bytes -= chunk.length;
-      const hasRoom = this.#bytes + this.#freeChunks.length * chunkBytes < maxBytes;
+      this.#allocatedBytes -= chunk.length;
+      const hasRoom = this.#allocatedBytes + this.#freeChunks.length * chunkBytes < maxAllocatedBytes;
       if (chunk.length === chunkBytes && hasRoom) this.#freeChunks.push(chunk);
     }
   }
@@ -221,8 +221,8 @@ function hasAddressKey(bytes: Uint8Array, start: number): boolean {
 }
 
 /** Returns the attribute that best names the target of a call. */
-function findAddress(kind: number, attributes: ReadonlyMap<string, string>): Attribute | null {
-  let bestAddress: Attribute | null = null;
+function findAddress(kind: number, attributes: ReadonlyMap<string, string>): StringAttribute | null {
+  let bestAddress: StringAttribute | null = null;
   let bestRank = Infinity;
   for (const [key, value] of attributes) {
     const rank = rankAddress(kind, key, value) ?? Infinity;

@@ -1,14 +1,14 @@
 /**
- * Automatically selects the request attributes that identify whom a request is for, such as `tenant.id`. A key
- * qualifies if its value is the same on all requests of a trace that have it, and its cardinality is low. Thread names
- * and client addresses do not qualify.
+ * Automatically selects the request attributes that identify the tenant or customer of a request, such as `tenant.id`.
+ * A key qualifies if its value is the same on all requests of a trace that have it, and its cardinality is low. Thread
+ * names and client addresses do not qualify.
  */
 import { type CallAttribute, isRequest, type WatchedSpan } from './watched-span.ts';
 
 interface KeyStats {
   /** How often the key recurred on a later request of the same trace, and how often its value then differed. */
-  repeats: number;
-  mismatches: number;
+  repeatCount: number;
+  mismatchCount: number;
   readonly values: Set<string>;
 }
 
@@ -21,7 +21,7 @@ const maxKeys = 256;
 const maxInternedAttributes = 1_024;
 /** Keys are selected once an hour, from this many traces. */
 const tracesPerSelection = 2_000;
-/** During the first sample, the selection is refreshed after this many traces. */
+/** Until the first full sample is complete, the keys are selected again each time this many traces have been added. */
 const initialSelectionInterval = 50;
 /** These attributes record the outcome of a request, so they would trivially explain every failure. */
 const outcomeKeyPattern =
@@ -30,7 +30,7 @@ const outcomeKeyPattern =
 export class RequestKeySelector {
   #selectedKeys: readonly string[] = [];
   /** Keyed by attribute key, then by value. */
-  #interned = new Map<string, Map<string, CallAttribute>>();
+  #internedAttributes = new Map<string, Map<string, CallAttribute>>();
   #internedCount = 0;
   #stats = new Map<string, KeyStats>();
   #traceCount = 0;
@@ -58,7 +58,8 @@ export class RequestKeySelector {
     const selectedAttributes: CallAttribute[] = [];
     for (const key of this.#selectedKeys) {
       const value = attributes.get(key);
-      if (value !== undefined) selectedAttributes.push(this.#interned.get(key)?.get(value) ?? this.#intern(key, value));
+      if (value !== undefined)
+        selectedAttributes.push(this.#internedAttributes.get(key)?.get(value) ?? this.#intern(key, value));
     }
     return selectedAttributes;
   }
@@ -66,12 +67,12 @@ export class RequestKeySelector {
   #intern(key: string, value: string): CallAttribute {
     // A selected key can start to carry unbounded values, such as IDs, at any time.
     if (this.#internedCount === maxInternedAttributes) {
-      this.#interned = new Map();
+      this.#internedAttributes = new Map();
       this.#internedCount = 0;
     }
     const attribute = { id: `${key}=${value}`, key, value, isResourceAttribute: false };
-    const byValue = this.#interned.get(key) ?? new Map<string, CallAttribute>();
-    this.#interned.set(key, byValue.set(value, attribute));
+    const byValue = this.#internedAttributes.get(key) ?? new Map<string, CallAttribute>();
+    this.#internedAttributes.set(key, byValue.set(value, attribute));
     this.#internedCount += 1;
     return attribute;
   }
@@ -80,7 +81,7 @@ export class RequestKeySelector {
     let stats = this.#stats.get(key);
     if (stats === undefined) {
       if (this.#stats.size === maxKeys || outcomeKeyPattern.test(key)) return;
-      stats = { repeats: 0, mismatches: 0, values: new Set() };
+      stats = { repeatCount: 0, mismatchCount: 0, values: new Set() };
       this.#stats.set(key, stats);
     }
     if (stats.values.size <= maxCardinality) stats.values.add(value);
@@ -89,17 +90,17 @@ export class RequestKeySelector {
       traceValues.set(key, value);
       return;
     }
-    stats.repeats += 1;
-    if (previous !== value) stats.mismatches += 1;
+    stats.repeatCount += 1;
+    if (previous !== value) stats.mismatchCount += 1;
   }
 
   #selectKeys(): void {
     this.#isFirstSelection &&= this.#traceCount < tracesPerSelection;
     this.#selectedKeys = [...this.#stats]
       .filter(
-        ([, { repeats, mismatches, values }]) =>
-          repeats > minRepeats &&
-          mismatches <= maxMismatchRate * repeats &&
+        ([, { repeatCount, mismatchCount, values }]) =>
+          repeatCount > minRepeats &&
+          mismatchCount <= maxMismatchRate * repeatCount &&
           values.size >= minCardinality &&
           values.size <= maxCardinality,
       )

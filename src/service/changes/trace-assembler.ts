@@ -7,7 +7,7 @@ import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.t
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
-import { PackedSpans } from './packed-spans.ts';
+import { PackedSpanBuffer } from './packed-spans.ts';
 import type { WatchedResource, WatchedSpan } from './watched-span.ts';
 
 /** Exporters typically send every five seconds. */
@@ -17,7 +17,7 @@ const maxBufferedSpans = 20_000;
 
 interface PendingTrace {
   readonly firstSeenMs: number;
-  /** The addresses of the trace's spans in `PackedSpans`. */
+  /** The addresses of the trace's spans in `PackedSpanBuffer`. */
   readonly recordAddresses: number[];
   readonly resources: WatchedResource[];
 }
@@ -26,13 +26,13 @@ export class TraceAssembler {
   /** In insertion order, oldest first. */
   readonly #traces = new Map<string, PendingTrace>();
   readonly #resources = new ResourceInterner();
-  readonly #packed = new PackedSpans();
+  readonly #spanBuffer = new PackedSpanBuffer();
   #spanCount = 0;
 
   add(span: StoredSpan, nowMs: number): void {
     const { traceIdOffset } = span.fields;
     const id = span.bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
-    const address = this.#packed.add(span);
+    const address = this.#spanBuffer.add(span);
     const resource = this.#resources.intern(span.scope);
     let trace = this.#traces.get(id);
     if (trace === undefined) {
@@ -48,13 +48,13 @@ export class TraceAssembler {
   *takeCompleted(nowMs: number): Generator<readonly WatchedSpan[], void, void> {
     this.#resources.endBlock();
     for (const [id, trace] of this.#traces) {
-      const hasRoom = this.#spanCount <= maxBufferedSpans && !this.#packed.isFull;
+      const hasRoom = this.#spanCount <= maxBufferedSpans && !this.#spanBuffer.isFull;
       if (nowMs - trace.firstSeenMs < assemblyWaitMs && hasRoom) return;
       this.#traces.delete(id);
       this.#spanCount -= trace.recordAddresses.length;
       const spans = this.#read(trace);
       const [oldest] = this.#traces.values();
-      this.#packed.releaseBefore(oldest?.recordAddresses[0] ?? this.#packed.endAddress);
+      this.#spanBuffer.releaseBefore(oldest?.recordAddresses[0] ?? this.#spanBuffer.endAddress);
       yield spans;
     }
   }
@@ -63,18 +63,18 @@ export class TraceAssembler {
     const indexByKey = new Map<string, number>();
     const uniqueIndexes: number[] = [];
     for (const [index, address] of recordAddresses.entries()) {
-      const key = this.#packed.readSpanKey(address);
+      const key = this.#spanBuffer.readSpanKey(address);
       // Skip a resent span.
       if (indexByKey.has(key)) continue;
       indexByKey.set(key, uniqueIndexes.push(index) - 1);
     }
     return uniqueIndexes.map((index) =>
-      this.#packed.read(recordAddresses[index] as number, resources[index] as WatchedResource, indexByKey),
+      this.#spanBuffer.read(recordAddresses[index] as number, resources[index] as WatchedResource, indexByKey),
     );
   }
 }
 
-/** The calls of a minute have been counted once the log's time is this far past it. */
+/** The calls of a minute have all been counted once the log's time is this far past the end of that minute. */
 export const countingDelayMs = assemblyWaitMs;
 
 const maxInternedResources = 4_096;
@@ -112,8 +112,9 @@ function decodeResource(resourceBytes: Buffer): WatchedResource {
   const { length, start, end } = ranges;
   const attributes = new Map<string, string>();
   for (let index = 0; index < length; index += 1) {
-    const [from, to] = [start[index] as number, end[index] as number];
-    if (isShortAttribute(resourceBytes, from, to)) addShortAttribute(attributes, resourceBytes, from, to);
+    const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
+    if (isShortAttribute(resourceBytes, attributeStart, attributeEnd))
+      addShortAttribute(attributes, resourceBytes, attributeStart, attributeEnd);
   }
   // The service name is used even if it is not short.
   const service = Buffer.from(readServiceName(resourceBytes, ranges)).toString();

@@ -6,13 +6,13 @@ export interface WatchedResource {
   readonly attributes: ReadonlyMap<string, string>;
 }
 
-export interface Attribute {
+export interface StringAttribute {
   readonly key: string;
   readonly value: string;
 }
 
 /** An attribute by which the calls of an operation are broken down. */
-export interface CallAttribute extends Attribute {
+export interface CallAttribute extends StringAttribute {
   /** `key=value` */
   readonly id: string;
   /** True for an attribute of the resource, and false for one of the request span. */
@@ -27,7 +27,7 @@ export interface WatchedSpan {
   /**
    * The attribute that names the target of an outgoing call. Null for other spans, or if there is no such attribute.
    */
-  readonly peer: Attribute | null;
+  readonly peer: StringAttribute | null;
   readonly startMs: number;
   readonly durationMs: number;
   readonly hasFailed: boolean;
@@ -42,13 +42,13 @@ export interface WatchedSpan {
 export const noParent = -1;
 export const unknownParent = -2;
 
-const kinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
+const spanKindCodes = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
 
 export const isOutgoingCall = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
-  kind === kinds.client || kind === kinds.producer;
+  kind === spanKindCodes.client || kind === spanKindCodes.producer;
 
 export const isIncomingCall = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
-  kind === kinds.server || kind === kinds.consumer;
+  kind === spanKindCodes.server || kind === spanKindCodes.consumer;
 
 /** Whether the span is an entry point of its service: an incoming call, or a root span such as a background job. */
 export const isRequest = (span: Pick<WatchedSpan, 'kind' | 'parent'>): boolean =>

@@ -44,7 +44,7 @@ export interface WatcherOptions {
 /** The watcher keeps running for this long after the last request. */
 const idleTimeoutMs = 10 * minuteMs;
 const pollIntervalMs = 500;
-const retryMs = 5_000;
+const retryDelayMs = 5_000;
 const maxLagMs = 15_000;
 /** If the log's time moves back by more than this, the watcher restarts. */
 const clockToleranceMs = minuteMs;
@@ -137,8 +137,8 @@ export class ChangeWatcher {
   }
 
   /**
-   * True if traces have been deleted since the start, or if the clocks were ahead at the start, so that earlier change
-   * events were skipped.
+   * True if traces have been deleted since this run started, or if the log's time has moved back. The clocks were then
+   * ahead at the start, so the run skipped earlier change events.
    */
   get #mustRestart(): boolean {
     const { log } = this.#options;
@@ -172,7 +172,7 @@ export class ChangeWatcher {
       } catch (error) {
         // The entries have expired, or the log is temporarily unreadable.
         this.#options.logger.debug({ error: toError(error).message }, 'the search for changes begins again');
-        if (this.#isActive) await this.#sleeper.sleep(retryMs);
+        if (this.#isActive) await this.#sleeper.sleep(retryDelayMs);
       }
     this.state = null;
     this.#hasCaughtUp = false;

@@ -40,7 +40,7 @@ export interface DeletionCommand {
   readonly by: string | null;
 }
 
-export interface Deletion {
+export interface CompletedDeletion {
   /** The sequence number of the deletion, starting at 1. */
   readonly deletion: number;
   /** The index of its last tombstone entry, at which it took effect. */
@@ -68,11 +68,11 @@ type UnlinkedRecord = Omit<TombstoneRecord, 'previous' | 'deletion'>;
 const pollIntervalMs = 20;
 const busyResult: TombstoneResult = { outcome: 'busy' };
 
-export class Deletions {
+export class DeletionService {
   readonly #node: RaftNode;
   /** Serializes deletions, because a concurrent one would only have to restart. */
   #queueTail: Promise<unknown> = Promise.resolve();
-  #listCache: { readonly parts: readonly TombstonePart[]; readonly deletions: readonly Deletion[] } = {
+  #listCache: { readonly parts: readonly TombstonePart[]; readonly deletions: readonly CompletedDeletion[] } = {
     parts: [],
     deletions: [],
   };
@@ -81,8 +81,8 @@ export class Deletions {
     this.#node = node;
     const { link } = node.context;
     link.register({
-      'erase-traces': ({ requestId, payload }, from) =>
-        link.send(from.node, { kind: 'traces-erased', requestId, result: this.#proposeAsLeader(payload) }),
+      'erase-traces': ({ requestId, payload }, sender) =>
+        link.send(sender.node, { kind: 'traces-erased', requestId, result: this.#proposeAsLeader(payload) }),
     });
   }
 
@@ -108,7 +108,7 @@ export class Deletions {
       throw new QuorateError('bad-request', 'a deletion needs the ids of traces, with 16 bytes each');
     const atMs = Math.max(0, Math.round(this.#node.context.platform.clock.nowMs()));
     for (;;) {
-      const lastPart = await this.#appendAll(splitIntoParts(command, atMs), await this.#awaitIdle());
+      const lastPart = await this.#appendParts(splitIntoParts(command, atMs), await this.#awaitIdle());
       // Another deletion came first. An incomplete deletion has no effect, so it is safe to restart.
       if (lastPart === null) continue;
       await this.#awaitPropagation(lastPart);
@@ -117,11 +117,14 @@ export class Deletions {
   }
 
   /** Resolves with the last part, or with null if another deletion came first. */
-  async #appendAll(records: Iterable<UnlinkedRecord>, newestPart: TombstonePart | null): Promise<TombstonePart | null> {
-    const deletion = (newestPart?.deletion ?? 0) + 1;
+  async #appendParts(
+    records: Iterable<UnlinkedRecord>,
+    newestPart: TombstonePart | null,
+  ): Promise<TombstonePart | null> {
+    const deletionNumber = (newestPart?.deletion ?? 0) + 1;
     let lastPart = newestPart;
     for (const record of records) {
-      lastPart = await this.#append({ ...record, deletion, previous: toChainLink(lastPart) });
+      lastPart = await this.#appendPart({ ...record, deletion: deletionNumber, previous: toChainLink(lastPart) });
       if (lastPart === null) return null;
     }
     return lastPart;
@@ -156,7 +159,7 @@ export class Deletions {
    * Resolves with the part once it is committed and applied locally, or with null if another part extended the chain
    * first.
    */
-  async #append(record: TombstoneRecord): Promise<TombstonePart | null> {
+  async #appendPart(record: TombstoneRecord): Promise<TombstonePart | null> {
     const { clock } = this.#node.context.platform;
     const payload = encodeTombstoneRecord(record);
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
@@ -203,14 +206,14 @@ export class Deletions {
   }
 
   /** Returns the trace IDs of the earlier parts of a deletion, or null while this node is still loading them. */
-  #getEarlierParts({ metadata }: LogGroup, deletion: number): readonly Uint8Array[] | null {
+  #getEarlierParts({ metadata }: LogGroup, deletionNumber: number): readonly Uint8Array[] | null {
     const { tombstoneJournal } = this.#node.context;
     const { erased: newestTombstone } = metadata.current;
     if (newestTombstone !== undefined && !tombstoneJournal.hasLoaded(newestTombstone)) {
       void tombstoneJournal.loadUpTo(newestTombstone).catch(() => undefined);
       return null;
     }
-    return tombstoneJournal.entries.filter((part) => part.deletion === deletion).map(({ traceIds }) => traceIds);
+    return tombstoneJournal.entries.filter((part) => part.deletion === deletionNumber).map(({ traceIds }) => traceIds);
   }
 
   /**
@@ -226,16 +229,19 @@ export class Deletions {
     return null;
   }
 
-  /** Waits for the connected nodes, after which even their stale reads omit the traces, including after a restart. */
+  /**
+   * Waits until the connected nodes have applied the deletion. Even their stale reads then omit the traces, including
+   * after a restart.
+   */
   async #awaitPropagation({ index, deletion }: TombstonePart): Promise<void> {
     const { clock } = this.#node.context.platform;
     // A node that has just crashed counts as connected for a while.
     const deadlineMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
-    const getLagging = (): readonly NodeId[] => this.listLaggingNodes(index);
-    if (await waitUntil(clock, () => getLagging().length === 0, { deadlineMs, pollIntervalMs })) return;
+    const getLaggingNodes = (): readonly NodeId[] => this.listLaggingNodes(index);
+    if (await waitUntil(clock, () => getLaggingNodes().length === 0, { deadlineMs, pollIntervalMs })) return;
     // The deletion has taken effect regardless, so the client gets no error.
     this.#node.context.logger.warn(
-      { deletion, nodes: getLagging() },
+      { deletion, nodes: getLaggingNodes() },
       'nodes that are behind may show deleted traces in stale reads until they have caught up with the log',
     );
   }
@@ -260,16 +266,16 @@ export class Deletions {
   }
 
   /** The completed deletions known to this node, oldest first. */
-  get all(): readonly Deletion[] {
+  get all(): readonly CompletedDeletion[] {
     const parts = this.#node.context.tombstoneJournal.entries;
     if (this.#listCache.parts !== parts) this.#listCache = { parts, deletions: listCompletedDeletions(parts) };
     return this.#listCache.deletions;
   }
 
   /** Returns the purge progress of each member. Throws `not-found` if the deletion is unknown to this node. */
-  getNodeStatuses(deletion: number): readonly NodeDeletionStatus[] {
-    const index = this.all.find((candidate) => candidate.deletion === deletion)?.index;
-    if (index === undefined) throw new QuorateError('not-found', `there is no deletion ${deletion}`);
+  getNodeStatuses(deletionNumber: number): readonly NodeDeletionStatus[] {
+    const index = this.all.find((candidate) => candidate.deletion === deletionNumber)?.index;
+    if (index === undefined) throw new QuorateError('not-found', `there is no deletion ${deletionNumber}`);
     const group = this.#node.requireGroup();
     const { peers, self } = this.#node.context;
     return this.#listMembers(group).map((id) => {
@@ -293,10 +299,12 @@ const isSameRecord = (a: UnlinkedRecord, b: UnlinkedRecord): boolean =>
   Buffer.compare(a.traceIds, b.traceIds) === 0;
 
 function formatHeldMessage(blockingHolds: readonly Hold[]): string {
-  const examples = blockingHolds.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
+  const holdDescriptions = blockingHolds.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
   const suffix =
-    blockingHolds.length > examples.length ? `, and ${blockingHolds.length - examples.length} others are held` : '';
-  return `nothing was deleted: ${examples.join(', ')}${suffix}. Use \`quorate trace release\` first, or leave them out`;
+    blockingHolds.length > holdDescriptions.length
+      ? `, and ${blockingHolds.length - holdDescriptions.length} others are held`
+      : '';
+  return `nothing was deleted: ${holdDescriptions.join(', ')}${suffix}. Use \`quorate trace release\` first, or leave them out`;
 }
 
 /** Sorts each part lazily, because sorting a million IDs at once would delay heartbeats. */
@@ -304,10 +312,10 @@ function* splitIntoParts(
   { traceIds, spans, ticket, by }: DeletionCommand,
   atMs: number,
 ): Generator<UnlinkedRecord, void, void> {
-  const partBytes = limits.erasedTracesMax * traceIdBytes;
-  for (let offset = 0; offset < traceIds.length; offset += partBytes) {
-    const isLast = offset + partBytes >= traceIds.length;
-    yield { traceIds: sortTraceIds(traceIds.subarray(offset, offset + partBytes)), isLast, ticket, by, spans, atMs };
+  const maxPartBytes = limits.erasedTracesMax * traceIdBytes;
+  for (let offset = 0; offset < traceIds.length; offset += maxPartBytes) {
+    const isLast = offset + maxPartBytes >= traceIds.length;
+    yield { traceIds: sortTraceIds(traceIds.subarray(offset, offset + maxPartBytes)), isLast, ticket, by, spans, atMs };
   }
 }
 
@@ -331,9 +339,9 @@ function sortTraceIds(traceIds: Uint8Array): Uint8Array {
 }
 
 /** Omits abandoned deletions, which lack their last part. */
-function listCompletedDeletions(parts: readonly TombstonePart[]): Deletion[] {
+function listCompletedDeletions(parts: readonly TombstonePart[]): CompletedDeletion[] {
   const traceCounts = new Map<number, number>();
-  const deletions: Deletion[] = [];
+  const deletions: CompletedDeletion[] = [];
   for (const { deletion, traceIds, isLast, index, spans, ticket, by, atMs } of parts) {
     const traceCount = (traceCounts.get(deletion) ?? 0) + traceIds.length / traceIdBytes;
     traceCounts.set(deletion, traceCount);

@@ -78,8 +78,8 @@ function createDrainCheck(node: RaftNode, group: LogGroup, id: NodeId): () => bo
 }
 
 /**
- * A busy node always has some unreplicated spans, so it is enough that all are younger than `ageMs`. An age of 0 means
- * unknown.
+ * Whether all unreplicated spans are younger than `ageMs`. This is sufficient, and a busy node always has some
+ * unreplicated spans. A backlog age of 0 means that the age is unknown.
  */
 const hasOnlyRecentSpans = (backlog: UnreplicatedSpans, ageMs: number): boolean =>
   backlog.blocks === 0 || (backlog.ageMs > 0 && backlog.ageMs < ageMs);

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import type { Query } from '../../query/language/query.ts';
 import { MatchingSpanCollector } from '../../query/search/matching-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { Searches, SearchPageRequest } from '../searches.ts';
+import type { SearchService, SearchPageRequest } from '../searches.ts';
 
 export interface DeletionCriteria {
   readonly query: Query;
@@ -26,7 +26,7 @@ export interface DeletionCandidates {
   readonly searchedToNs: bigint | null;
 }
 
-/** What the search could not examine, up to and including this page. */
+/** The data that the search could not examine, up to and including this page. */
 export interface SkippedData {
   readonly skippedFiles: readonly FileFault[];
   /** Whether part of the time range has expired. Known only on the last page. */
@@ -36,13 +36,13 @@ export interface SkippedData {
 /** After each page, the search releases its permit so that other searches can run. */
 const tracesPerPage = 2_000;
 
-/** `signal` aborts the search. Rejects with the same errors as `Searches.page`. */
+/** `signal` aborts the search. Rejects with the same errors as `SearchService.readPage`. */
 export async function* findTracesToDelete(
-  searches: Pick<Searches, 'page' | 'estimateArchiveSearch'>,
+  searchService: Pick<SearchService, 'readPage' | 'estimateArchiveSearch'>,
   { query, time }: DeletionCriteria,
   signal: AbortSignal,
 ): AsyncGenerator<DeletionCandidates & SkippedData, void, void> {
-  const needsArchive = async (): Promise<boolean> => (await searches.estimateArchiveSearch(time)).files > 0;
+  const needsArchive = async (): Promise<boolean> => (await searchService.estimateArchiveSearch(time)).files > 0;
   let shouldSearchArchive = await needsArchive();
   let pageToken: string | null = null;
   let skippedFiles: readonly FileFault[] = [];
@@ -61,7 +61,7 @@ export async function* findTracesToDelete(
       visit: matchCollector.visit,
       ...getSearchBudget(null),
     };
-    const { traces, end } = await searches.page(
+    const { traces, end } = await searchService.readPage(
       shouldSearchArchive ? { ...pageRequest, ...getSearchBudget(signal) } : pageRequest,
       null,
     );
@@ -85,7 +85,7 @@ export async function* findTracesToDelete(
 }
 
 /** `archiveSignal` is null if only the log is searched. */
-const getSearchBudget = (archiveSignal: AbortSignal | null): Pick<SearchPageRequest, 'archive' | 'workMs'> =>
+const getSearchBudget = (archiveSignal: AbortSignal | null): Pick<SearchPageRequest, 'archive' | 'timeBudgetMs'> =>
   archiveSignal === null
-    ? { workMs: limits.searchStreamMs }
-    : { archive: archiveSignal, workMs: limits.archiveSearchMs / 2 };
+    ? { timeBudgetMs: limits.searchStreamMs }
+    : { archive: archiveSignal, timeBudgetMs: limits.archiveSearchMs / 2 };

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { encodeV1Traces } from '../../../src/api/jaeger/v1-response.ts';
 import { openTraces } from '../../../src/api/query/full-trace-reader.ts';
-import type { TraceReads } from '../../../src/service/trace-store.ts';
+import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 
 test('releases the large-lookup permit when the client disconnects', async () => {
   let heldCount = 0;
@@ -13,7 +13,7 @@ test('releases the large-lookup permit when the client disconnects', async () =>
       isHeld = false;
     };
     return { trace: new Uint8Array(0), next: null, expired: false, release };
-  }) as unknown as TraceReads['read'];
+  }) as unknown as TraceReadApi['read'];
   const format = { isRaw: true, isPretty: false, warning: null };
   const chunks = encodeV1Traces(openTraces({ read }, ['01', '02'], null), format, {
     toChunks: async function* () {

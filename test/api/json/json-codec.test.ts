@@ -296,7 +296,7 @@ describe('a streamed HTTP response', () => {
         release: () => (released += 1),
       }),
     };
-    const store = { id: 'n1', getScopedReads: () => reads };
+    const store = { id: 'n1', getScopedReadApi: () => reads };
     const server: FastifyInstance = Fastify({ forceCloseConnections: true });
     server.decorateRequest('principal', { getter: () => ({ name: 'anybody', services: null, quota: null }) });
     await server.register(traceRoutes, {

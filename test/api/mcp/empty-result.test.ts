@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { explainUnknownName } from '../../../src/api/mcp/empty-result.ts';
 import type { ModelUsage } from '../../../src/common/api-types.ts';
-import type { TraceReads } from '../../../src/service/trace-store.ts';
+import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 
 /** Returns fake reads whose usage report lists `tools`. A non-null `searchedToNs` marks the scan as incomplete. */
-const createReads = (tools: readonly string[], searchedToNs: bigint | null): TraceReads => {
+const createReads = (tools: readonly string[], searchedToNs: bigint | null): TraceReadApi => {
   const usage = tools.map((value) => ({ value }) as ModelUsage);
-  const searches = { usage: () => Promise.resolve({ usage, searchedToNs, hasMore: false }) };
-  return { searches } as unknown as TraceReads;
+  const searches = { aggregateUsage: () => Promise.resolve({ usage, searchedToNs, hasMore: false }) };
+  return { searches } as unknown as TraceReadApi;
 };
 const explain = (text: string, tools: readonly string[], searchedToNs: bigint | null = null): Promise<string | null> =>
   explainUnknownName(

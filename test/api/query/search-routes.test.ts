@@ -9,7 +9,7 @@ import { searchRoutes } from '../../../src/api/query/search-routes.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
 import type { TraceStream } from '../../../src/service/searches.ts';
-import type { QueryService, TraceReads } from '../../../src/service/trace-store.ts';
+import type { QueryService, TraceReadApi } from '../../../src/service/trace-store.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
 test('ends the search if the client disconnects before the first trace is sent', async () => {
@@ -39,8 +39,8 @@ test('ends the search if the client disconnects before the first trace is sent',
     request.principal = allowAllAuthorizer.authorize(request.raw, 'read');
     disconnected = once(reply.raw, 'close');
   });
-  const reads = { searches } as unknown as TraceReads;
-  const store = { id: asNodeId('n1'), ready: true, getScopedReads: () => reads } as unknown as QueryService;
+  const reads = { searches } as unknown as TraceReadApi;
+  const store = { id: asNodeId('n1'), ready: true, getScopedReadApi: () => reads } as unknown as QueryService;
   await server.register(searchRoutes, { clock, store });
   await server.listen({ host: '127.0.0.1', port: 0 });
   const { port } = server.server.address() as AddressInfo;

@@ -113,7 +113,7 @@ function generateQuery(): { readonly q: string; readonly condition: SpanConditio
     });
     const condition = random.below(2) === 0 ? parseSpanCondition('') : parseSpanCondition(q);
     if (condition !== null && !/[<>=]-\d+\w*s\b/.test(q))
-      return { q: condition.kind === 'and' && condition.of.length === 0 ? '' : q, condition };
+      return { q: condition.kind === 'and' && condition.operands.length === 0 ? '' : q, condition };
   }
 }
 

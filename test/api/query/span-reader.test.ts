@@ -5,7 +5,7 @@ import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { TraceReads } from '../../../src/service/trace-store.ts';
+import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -15,7 +15,7 @@ const readers = new SpanReaderFactory({ clock, executor: { run: async (job) => r
 
 /** Opens a fake trace that consists of the given pages. */
 async function openTrace(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
-  const reads: Pick<TraceReads, 'read'> = {
+  const reads: Pick<TraceReadApi, 'read'> = {
     async read(_id, _consistency, { after = null } = {}) {
       const pageIndex = after?.index ?? 0;
       return {

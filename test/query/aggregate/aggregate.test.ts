@@ -196,7 +196,7 @@ describe('call rates', () => {
 /** Returns a predicate for the span condition of the query's first group. */
 function createPredicate(text: string): (span: NaiveSpan) => boolean {
   const { traces } = parseQuery(text);
-  const [first] = traces.kind === 'and' ? traces.of : [traces];
+  const [first] = traces.kind === 'and' ? traces.operands : [traces];
   return (span) => first?.kind === 'some' && matchesSpanCondition(span, first.spans);
 }
 

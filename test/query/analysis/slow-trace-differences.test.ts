@@ -60,11 +60,11 @@ function matchesRoot(trace: BankTrace, condition: SpanCondition): boolean {
   const { root, durationNs } = trace;
   switch (condition.kind) {
     case 'and':
-      return condition.of.every((operand) => matchesRoot(trace, operand));
+      return condition.operands.every((operand) => matchesRoot(trace, operand));
     case 'or':
-      return condition.of.some((operand) => matchesRoot(trace, operand));
+      return condition.operands.some((operand) => matchesRoot(trace, operand));
     case 'not':
-      return !matchesRoot(trace, condition.of);
+      return !matchesRoot(trace, condition.operands);
     case 'service':
       return condition.test.kind === 'equals' && condition.test.text === root.resource.service;
     case 'operation':
@@ -74,7 +74,7 @@ function matchesRoot(trace: BankTrace, condition: SpanCondition): boolean {
     case 'root':
       return true;
     case 'duration':
-      return condition.compare === '>' && durationNs > condition.ns;
+      return condition.operator === '>' && durationNs > condition.ns;
     default:
       throw new Error(`no root has a ${condition.kind} here`);
   }
@@ -145,7 +145,7 @@ async function findDifferences(traces: readonly BankTrace[], q: string): Promise
   const slow = buildSlowCallCondition(baselines.operations);
   const { inside, outside, differences } = await compareTraces(
     {
-      ...{ inside: narrowQuery(query, slow), outside: narrowQuery(query, { kind: 'not', of: slow }) },
+      ...{ inside: narrowQuery(query, slow), outside: narrowQuery(query, { kind: 'not', operands: slow }) },
       time: { fromNs: traces[0]?.startNs ?? 0n, toNs: traces.at(-1)?.startNs ?? 0n },
       ...{ isStratified: true, isImplied: () => false },
     },

@@ -74,12 +74,12 @@ describe('conditions on a failed payment span', () => {
     ['its kind', { kind: 'span-kind', value: 2 }, true],
     ['its status', { kind: 'status', value: 2 }, true],
     ['root spans', { kind: 'root' }, false],
-    ['its exact duration', { kind: 'duration', compare: '=', ns: 10n }, true],
-    ['longer spans', { kind: 'duration', compare: '>', ns: 10n }, false],
+    ['its exact duration', { kind: 'duration', operator: '=', ns: 10n }, true],
+    ['longer spans', { kind: 'duration', operator: '>', ns: 10n }, false],
     ['its user', hasAttribute('user.id', valueIs('u-17', true)), true],
     ['its status code', hasAttribute('http.status_code', valueIs('500')), true],
     ['its status code as a string', hasAttribute('http.status_code', valueIs('500', true)), false],
-    ['server errors', hasAttribute('http.status_code', { kind: 'compare', compare: '>=', value: 500 }), true],
+    ['server errors', hasAttribute('http.status_code', { kind: 'compare', operator: '>=', value: 500 }), true],
     ['an attribute of its event', hasAttribute('exception.type', valueIs('TimeoutError')), true],
     ['an attribute of its scope', hasAttribute('short.name', exists), true],
     ['an attribute of its resource', hasAttribute('host.name', { kind: 'prefix', text: 'node-' }), true],
@@ -90,22 +90,22 @@ describe('conditions on a failed payment span', () => {
     ['text in its resource', { kind: 'text', text: 'node-3' }, true],
     ['text that occurs only in protobuf tags', { kind: 'text', text: 'J' }, false],
     ['text that crosses a field boundary', { kind: 'text', text: 'user.id\x12' }, false],
-    ['a conjunction', { kind: 'and', of: [hasAttribute('user.id', exists), { kind: 'status', value: 2 }] }, true],
-    ['a disjunction', { kind: 'or', of: [hasAttribute('user', exists), { kind: 'status', value: 2 }] }, true],
-    ['an empty conjunction', { kind: 'and', of: [] }, true],
-    ['an empty disjunction', { kind: 'or', of: [] }, false],
+    ['a conjunction', { kind: 'and', operands: [hasAttribute('user.id', exists), { kind: 'status', value: 2 }] }, true],
+    ['a disjunction', { kind: 'or', operands: [hasAttribute('user', exists), { kind: 'status', value: 2 }] }, true],
+    ['an empty conjunction', { kind: 'and', operands: [] }, true],
+    ['an empty disjunction', { kind: 'or', operands: [] }, false],
   ])('%s', (_title, condition, isMatch) => {
     expect(matchSpans(request, condition)).toEqual([isMatch]);
-    expect(matchSpans(request, { kind: 'not', of: condition })).toEqual([!isMatch]);
+    expect(matchSpans(request, { kind: 'not', operands: condition })).toEqual([!isMatch]);
   });
 
   test('decides from the resource and scope alone whether none, all or some of the spans can match', () => {
     const shared = { resourceBytes: resource, scopeBytes: scope };
     const verdict = (condition: SpanCondition): string => compileSpanCondition(condition).forScope(shared).verdict;
     const cart: SpanCondition = { kind: 'service', test: equals('cart') };
-    expect(verdict({ kind: 'and', of: [{ kind: 'root' }, cart] })).toBe('none');
-    expect(verdict({ kind: 'not', of: cart })).toBe('all');
-    expect(verdict({ kind: 'or', of: [{ kind: 'root' }, cart] })).toBe('some');
+    expect(verdict({ kind: 'and', operands: [{ kind: 'root' }, cart] })).toBe('none');
+    expect(verdict({ kind: 'not', operands: cart })).toBe('all');
+    expect(verdict({ kind: 'or', operands: [{ kind: 'root' }, cart] })).toBe('some');
   });
 });
 
@@ -152,7 +152,7 @@ describe('attribute values', () => {
     expect(hasText(list(bytesField(1, `${'x'.repeat(1_000_000)}NEEDLE`)), 'NEEDLE')).toBe(true);
   });
 
-  const greaterThan = (value: number | bigint): ValueTest => ({ kind: 'compare', compare: '>', value });
+  const greaterThan = (value: number | bigint): ValueTest => ({ kind: 'compare', operator: '>', value });
 
   test('compares integers exactly beyond 2^53', () => {
     expect(isMatch(int(2n ** 53n + 1n), valueIs('9007199254740993'))).toBe(true);
@@ -193,7 +193,7 @@ describe('attribute values', () => {
     for (const text of ['a', 'user', '512']) expect(isMatch(map, valueIs(text)), text).toBe(true);
     for (const text of ['k', 'role', 'b']) expect(isMatch(map, valueIs(text)), text).toBe(false);
     expect(isMatch(map, { kind: 'pattern', pattern: '^us' })).toBe(true);
-    expect(isMatch(map, { kind: 'compare', compare: '>', value: 500 })).toBe(true);
+    expect(isMatch(map, { kind: 'compare', operator: '>', value: 500 })).toBe(true);
     for (const value of [map, bytesField(7, 'a')]) expect(isMatch(value, exists)).toBe(true);
     expect(isMatch(bytesField(7, 'a'), valueIs('a'))).toBe(false);
   });

@@ -31,6 +31,6 @@ test.each<[ComparisonOperator, boolean[]]>([
   ['=', [false, true, false]],
   ['>=', [true, true, false]],
   ['>', [true, false, false]],
-])('compares the trace duration with 49, 50 and 51 ns using %s', (compare, expected) => {
-  expect([49n, 50n, 51n].map((ns) => isMatch({ kind: 'duration', compare, ns }))).toEqual(expected);
+])('compares the trace duration with 49, 50 and 51 ns using %s', (operator, expected) => {
+  expect([49n, 50n, 51n].map((ns) => isMatch({ kind: 'duration', operator, ns }))).toEqual(expected);
 });

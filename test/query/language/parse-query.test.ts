@@ -20,11 +20,11 @@ import { isDeep } from '../../support/depth.ts';
 const numRuns = isDeep ? 100_000 : 600;
 const ms = 1_000_000n;
 
-const and = (...of: SpanCondition[]): SpanCondition => ({ kind: 'and', of });
-const or = (...of: SpanCondition[]): SpanCondition => ({ kind: 'or', of });
-const not = (of: SpanCondition): SpanCondition => ({ kind: 'not', of });
+const and = (...operands: SpanCondition[]): SpanCondition => ({ kind: 'and', operands });
+const or = (...operands: SpanCondition[]): SpanCondition => ({ kind: 'or', operands });
+const not = (operands: SpanCondition): SpanCondition => ({ kind: 'not', operands });
 const service = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
-const spanDuration = (compare: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', compare, ns });
+const spanDuration = (operator: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', operator, ns });
 const attribute = (key: string | null, value: ValueTest): SpanCondition => ({ kind: 'attribute', key, test: value });
 const equals = (key: string | null, text: string): SpanCondition =>
   attribute(key, { kind: 'equals', text, isString: false });
@@ -35,7 +35,11 @@ const root: SpanCondition = { kind: 'root' };
 
 const some = (spans: SpanCondition): TraceCondition => ({ kind: 'some', spans });
 const none = (spans: SpanCondition): TraceCondition => ({ kind: 'none', spans });
-const traceDuration = (compare: ComparisonOperator, ns: bigint): TraceCondition => ({ kind: 'duration', compare, ns });
+const traceDuration = (operator: ComparisonOperator, ns: bigint): TraceCondition => ({
+  kind: 'duration',
+  operator,
+  ns,
+});
 
 function getQueryError(text: string): QueryError {
   try {
@@ -74,8 +78,8 @@ describe('span conditions', () => {
     ['a!=1', and(attribute('a', { kind: 'exists' }), not(equals('a', '1')))],
     ['a=*', attribute('a', { kind: 'exists' })],
     ['a=b*', attribute('a', { kind: 'prefix', text: 'b' })],
-    ['a>-1.5e3', attribute('a', { kind: 'compare', compare: '>', value: -1500 })],
-    ['a>9007199254740993', attribute('a', { kind: 'compare', compare: '>', value: 9_007_199_254_740_993n })],
+    ['a>-1.5e3', attribute('a', { kind: 'compare', operator: '>', value: -1500 })],
+    ['a>9007199254740993', attribute('a', { kind: 'compare', operator: '>', value: 9_007_199_254_740_993n })],
     ['http.url=https://x/y?a=b&c=d', equalsString('http.url', 'https://x/y?a=b&c=d')],
     ['at=12:30:00', equalsString('at', '12:30:00')],
     ['"my key"=5', equals('my key', '5')],
@@ -84,8 +88,8 @@ describe('span conditions', () => {
     ['conversation:17', buildAgentCondition('conversation', { kind: 'equals', text: '17', isString: false })],
     ['text:"steel burr"', { kind: 'text', text: 'steel burr' }],
     ['text=burr', equalsString('text', 'burr')],
-    ['said:"steel burr"', { kind: 'text', text: 'steel burr', by: null }],
-    ['said.user:burr', { kind: 'text', text: 'burr', by: 'user' }],
+    ['said:"steel burr"', { kind: 'text', text: 'steel burr', speaker: null }],
+    ['said.user:burr', { kind: 'text', text: 'burr', speaker: 'user' }],
     // With any operator but a colon, agent keywords remain attribute names, for backward compatibility.
     ['model=T', equalsString('model', 'T')],
     ['tool!=a', and(attribute('tool', { kind: 'exists' }), not(equalsString('tool', 'a')))],
@@ -128,12 +132,12 @@ describe('trace conditions', () => {
     ['error last:2d or root', some(or(error, root)), 172_800_000],
     ['trace>2s', traceDuration('>', 2_000n * ms), null],
     ['!{error}', none(error), null],
-    ['trace>2s error root', { kind: 'and', of: [some(and(error, root)), traceDuration('>', 2_000n * ms)] }, null],
-    ['{error} {} !{root}', { kind: 'and', of: [some(error), some(and()), none(root)] }, null],
-    ['{error}or{root}', { kind: 'or', of: [some(error), some(root)] }, null],
+    ['trace>2s error root', { kind: 'and', operands: [some(and(error, root)), traceDuration('>', 2_000n * ms)] }, null],
+    ['{error} {} !{root}', { kind: 'and', operands: [some(error), some(and()), none(root)] }, null],
+    ['{error}or{root}', { kind: 'or', operands: [some(error), some(root)] }, null],
     [
       '({error} or trace<1s) {root} last:1m',
-      { kind: 'and', of: [{ kind: 'or', of: [some(error), traceDuration('<', 1_000n * ms)] }, some(root)] },
+      { kind: 'and', operands: [{ kind: 'or', operands: [some(error), traceDuration('<', 1_000n * ms)] }, some(root)] },
       60_000,
     ],
   ];
@@ -424,9 +428,9 @@ test('parses a formatted query back into the same tree', () => {
 });
 
 test('formats non-canonical trees as equivalent queries', () => {
-  const spans = and(and(), { kind: 'or', of: [] }, or(root));
+  const spans = and(and(), { kind: 'or', operands: [] }, or(root));
   expect(formatQuery({ traces: some(spans), lastMs: null })).toBe('>=0s <0s root');
-  expect(formatQuery({ traces: { kind: 'and', of: [] }, lastMs: null })).toBe('trace>=0s');
+  expect(formatQuery({ traces: { kind: 'and', operands: [] }, lastMs: null })).toBe('trace>=0s');
   const pattern = 'a b=';
   expect(formatQuery({ traces: some({ kind: 'service', test: { kind: 'pattern', pattern } }), lastMs: null })).toBe(
     String.raw`service:/a b\=/`,

@@ -15,7 +15,7 @@ import { addRollups } from '../../../src/query/aggregate/aggregate.ts';
 
 const smallWindows = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 const [minuteMs, hourMs] = [60_000, 3_600_000];
-const everySpan = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
+const everySpan = { kind: 'some', spans: { kind: 'and', operands: [] } } as const;
 
 /** Returns the counts of a TraceQL metrics query over the same steps. */
 async function countWithTraceql(

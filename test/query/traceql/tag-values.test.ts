@@ -26,7 +26,7 @@ test('does not list the overflow series of a block with too many operations', as
   const values = await listTagValues(
     {
       field: { kind: 'intrinsic', name: 'name', type: 'string' },
-      condition: { kind: 'and', of: [] },
+      condition: { kind: 'and', operands: [] },
       time: { fromNs: 0n, toNs: 2n ** 64n },
       limit: 10_000,
     },

@@ -79,7 +79,7 @@ describe('a requested transfer', () => {
     expect(await transfer(fixture, leader, null)).toBe(`${upToDate.id} leads term ${getTerm(upToDate)}`);
 
     const withStopping = await startCluster();
-    await withStopping.cluster.scheduler.complete(withStopping.followers[0].runningStore.leave());
+    await withStopping.cluster.scheduler.complete(withStopping.followers[0].runningStore.prepareToStop());
     await withStopping.cluster.runFor(100);
     expect(await transfer(withStopping, withStopping.followers[1], null)).toContain(
       `${withStopping.followers[1].id} leads`,
@@ -221,7 +221,7 @@ describe('shutdown', () => {
 
   test('a stopping node reports not ready, but serves requests until it closes', async () => {
     const { cluster, leader, followers } = await startCluster();
-    await cluster.scheduler.complete(leader.runningStore.leave());
+    await cluster.scheduler.complete(leader.runningStore.prepareToStop());
     expect(leader.runningStore.cluster.status).toMatchObject({ ready: false, waiting: 'this node is stopping' });
     await cluster.write(leader, [1]);
     expect(await cluster.readSpanNames(leader, 1)).toHaveLength(1);

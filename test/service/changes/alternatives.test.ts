@@ -4,9 +4,10 @@
 import { expect, test } from 'vitest';
 import { findAlternatives } from '../../../src/service/changes/alternatives.ts';
 import type { CallChange } from '../../../src/service/changes/change-detection.ts';
-import type { Operation } from '../../../src/service/changes/call-table.ts';
+import type { WatchedOperation } from '../../../src/service/changes/call-table.ts';
 
-const createOperation = (service: string, callee: string | null): Operation => ({ service, callee }) as Operation;
+const createOperation = (service: string, callee: string | null): WatchedOperation =>
+  ({ service, callee }) as WatchedOperation;
 const limitsCheck = createOperation('limits', null);
 
 /** Creates a one-minute change with the given numbers of calls and failures. */

@@ -51,12 +51,12 @@ test('drops minutes that are older than the retention period', () => {
   table.add(operation, [], call(startMinute));
   table.advanceTo(startMinute + retainedMinutes - 1);
   expect([
-    table.covers(startMinute),
+    table.coversMinute(startMinute),
     table.findFirstMinute(Visibility.all),
     table.findFirstMinute(Visibility.forServices(new Set())),
   ]).toEqual([...[true, startMinute, startMinute + retainedMinutes]]);
   table.advanceTo(startMinute + retainedMinutes);
-  expect([table.covers(startMinute), table.findFirstMinute(Visibility.all)]).toEqual([
+  expect([table.coversMinute(startMinute), table.findFirstMinute(Visibility.all)]).toEqual([
     false,
     startMinute + retainedMinutes + 1,
   ]);

@@ -47,7 +47,7 @@ async function readEvents(
   filter: Partial<EventFilter> = {},
   allowedServices: Services = null,
 ): Promise<readonly BlockEvent[]> {
-  const { events } = runningStore.getScopedReads(allowedServices);
+  const { events } = runningStore.getScopedReadApi(allowedServices);
   return (await cluster.scheduler.complete(events.read(asIndex(0), { services: null, onlyErrors: false, ...filter })))
     .events;
 }

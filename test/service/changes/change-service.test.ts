@@ -104,8 +104,8 @@ test('reports one change each for a failing version and a slow tenant, with coun
     expect(sinceMs[1]).toBeGreaterThanOrEqual(fromMs + changeMinute * minuteMs);
     const query = parseQuery(change?.q ?? '');
     const time = { fromNs: BigInt(change?.time.from ?? 0), toNs: BigInt(change?.time.to ?? 0) };
-    const request = { query, time, limit: 1_000, after: null, workMs: 4_000 };
-    const page = await cluster.scheduler.complete(node.runningStore.searches.page(request, null));
+    const request = { query, time, limit: 1_000, after: null, timeBudgetMs: 4_000 };
+    const page = await cluster.scheduler.complete(node.runningStore.searches.readPage(request, null));
     expect(page.traces).toHaveLength(change?.spans ?? -1);
   }
 });

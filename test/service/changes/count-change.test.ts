@@ -13,7 +13,7 @@ const time = { fromNs: BigInt(fromMs) * 1_000_000n, toNs: BigInt(fromMs + minute
 const createBusyNode = (coveredMs: number, requestedSteps: number[]): ChangeCountDeps =>
   ({
     statistics: {
-      histogram: (_consistency: null, steps: TimeSteps) => {
+      computeHistogram: (_consistency: null, steps: TimeSteps) => {
         requestedSteps.push(steps.count);
         const completeMs = getStepsEndMs(steps) - coveredMs;
         const counts = Array.from({ length: steps.count }, (_, step) => {

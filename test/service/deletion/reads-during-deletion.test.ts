@@ -39,7 +39,7 @@ const deleteTraces = (
   );
 
 async function countSpans({ scheduler }: StoreCluster, { runningStore }: ClusterNode): Promise<number> {
-  const rates = runningStore.statistics.callRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
+  const rates = runningStore.statistics.computeCallRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
   const { series } = (await scheduler.complete(rates)).result;
   return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
 }
@@ -68,8 +68,8 @@ test('in mode ap, hides unreplicated spans as soon as the node learns that their
 test('does not return deleted traces from a search that started before the deletion', async () => {
   const cluster = await startCluster('cp', [1, 2, 3]);
   const [n1] = cluster.nodes;
-  const query = { traces: { kind: 'some', spans: { kind: 'and', of: [] } }, lastMs: null } as const;
-  const request = { query, time: { fromNs: 0n, toNs: 1_000n }, limit: 10, after: null, workMs: 1_000 };
+  const query = { traces: { kind: 'some', spans: { kind: 'and', operands: [] } }, lastMs: null } as const;
+  const request = { query, time: { fromNs: 0n, toNs: 1_000n }, limit: 10, after: null, timeBudgetMs: 1_000 };
   const { results } = await cluster.scheduler.complete(n1.runningStore.searches.stream(request, null));
   const first = await cluster.scheduler.complete(results.next());
   expect(first.done).toBe(false);

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { Searches, SearchPageRequest } from '../../../src/service/searches.ts';
+import type { SearchService, SearchPageRequest } from '../../../src/service/searches.ts';
 import { findTracesToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
 
 const freshness = { applied: asIndex(9), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
@@ -18,9 +18,9 @@ const condition = { query: parseQuery('user.id=4711'), time: { fromNs: 0n, toNs:
 function mockSearches(traces: readonly string[], files: readonly number[] = []) {
   const requests: Pick<SearchPageRequest, 'after' | 'archive'>[] = [];
   const remainingEstimates = [...files];
-  const searches: Pick<Searches, 'page' | 'estimateArchiveSearch'> = {
+  const searches: Pick<SearchService, 'readPage' | 'estimateArchiveSearch'> = {
     estimateArchiveSearch: async () => ({ hasArchive: true, files: remainingEstimates.shift() ?? 0, bytes: 0 }),
-    page: async ({ after, archive }) => {
+    readPage: async ({ after, archive }) => {
       requests.push({ after, ...(archive === undefined ? {} : { archive }) });
       const from = Number(after ?? 0);
       const pageTraces = traces.slice(from, from + 2).map((traceId) => ({
@@ -38,7 +38,7 @@ function mockSearches(traces: readonly string[], files: readonly number[] = []) 
 }
 
 async function collectTraceIds(
-  searches: Pick<Searches, 'page' | 'estimateArchiveSearch'>,
+  searches: Pick<SearchService, 'readPage' | 'estimateArchiveSearch'>,
   signal = new AbortController().signal,
 ) {
   const ids: string[] = [];

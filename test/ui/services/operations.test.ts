@@ -45,7 +45,7 @@ test('searches by prefix for an operation whose name was truncated', () => {
   const parseOperationCondition = (name: string): unknown => {
     const query = buildCallQuery({ service: 'shop', isCalled: true, operation: { name, kind: '' } });
     const { traces } = parseQuery(query);
-    return traces.kind === 'some' && traces.spans.kind === 'and' ? traces.spans.of[1] : null;
+    return traces.kind === 'some' && traces.spans.kind === 'and' ? traces.spans.operands[1] : null;
   };
   const [fullName, truncatedName] = ['w'.repeat(120), `${'価'.repeat(42)}"*`];
   expect(parseOperationCondition(fullName)).toEqual({ kind: 'operation', test: { kind: 'equals', text: fullName } });

@@ -85,7 +85,7 @@ async function compareWithBaseline(url: string, trace: Uint8Array, consistency: 
   const service = root.resource.serviceName;
   const operationFilter = {
     kind: 'and',
-    of: [
+    operands: [
       { kind: 'service', test: { kind: 'equals', text: service } },
       { kind: 'operation', test: { kind: 'equals', text: name } },
     ],
