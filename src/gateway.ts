@@ -17,7 +17,7 @@ import { parseCellsFile } from './config/cells-file.ts';
 import type { GatewayConfig } from './config/gateway-flags.ts';
 import { QuorateError } from './common/errors.ts';
 import type { Cell } from './gateway/cell.ts';
-import { Cells } from './gateway/cells.ts';
+import { CellPool } from './gateway/cells.ts';
 import { getUpstreamCredentials, createGatewayAuthorizer } from './gateway/credentials.ts';
 import { closeUnauthorizedStreams } from './gateway/stream-authorization.ts';
 import { ExportSender } from './gateway/export-sender.ts';
@@ -62,7 +62,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const watchedFiles: Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[] = [...certificateFiles, ...auth.files];
   const executor = openRealExecutor();
   const json = new JsonCodec({ clock, executor, logger });
-  const cells = new Cells(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
+  const cells = new CellPool(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
     clock,
     logger,
     random,
@@ -135,7 +135,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       shouldProxy: (route) => !hasMultipleCells || isClusterRoute(route),
       forward: (request) => forwardToCell(cells.all, request),
       ...(hasMultipleCells && { overrides: createAdminOverrides(cells, token, clock) }),
-      getSocketCell: () => cells.all[0] as Cell,
+      getWebSocketCell: () => cells.all[0] as Cell,
     });
     await server.register(localRoutes, { ...options, cells });
     await server.register(uiRoutes, options);

@@ -16,7 +16,7 @@ import type { JsonCodec } from './json/json-codec.ts';
 import type { EventLoopMonitor } from './metrics/loop-delay.ts';
 import type { ServerMetrics } from './metrics/server-metrics.ts';
 import type { PriceList } from './prices/prices.ts';
-import type { SelfTraces } from './self-traces/self-traces.ts';
+import type { SelfTracer } from './self-traces/self-traces.ts';
 import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
 
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
@@ -28,7 +28,7 @@ export interface ServerOptions {
   readonly ingestPipeline: IngestPipeline;
   readonly metrics: ServerMetrics;
   /** Null if self-tracing is disabled. */
-  readonly selfTraces: SelfTraces | null;
+  readonly selfTraces: SelfTracer | null;
   readonly limits: ClientLimits;
   /** Maximum number of connections. It applies separately to the HTTP port and the gRPC port. */
   readonly maxConnections: number;
@@ -43,8 +43,8 @@ export interface ServerOptions {
   /** The sign-in routes. Undefined if sign-in is not configured. */
   readonly signInRoutes?: SignInPlugin | undefined;
   /**
-   * The bound ports, used in error messages for clients that connect to the wrong one. Final once the servers are
-   * listening.
+   * The bound ports, used in error messages for clients that connect to the wrong port. The values are final once the
+   * servers are listening.
    */
   readonly ports: { readonly http: number; readonly grpc: number };
 }

@@ -69,18 +69,18 @@ export async function registerReadRoutes(
   options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'metrics' | 'prices'> & QueryDeps,
 ): Promise<void> {
   checkQueryParameters(server);
-  const readers = new SpanReaderFactory(options);
+  const readerFactory = new SpanReaderFactory(options);
   await server.register(traceRoutes, options);
   await server.register(searchRoutes, options);
   await server.register(statisticsRoutes, options);
   await server.register(differenceRoutes, options);
   await server.register(baselineRoutes, options);
-  await server.register(turnRoutes, { ...options, readers });
+  await server.register(turnRoutes, { ...options, readerFactory });
   await server.register(usageRoutes, options);
   await server.register(changeRoutes, options);
-  await server.register(mcpRoutes, { ...options, readers });
+  await server.register(mcpRoutes, { ...options, readerFactory });
   // Grafana's MCP server expects a data source's MCP endpoint under this prefix.
-  await server.register(mcpRoutes, { ...options, readers, prefix: '/tempo/api' });
+  await server.register(mcpRoutes, { ...options, readerFactory, prefix: '/tempo/api' });
   await server.register(jaegerV1Routes, { ...options, prefix: '/jaeger' });
   await server.register(jaegerV3Routes, { ...options, prefix: '/jaeger/api/v3' });
   await server.register(zipkinRoutes, { ...options, prefix: '/zipkin' });

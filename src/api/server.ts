@@ -27,11 +27,13 @@ import { sendRawResponse, noSuchPathError, rejectOtherProtocol } from './http/wr
 const timeoutCheckIntervalMs = 1_000;
 
 export interface HttpServer {
-  /** See `Connections.listen`. */
+  /** See `ConnectionManager.listen`. */
   listen(address: Address): Promise<Address>;
-  /** Listens on an additional address, where `prefix` is prepended to every path. See `Connections.addListener`. */
+  /**
+   * Listens on an additional address, where `prefix` is prepended to every path. See `ConnectionManager.addListener`.
+   */
   listenWithPrefix(prefix: string, address: Address): Promise<void>;
-  /** See `Connections.close`. */
+  /** See `ConnectionManager.close`. */
   close(): Promise<void>;
 }
 
@@ -112,7 +114,7 @@ export async function createHttpServer(
   server.addHook('onRequest', async (request, reply) => {
     if (request.is404) throw noSuchPathError(request, options);
     const { role, isAudited = role === 'read' || role === 'admin', isTraced = true } = request.routeOptions.config;
-    request.principal = await audit.guard(
+    request.principal = await audit.runAuthorization(
       () => describeRequest(request),
       () => {
         originPolicy.checkOrigin(request);

@@ -102,7 +102,7 @@ export class Cell {
     return this.state === 'write' && this.members.some((member) => member.canAcceptSpans);
   }
 
-  /** Whether --archive-keep has per-service rules on any member. True until a member has reported its settings. */
+  /** Whether any member has per-service `--archive-keep` rules. True until a member has reported its settings. */
   get mayHaveServiceRetention(): boolean {
     return this.#mayHaveServiceRetention;
   }
@@ -151,9 +151,9 @@ export class Cell {
   }
 
   /**
-   * The targets that a trace lookup must query to provide read-your-writes. In CP mode, that is the cell itself. In AP
-   * mode, a span is initially stored only on the member that received it, so every member is queried. If one of them
-   * fails, the others have most of its spans.
+   * The targets that a trace lookup must query to provide read-your-writes. In CP mode, the only target is the cell
+   * itself. In AP mode, a span is initially stored only on the member that received it, so every member is queried. If
+   * a member fails, another one is queried in its place, since most of its spans have been replicated.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
     const readyMembers = this.members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
@@ -172,7 +172,7 @@ export class Cell {
     for (let triedMember: Member | null = null, attempts = 0; attempts < 2; attempts += 1) {
       const member = this.#pickMember('read', triedMember);
       if (member === null) break;
-      const response = await member.openSocket(request).catch((error: unknown) => {
+      const response = await member.openWebSocket(request).catch((error: unknown) => {
         if (error instanceof QuorateError) throw error;
         return null;
       });
@@ -191,11 +191,13 @@ export class Cell {
    * recovered.
    */
   #pickMember(kind: CellRequest['kind'], triedMember: Member | null): Member | null {
-    const untried = this.members.filter((member) => member !== triedMember);
-    const eligible = untried.filter((member) => (kind === 'export' ? member.canAcceptSpans : member.isReady));
+    const untriedMembers = this.members.filter((member) => member !== triedMember);
+    const eligibleMembers = untriedMembers.filter((member) =>
+      kind === 'export' ? member.canAcceptSpans : member.isReady,
+    );
     // A member that was recently not ready is more likely to succeed than an unreachable one.
-    const reachable = untried.filter(({ isDown }) => !isDown);
-    const candidates = [eligible, reachable].find(({ length }) => length > 0) ?? untried;
+    const reachableMembers = untriedMembers.filter(({ isDown }) => !isDown);
+    const candidates = [eligibleMembers, reachableMembers].find(({ length }) => length > 0) ?? untriedMembers;
     const pickRandom = (): Member | undefined => candidates[this.#options.random.below(Math.max(1, candidates.length))];
     const [a, b] = [pickRandom(), pickRandom()];
     if (a === undefined || b === undefined) return null;

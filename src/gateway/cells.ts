@@ -23,11 +23,11 @@ interface Attempt {
   readonly error: unknown;
 }
 
-export class Cells {
+export class CellPool {
   readonly #options: Omit<CellOptions, keyof CellConfig>;
   #cells: ReadonlyMap<string, Cell> = new Map();
-  #writable: readonly Cell[] = [];
-  #goneNames: readonly string[] = [];
+  #writableCells: readonly Cell[] = [];
+  #goneCellNames: readonly string[] = [];
 
   constructor(configs: readonly CellConfig[], options: Omit<CellOptions, keyof CellConfig>) {
     this.#options = options;
@@ -39,16 +39,16 @@ export class Cells {
     const previousCells = this.#cells;
     const activeConfigs = configs.filter(({ state }) => state !== 'gone');
     const cells = activeConfigs.map((config): [string, Cell] => {
-      const existing = previousCells.get(config.name);
-      if (existing === undefined || String(existing.urls) !== String(config.urls))
+      const existingCell = previousCells.get(config.name);
+      if (existingCell === undefined || String(existingCell.urls) !== String(config.urls))
         return [config.name, new Cell({ ...this.#options, ...config })];
-      existing.state = config.state;
-      existing.weight = config.weight ?? 1;
-      return [config.name, existing];
+      existingCell.state = config.state;
+      existingCell.weight = config.weight ?? 1;
+      return [config.name, existingCell];
     });
     this.#cells = new Map(cells);
-    this.#writable = this.all.filter(({ state }) => state === 'write');
-    this.#goneNames = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
+    this.#writableCells = this.all.filter(({ state }) => state === 'write');
+    this.#goneCellNames = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
     for (const cell of previousCells.values()) if (!this.all.includes(cell)) void cell.close();
   }
 
@@ -59,12 +59,12 @@ export class Cells {
 
   /** The cells in the state `write`. */
   get writable(): readonly Cell[] {
-    return this.#writable;
+    return this.#writableCells;
   }
 
   /** Names of the cells in the state `gone`. They are never contacted, but may still have data. */
-  get goneNames(): readonly string[] {
-    return this.#goneNames;
+  get goneCellNames(): readonly string[] {
+    return this.#goneCellNames;
   }
 
   /** Sends an export. Resolves and rejects as `Cell.request` does. */
@@ -76,7 +76,7 @@ export class Cells {
     const earlyResult = await Promise.race([primary, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
     if (earlyResult !== undefined && isFinal(earlyResult)) return unwrapAttempt(earlyResult);
     request.signal?.throwIfAborted();
-    // The first cell may store the export too, so flag it: its spans could be counted in both cells.
+    // The first cell may store the export too, so flag the second request: its spans could be counted in both cells.
     const hedge = tryRequest(this.#pickCell(firstCell), {
       ...request,
       headers: { ...request.headers, [failoverHeader]: '1' },
@@ -89,10 +89,10 @@ export class Cells {
     if (!Array.isArray(winner)) return unwrapAttempt(winner);
     // Both attempts failed. Prefer the second response, because it is more recent.
     const [primaryResult, hedgeResult] = winner;
-    const [reported, discarded] =
+    const [reportedAttempt, discardedAttempt] =
       hedgeResult.response === null ? [primaryResult, hedgeResult] : [hedgeResult, primaryResult];
-    discarded.response?.body.destroy();
-    return unwrapAttempt(reported);
+    discardedAttempt.response?.body.destroy();
+    return unwrapAttempt(reportedAttempt);
   }
 
   async close(): Promise<void> {
@@ -104,9 +104,9 @@ export class Cells {
    * it may have recovered.
    */
   #pickCell(triedCell: Cell | null): Cell {
-    const untried = this.all.filter((cell) => cell !== triedCell && cell.state === 'write');
-    const eligible = untried.filter((cell) => cell.canAcceptSpans);
-    const candidates = eligible.length > 0 ? eligible : untried;
+    const untriedCells = this.all.filter((cell) => cell !== triedCell && cell.state === 'write');
+    const eligibleCells = untriedCells.filter((cell) => cell.canAcceptSpans);
+    const candidates = eligibleCells.length > 0 ? eligibleCells : untriedCells;
     const pickRandom = (): Cell => candidates[this.#options.random.below(candidates.length)] as Cell;
     const [a, b] = [pickRandom(), pickRandom()];
     return b.inFlightCount < a.inFlightCount ? b : a;

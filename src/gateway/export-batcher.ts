@@ -38,9 +38,9 @@ export class ExportBatcher {
   /** The latest time at which the queue is flushed. */
   #flushDeadlineMs = 0;
   /** Number of batches that await a response. */
-  #inFlightBatches = 0;
+  #inFlightBatchCount = 0;
   /** Until this time, exports are sent without batching. */
-  #disabledUntilMs = -Infinity;
+  #batchingDisabledUntilMs = -Infinity;
   #cancelTimer = (): void => undefined;
 
   constructor(options: ExportBatcherOptions) {
@@ -48,10 +48,17 @@ export class ExportBatcher {
     this.#delayEstimator = new BatchDelayEstimator(options.clock);
   }
 
-  /** Settles as `send` would for this export alone. */
+  /**
+   * Sends an export, possibly as part of a batch. The result is the same as if `send` had been called for this export
+   * alone.
+   */
   async write(request: Uint8Array): Promise<Acknowledgement> {
     const { clock, send } = this.#options;
-    if (request.length >= limits.smallBytes || clock.monotonicMs() < this.#disabledUntilMs || !canBatch(request))
+    if (
+      request.length >= limits.smallBytes ||
+      clock.monotonicMs() < this.#batchingDisabledUntilMs ||
+      !canBatch(request)
+    )
       return send(request);
     return new Promise((resolve) => {
       if (this.#queue.length === 0) this.#flushDeadlineMs = clock.monotonicMs() + limits.joinMsMax;
@@ -66,7 +73,7 @@ export class ExportBatcher {
     if (this.#queue.length === 0) return;
     const { clock } = this.#options;
     const remainingMs = this.#flushDeadlineMs - clock.monotonicMs();
-    const waitMs = this.#inFlightBatches > 0 ? remainingMs : Math.min(remainingMs, this.#delayEstimator.waitMs);
+    const waitMs = this.#inFlightBatchCount > 0 ? remainingMs : Math.min(remainingMs, this.#delayEstimator.waitMs);
     this.#cancelTimer();
     if (waitMs <= 0 || this.#queuedBytes >= limits.joinedBytesTarget) void this.#flush();
     else this.#cancelTimer = clock.after(waitMs, () => void this.#flush());
@@ -76,14 +83,14 @@ export class ExportBatcher {
     const batch = this.#queue;
     this.#queue = [];
     this.#queuedBytes = 0;
-    this.#inFlightBatches += 1;
+    this.#inFlightBatchCount += 1;
     const { clock, send } = this.#options;
     const requests = batch.map(({ request }) => request);
     const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests));
-    const appliesToAll = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
-    if (!appliesToAll) this.#disabledUntilMs = clock.monotonicMs() + limits.apartMs;
-    for (const { request, resolve } of batch) resolve(appliesToAll ? response : send(request));
-    this.#inFlightBatches -= 1;
+    const isResponseForAllClients = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
+    if (!isResponseForAllClients) this.#batchingDisabledUntilMs = clock.monotonicMs() + limits.apartMs;
+    for (const { request, resolve } of batch) resolve(isResponseForAllClients ? response : send(request));
+    this.#inFlightBatchCount -= 1;
     this.#delayEstimator.recordAcknowledged(batch.length);
     this.#scheduleFlush();
   }

@@ -9,7 +9,7 @@ import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { getContentType, readExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
-import type { Cells } from './cells.ts';
+import type { CellPool } from './cells.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { ExportBatcher } from './export-batcher.ts';
 import { toNodeError } from './upstream-errors.ts';
@@ -17,7 +17,7 @@ import type { ResendDetector } from './resend-detector.ts';
 import type { TraceRouter } from './trace-router.ts';
 
 /** A specific cell, or the set of all cells. */
-type Destination = Pick<Cells, 'request'>;
+type Destination = Pick<CellPool, 'request'>;
 
 export interface ExportSenderOptions {
   readonly clock: Clock;
@@ -91,7 +91,7 @@ export class ExportSender {
     const cancelTimeout = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () =>
       controller.abort(createTimeoutError()),
     );
-    // The client's read scope is irrelevant for an export.
+    // Omit the client's service restrictions, which apply only to reads.
     const credentials = getUpstreamCredentials(authorization === undefined ? {} : { authorization }, token);
     try {
       const response = await destination.request({

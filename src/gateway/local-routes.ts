@@ -5,11 +5,11 @@ import type { ServerOptions } from '../api/api-options.ts';
 import { serveHealthProbes } from '../api/admin/health-routes.ts';
 import { openApiRoute } from '../api/v1/openapi-route.ts';
 import type { Cell } from './cell.ts';
-import type { Cells } from './cells.ts';
+import type { CellPool } from './cells.ts';
 
 export async function localRoutes(
   server: FastifyInstance,
-  { cells, ...options }: ServerOptions & { readonly cells: Cells },
+  { cells, ...options }: ServerOptions & { readonly cells: CellPool },
 ): Promise<void> {
   // The gateway is ready even without a quorum: it still forwards stale lookups, and the members' 503 tells clients
   // when to retry.
@@ -25,7 +25,7 @@ export async function localRoutes(
   await server.register(openApiRoute, options);
 }
 
-function registerCellMetrics(cells: Cells, { metrics }: Pick<ServerOptions, 'metrics'>): void {
+function registerCellMetrics(cells: CellPool, { metrics }: Pick<ServerOptions, 'metrics'>): void {
   /** Returns a function that collects one value per member. A member that has left the cluster keeps its last value. */
   const createMemberCollector = (getValue: (member: Cell['members'][number]) => number) => {
     const lastValues: Record<string, number> = {};

@@ -18,7 +18,7 @@ import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 
 /** The credentials and TLS settings for connecting to a member. */
-export interface MemberAccess {
+export interface MemberCredentials {
   readonly token: string | null;
   /** The trusted certificate authorities, or null for the default ones. */
   readonly ca: string | readonly string[] | null;
@@ -28,7 +28,7 @@ export interface MemberAccess {
 export interface MemberOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly access: MemberAccess;
+  readonly access: MemberCredentials;
   /** True if the operator configured this address. A discovered address may be reachable only within the cluster. */
   readonly isConfigured: boolean;
   /** Whether another member is up, and could take over the requests that are waiting for this one. */
@@ -180,12 +180,12 @@ export class Member {
    * Opens a WebSocket. Resolves with `socket: null` if the member declines the upgrade, for example because the query
    * is invalid.
    */
-  async openSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
+  async openWebSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
     const { promise, resolve, reject } = Promise.withResolvers<SocketResponse>();
     const release = this.#acquireStreamSlot();
     let statusAndHeaders = { status: 0, headers: {} };
     const body: Buffer[] = [];
-    let bytes = 0;
+    let bodyBytes = 0;
     this.#pools.streams.dispatch(
       { method: 'GET', path, headers: { ...headers, [gatewayHeader]: '1' }, upgrade: 'websocket' },
       {
@@ -196,8 +196,8 @@ export class Member {
         },
         onResponseStart: (_, status, responseHeaders) => void (statusAndHeaders = { status, headers: responseHeaders }),
         onResponseData: (controller, chunk) => {
-          bytes += chunk.length;
-          if (bytes > limits.socketRefusalBytesMax) controller.abort(new Error('this is no answer to a WebSocket'));
+          bodyBytes += chunk.length;
+          if (bodyBytes > limits.socketRefusalBytesMax) controller.abort(new Error('this is no answer to a WebSocket'));
           else body.push(chunk);
         },
         onResponseEnd: () => {

@@ -26,7 +26,7 @@ export interface ProxyOptions extends ServerOptions {
   /** Selects the routes to proxy. Routes outside /api/v1 have no declaration. */
   readonly shouldProxy: (route: Route | undefined) => boolean;
   readonly overrides?: RouteOverrides;
-  readonly getSocketCell: () => Cell;
+  readonly getWebSocketCell: () => Cell;
 }
 
 /** Hop-by-hop headers, and headers that the gateway has already acted on. */
@@ -41,7 +41,7 @@ export const isClusterRoute = (route: Route | undefined): boolean =>
   route?.gateway === 'forward' || route?.gateway === 'fan-out';
 
 export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions): Promise<void> {
-  const { forward, getSocketCell } = options;
+  const { forward, getWebSocketCell } = options;
   const streams = new Set<Duplex | Readable>();
   // Event streams never end, so close them on shutdown. Clients resume at another gateway from their last event ID.
   server.addHook('preClose', async () => {
@@ -62,7 +62,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
     const headers = { ...stripHeaders(request.headers), ...getUpstreamCredentials(request.principal, options.token) };
     if (isUpgrade(raw)) {
       const upgradeRequest = { method, path: url, headers, body: null };
-      const { status, socket, body: errorBody, ...response } = await getSocketCell().openSocket(upgradeRequest);
+      const { status, socket, body: errorBody, ...response } = await getWebSocketCell().openSocket(upgradeRequest);
       if (socket === null)
         return reply.code(status).headers(stripHeaders(response.headers)).send(Buffer.concat(errorBody));
       trackStream(socket);
@@ -99,7 +99,8 @@ async function listNodeRoutes(options: ServerOptions): Promise<readonly RouteOpt
   const routes: RouteOptions[] = [];
   const collector = Fastify();
   collector.addHook('onRoute', (route) => void routes.push(route));
-  // The cast is safe: only the handlers need what a gateway lacks, such as a store, and they are never called.
+  // The cast is safe: only the route handlers use the dependencies that a gateway lacks, such as the store, and these
+  // handlers are never called.
   await registerDataRoutes(collector, { ...options, metrics: new ServerMetrics() } as StatusOptions);
   await collector.close();
   return routes.filter(({ method }) => method !== 'HEAD');

@@ -13,21 +13,23 @@ export interface WeightedCell {
 }
 
 /** Returns a function that selects the cell for a trace. `cells` must not be empty. */
-export function createCellSelector<Cell extends WeightedCell>(cells: readonly Cell[]): (trace: Fingerprint) => Cell {
+export function createCellSelector<Cell extends WeightedCell>(
+  cells: readonly Cell[],
+): (traceFingerprint: Fingerprint) => Cell {
   // Sort by name, so that ties do not depend on the order of the cells file.
   const candidates = cells
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .map((cell) => ({ cell, weight: cell.weight, seed: crc32(Buffer.from(cell.name)) }));
-  return (trace) => {
-    let selected = cells[0] as Cell;
+  return (traceFingerprint) => {
+    let selectedCell = cells[0] as Cell;
     let highestScore = 0;
     for (const { cell, weight, seed } of candidates) {
-      const uniformSample = (mix32(mix32(seed) ^ trace) + 0.5) / 2 ** 32;
+      const uniformSample = (mix32(mix32(seed) ^ traceFingerprint) + 0.5) / 2 ** 32;
       const score = -weight / Math.log(uniformSample);
       if (score <= highestScore) continue;
-      selected = cell;
+      selectedCell = cell;
       highestScore = score;
     }
-    return selected;
+    return selectedCell;
   };
 }

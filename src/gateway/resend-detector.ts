@@ -9,8 +9,8 @@ import { crc32 } from '../platform/digest.ts';
 
 export class ResendDetector {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  #current = new Set<number>();
-  #previous = new Set<number>();
+  #currentDigests = new Set<number>();
+  #previousDigests = new Set<number>();
   #rotatedAtMs = 0;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
@@ -20,15 +20,15 @@ export class ResendDetector {
   /** Records the export, and reports whether it was seen before. `untrack` undoes the recording. */
   record(request: Uint8Array): { readonly isResend: boolean; readonly untrack: () => void } {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#rotatedAtMs > limits.repeatedExportMs || this.#current.size >= limits.recentExportsMax) {
-      this.#previous = this.#current;
-      this.#current = new Set();
+    if (nowMs - this.#rotatedAtMs > limits.repeatedExportMs || this.#currentDigests.size >= limits.recentExportsMax) {
+      this.#previousDigests = this.#currentDigests;
+      this.#currentDigests = new Set();
       this.#rotatedAtMs = nowMs;
     }
     // Clients resend identical bytes, so a 53-bit digest of CRC-32 and length identifies an export.
     const digest = crc32(request) + (request.length % 2 ** 21) * 2 ** 32;
-    const isResend = this.#current.has(digest) || this.#previous.has(digest);
-    const generation = this.#current.add(digest);
+    const isResend = this.#currentDigests.has(digest) || this.#previousDigests.has(digest);
+    const generation = this.#currentDigests.add(digest);
     return { isResend, untrack: () => void (isResend || generation.delete(digest)) };
   }
 }

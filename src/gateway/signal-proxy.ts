@@ -71,7 +71,7 @@ export class SignalProxy {
             return await reply.code(toClientStatus(status)).headers(pickForwardedHeaders(headers)).send(body);
           const contentType = raw.headers['content-type'] ?? getContentType('protobuf');
           // Some exporters treat only 200 as success, while some endpoints return 204 or plain text.
-          if (hasContentType(response, contentType))
+          if (isOkWithContentType(response, contentType))
             return await reply.code(200).headers(pickForwardedHeaders(headers)).send(body);
           body.resume();
           const encoding = detectEncoding(contentType);
@@ -97,7 +97,7 @@ export class SignalProxy {
           const response = await this.#send(signal, headers, Readable.from(source, { objectMode: false }));
           const body = await buffer(response.body);
           if (!isSuccess(response)) throw toEndpointError(response, body);
-          return hasContentType(response, getContentType('protobuf'))
+          return isOkWithContentType(response, getContentType('protobuf'))
             ? body
             : encodeExportResponse('protobuf', fullSuccess);
         },
@@ -144,7 +144,7 @@ const detectEncoding = (contentType = ''): OtlpEncoding =>
 const fullSuccess = { rejectedSpans: 0, message: '' };
 const isSuccess = ({ status }: MemberResponse): boolean => status >= 200 && status < 300;
 /** Whether the response is a 200 with the content type that the exporter expects. */
-const hasContentType = ({ status, headers }: MemberResponse, contentType: string): boolean =>
+const isOkWithContentType = ({ status, headers }: MemberResponse, contentType: string): boolean =>
   status === 200 && (headers['content-type'] ?? contentType).split(';')[0] === contentType.split(';')[0];
 /** Maps 408 and 429 to 503, because many exporters drop their data after 408 or 429, but retry after 503. */
 const toClientStatus = (status: number): number => (isTransientStatus(status) && status < 500 ? 503 : status);

@@ -15,21 +15,21 @@ interface Message<Child> {
 }
 
 /**
- * Encodes an export that contains the spans at `rows` of `walked`. `rows` must be in ascending order. Yields
- * periodically.
+ * Encodes an export that contains only the spans of `walkedExport` whose indexes are in `rows`. `rows` must be in
+ * ascending order. Yields periodically.
  */
 export function* extractSpans(
   request: Uint8Array,
-  walked: WalkedExport,
+  walkedExport: WalkedExport,
   rows: readonly number[],
 ): Generator<void, Uint8Array, void> {
-  const { start, end } = walked.spans;
-  const resources = groupRows(walked, rows);
+  const { start, end } = walkedExport.spans;
+  const resources = groupRows(walkedExport, rows);
   const output = Buffer.allocUnsafe(
     resources.reduce((sum, { sizeBytes }) => sum + bytesFieldSize(resourceSpansField, sizeBytes), 0),
   );
   let offset = 0;
-  let writtenSpans = 0;
+  let writtenSpanCount = 0;
   for (const resource of resources) {
     offset = putBytes(output, putFieldHeader(output, offset, resourceSpansField, resource.sizeBytes), resource.fields);
     for (const scope of resource.children) {
@@ -37,8 +37,8 @@ export function* extractSpans(
       for (const row of scope.children) {
         const span = request.subarray(start[row], end[row]);
         offset = putBytes(output, putFieldHeader(output, offset, childField, span.length), span);
-        writtenSpans += 1;
-        if (writtenSpans % spansPerYield === 0) yield;
+        writtenSpanCount += 1;
+        if (writtenSpanCount % spansPerYield === 0) yield;
       }
     }
   }
@@ -47,11 +47,11 @@ export function* extractSpans(
 
 function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): Message<Message<number>>[] {
   const resources: Message<Message<number>>[] = [];
-  for (let next = 0; next < rows.length;) {
-    const scopeIndex = spans.scope[rows[next] as number] as number;
+  for (let position = 0; position < rows.length;) {
+    const scopeIndex = spans.scope[rows[position] as number] as number;
     const { resourceBytes, scopeBytes } = scopes[scopeIndex] as Scope;
     const scope: Message<number> = { fields: scopeBytes, children: [], sizeBytes: scopeBytes.length };
-    for (let row = rows[next]; row !== undefined && spans.scope[row] === scopeIndex; row = rows[(next += 1)]) {
+    for (let row = rows[position]; row !== undefined && spans.scope[row] === scopeIndex; row = rows[(position += 1)]) {
       scope.children.push(row);
       scope.sizeBytes += bytesFieldSize(childField, (spans.end[row] as number) - (spans.start[row] as number));
     }

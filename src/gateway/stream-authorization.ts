@@ -8,7 +8,7 @@ import { reauthorize } from '../api/auth/reauthorization.ts';
 
 const recheckIntervalMs = 1_000;
 
-/** Applies to the routes that are registered afterward. */
+/** Adds the periodic check to the streaming routes that are registered afterward. */
 export function closeUnauthorizedStreams(
   server: FastifyInstance,
   { clock, authorizer }: Pick<ServerOptions, 'clock' | 'authorizer'>,

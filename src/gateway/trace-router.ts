@@ -36,7 +36,7 @@ export interface TraceRouterOptions {
 /** One export on its way to the cells. */
 interface Delivery {
   readonly request: Uint8Array;
-  readonly walked: WalkedExport;
+  readonly walkedExport: WalkedExport;
   /** The cells that were writable when the export arrived. */
   readonly cells: readonly RoutedCell[];
   readonly send: SendPart;
@@ -48,7 +48,7 @@ export class TraceRouter {
   readonly #options: TraceRouterOptions;
   readonly #spanLimits: SpanLimits;
   /** Keyed by the name of the cell that owns the spans. */
-  readonly #failoverSpans = new Map<string, number>();
+  readonly #failoverSpanCounts = new Map<string, number>();
 
   constructor(options: TraceRouterOptions) {
     const { cells, metrics } = options;
@@ -66,7 +66,7 @@ export class TraceRouter {
       'cell',
       'quorate_gateway_failover_spans_total',
       'Spans that belong in this cell by trace ID, but were sent to another one because it was down, full or slow.',
-      () => Object.fromEntries([...cells.writable.map(({ name }) => [name, 0] as const), ...this.#failoverSpans]),
+      () => Object.fromEntries([...cells.writable.map(({ name }) => [name, 0] as const), ...this.#failoverSpanCounts]),
     );
   }
 
@@ -81,18 +81,18 @@ export class TraceRouter {
    * get the error from any node.
    */
   async write(request: Uint8Array, send: SendPart): Promise<Acknowledgement | null> {
-    const walked = await this.#runJob(request, walkExport(request, this.#spanLimits)).catch((error: unknown) => {
+    const walkedExport = await this.#runJob(request, walkExport(request, this.#spanLimits)).catch((error: unknown) => {
       if (error instanceof WireError) return null;
       throw error;
     });
-    if (walked === null || walked.spanCount === 0) return null;
-    const delivery = { request, walked, send, cells: this.#options.cells.writable };
-    const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
+    if (walkedExport === null || walkedExport.spanCount === 0) return null;
+    const delivery = { request, walkedExport, send, cells: this.#options.cells.writable };
+    const rows = Array.from({ length: walkedExport.spanCount }, (_, row) => row);
     const rowsByOwner = await this.#runJob(request, assignRows(delivery, rows, delivery.cells));
     const acknowledgement = await mergeAcknowledgements(
       [...rowsByOwner].map(([owner, cellRows]) => this.#deliver(delivery, owner, cellRows)),
     );
-    const { count, firstMessage, countsByReason } = walked.rejected;
+    const { count, firstMessage, countsByReason } = walkedExport.rejected;
     if (firstMessage === null) return acknowledgement;
     this.#options.metrics.countSpans(0, countsByReason);
     return { ...acknowledgement, rejectedSpans: acknowledgement.rejectedSpans + count, message: firstMessage };
@@ -102,7 +102,7 @@ export class TraceRouter {
     const otherCells = delivery.cells.filter((cell) => cell !== owner);
     const findAvailableCells = (): readonly RoutedCell[] => otherCells.filter((cell) => cell.canAcceptSpans);
     const failOver = async (cells: readonly RoutedCell[], isFailover: boolean): Promise<Acknowledgement> => {
-      this.#failoverSpans.set(owner.name, (this.#failoverSpans.get(owner.name) ?? 0) + rows.length);
+      this.#failoverSpanCounts.set(owner.name, (this.#failoverSpanCounts.get(owner.name) ?? 0) + rows.length);
       const parts = await this.#runJob(delivery.request, assignRows(delivery, rows, cells));
       return mergeAcknowledgements(
         [...parts].map(([cell, cellRows]) => this.#send(delivery, cell, cellRows, isFailover)),
@@ -129,14 +129,15 @@ export class TraceRouter {
   }
 
   async #send(
-    { request, walked, send }: Delivery,
+    { request, walkedExport, send }: Delivery,
     cell: RoutedCell,
     rows: readonly number[],
     isFailover: boolean,
   ): Promise<Acknowledgement> {
-    if (rows.length === walked.spanCount && walked.rejected.count === 0) return send(request, cell, isFailover);
+    if (rows.length === walkedExport.spanCount && walkedExport.rejected.count === 0)
+      return send(request, cell, isFailover);
     const acknowledgement = await send(
-      await this.#runJob(request, extractSpans(request, walked, rows)),
+      await this.#runJob(request, extractSpans(request, walkedExport, rows)),
       cell,
       isFailover,
     );
@@ -155,7 +156,7 @@ export class TraceRouter {
 
 /** Groups the rows (span indexes in the export) by the cell that ranks highest for their trace. */
 function* assignRows(
-  { request, walked }: Delivery,
+  { request, walkedExport }: Delivery,
   rows: readonly number[],
   cells: readonly RoutedCell[],
 ): Generator<void, Map<RoutedCell, number[]>, void> {
@@ -163,7 +164,7 @@ function* assignRows(
   const view = new DataView(request.buffer, request.byteOffset, request.byteLength);
   const groups = new Map<RoutedCell, number[]>();
   for (const [i, row] of rows.entries()) {
-    const cell = selectCell(computeFingerprintAt(view, walked.spans.traceIdOffset[row] as number));
+    const cell = selectCell(computeFingerprintAt(view, walkedExport.spans.traceIdOffset[row] as number));
     const group = groups.get(cell);
     if (group === undefined) groups.set(cell, [row]);
     else group.push(row);
@@ -175,7 +176,10 @@ function* assignRows(
 const isRetryable = (error: unknown): error is QuorateError =>
   error instanceof QuorateError && errorCodes[error.code].retryable;
 
-/** Rejects if any part failed. A retryable error takes precedence, because any other makes the client drop all its spans. */
+/**
+ * Merges the acknowledgments of the parts of an export, and rejects if any part failed. A retryable error takes
+ * precedence, because a permanent error makes the client drop all its spans.
+ */
 async function mergeAcknowledgements(parts: readonly Promise<Acknowledgement>[]): Promise<Acknowledgement> {
   const results = await Promise.allSettled(parts);
   const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));

@@ -2,7 +2,7 @@
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Cell, CellRequest } from '../../src/gateway/cell.ts';
-import { Cells } from '../../src/gateway/cells.ts';
+import { CellPool } from '../../src/gateway/cells.ts';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -107,7 +107,7 @@ test.each([
   }
   const configs = [first, second].map(({ id, url }) => ({ name: id, urls: [url], state: 'write' }) as const);
   const access = { token: null, ca: null, certificate: null };
-  const cells = new Cells(configs, { clock, logger: silentLogger, random: new SeededRandom(7), access });
+  const cells = new CellPool(configs, { clock, logger: silentLogger, random: new SeededRandom(7), access });
   const result = await cells.request({ kind: 'export', method: 'POST', path: '/', headers: {}, body: null });
   expect([result.status, await text(result.body), sum(getRequestCounts())]).toEqual([503, 'busy', count]);
   await cells.close();

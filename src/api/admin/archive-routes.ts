@@ -46,7 +46,8 @@ async function integrityRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   server.addHook('preValidation', async ({ principal, routeOptions }: FastifyRequest, reply: FastifyReply) => {
-    // On these routes, `forbidden` takes precedence over a misspelled parameter.
+    // Check the scope before the parameters, so that a restricted client gets `forbidden` even if it misspelled a
+    // parameter.
     checkServiceScope(principal, routeOptions.config.declaration?.requiresAllServices);
     reply.raw.setTimeout(socketTimeoutMs);
   });
@@ -55,8 +56,8 @@ async function integrityRoutes(
 
   serve(routes.acceptArchiveFile, async ({ body: { name, ticket, sha256 }, request }) => {
     const inspection = await archive.integrity.inspect(name);
-    const { file, faults, stored } = inspection;
-    const outcome = { file: file.name, recordedSha256: file.sha256, sha256: stored?.sha256 ?? null };
+    const { file, faults, stored: storedFile } = inspection;
+    const outcome = { file: file.name, recordedSha256: file.sha256, sha256: storedFile?.sha256 ?? null };
     request.outcome = { ...outcome, result: 'not accepted' };
     if (sha256 === undefined) return inspection;
     if (faults.length === 0)

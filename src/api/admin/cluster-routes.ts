@@ -20,7 +20,7 @@ export async function clusterRoutes(
   serve(routes.getClusterStatus, async () => {
     const { id, mode, clusterId, formatLevel, ready, waiting, replica, members, applicants, ...status } =
       cluster.status;
-    const { lastHandOver, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;
+    const { lastHandOver: lastTransfer, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;
     const { disk, logWrites, queues } = cluster.health;
     const activeConfig = replica?.configuration;
     return {
@@ -55,12 +55,12 @@ export async function clusterRoutes(
       logWrites,
       queues,
       eventLoopDelayP99Ms: Math.round(10 * loopDelay.recentP99Ms) / 10,
-      lastHandOver: lastHandOver && {
-        from: lastHandOver.from,
-        to: lastHandOver.to,
-        why: lastHandOver.why,
-        term: lastHandOver.term,
-        atMs: Math.round(clock.nowMs() - (clock.monotonicMs() - lastHandOver.atMs)),
+      lastHandOver: lastTransfer && {
+        from: lastTransfer.from,
+        to: lastTransfer.to,
+        why: lastTransfer.why,
+        term: lastTransfer.term,
+        atMs: Math.round(clock.nowMs() - (clock.monotonicMs() - lastTransfer.atMs)),
       },
       retention,
       clockAlarm,
@@ -76,8 +76,10 @@ export async function clusterRoutes(
 
   serve(routes.addMember, async ({ body }) => formatMembership(await cluster.changeMembers({ kind: 'add', ...body })));
 
-  serve(routes.removeMember, async ({ params: { id: node }, query: { configurationIndex: expected, force } }) =>
-    formatMembership(await cluster.changeMembers({ kind: 'remove', node, replaces: null, expected, force })),
+  serve(routes.removeMember, async ({ params: { id: nodeId }, query: { configurationIndex: expectedIndex, force } }) =>
+    formatMembership(
+      await cluster.changeMembers({ kind: 'remove', node: nodeId, replaces: null, expected: expectedIndex, force }),
+    ),
   );
 
   serve(routes.transferLeadership, async ({ body: successor }) => cluster.transferLeadership(successor));

@@ -30,8 +30,8 @@ export async function holdRoutes(
     const seenEntryIndex = archive.latestEntryIndex;
     const isMissing = !query.allowMissing && !(await isStored(traceId));
     // If there is no archive, let the leader report that instead of the missing trace.
-    const { holdsBack = false, place = null } = archive.status ?? {};
-    if (isMissing && (holdsBack || place !== null))
+    const { holdsBack: blocksRetention = false, place: archiveLocation = null } = archive.status ?? {};
+    if (isMissing && (blocksRetention || archiveLocation !== null))
       throw new QuorateError(
         'not-found',
         `no span of trace ${traceId} is stored: check the trace id; the trace may also have expired`,
@@ -41,7 +41,7 @@ export async function holdRoutes(
       if (!isMissing || !(error instanceof QuorateError) || error.code !== 'conflict') throw error;
       throw new QuorateError('conflict', error.message, { details: { isStored: false } });
     });
-    // Check for a deletion only after placing the hold, because one can commit between the lookup and the hold.
+    // Check for a deletion only after placing the hold, because a deletion can commit between the lookup and the hold.
     if (cluster.isDeleted(Buffer.from(traceId, 'hex'))) {
       await archive.change({ what: 'release', traceId, ticket });
       throw new QuorateError('conflict', `trace ${traceId} was deleted, so it cannot be held`);

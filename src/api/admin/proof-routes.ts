@@ -20,7 +20,7 @@ export async function proofRoutes(
   serve(routes.proveTrace, async ({ params, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');
     const { proof, spanIds, hasSpansWithoutTree, provableFromMs, skippedFiles } = await archive.proofs.prove(traceId);
-    // Read the trace after building the proof, because it may have been deleted in the meantime.
+    // Read the trace after building the proof, because the trace may have been deleted in the meantime.
     const { trace, release } = await store.getScopedReadApi(null).read(traceId, null);
     release();
     if (trace === null)

@@ -12,7 +12,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { getTraceLogFields } from '../self-traces/request-span.ts';
 import type { Principal } from './authorizer.ts';
 import type { User } from './users.ts';
-import { switchingProtocols } from '../http/web-sockets.ts';
+import { switchingProtocolsStatus } from '../http/web-sockets.ts';
 
 /** A request as it appears in the audit log. The property names are log fields. */
 export interface AuditedRequest {
@@ -51,7 +51,7 @@ export class AuditLog {
   }
 
   /** Returns the result of `authorize`. If that fails with a `QuorateError`, logs the rejection and rethrows. */
-  guard<Result>(
+  runAuthorization<Result>(
     describeAuditedRequest: () => AuditedRequest,
     authorize: () => Result | Promise<Result>,
   ): Result | Promise<Result> {
@@ -84,7 +84,7 @@ export class AuditLog {
           ...getIssuerField(request.principal),
           ...describeRequest(request),
           ...request.outcome,
-          status: raw.headersSent || raw.statusCode === switchingProtocols ? raw.statusCode : null,
+          status: raw.headersSent || raw.statusCode === switchingProtocolsStatus ? raw.statusCode : null,
           ...getTraceLogFields(request.span),
         },
         readsSpans ? 'a client read spans' : 'a client asked for a change of the cluster',
@@ -112,8 +112,8 @@ export class AuditLog {
   logRejection(record: AuditRecord): void {
     const { client, address, request, status } = record;
     const key = JSON.stringify([client, address, request, status]);
-    const existing = this.#recentRejections.get(key);
-    if (existing !== undefined) existing.more += 1;
+    const loggedRejection = this.#recentRejections.get(key);
+    if (loggedRejection !== undefined) loggedRejection.more += 1;
     else if (this.#recentRejections.size === limits.auditRefusalsMax) this.#overflowCount += 1;
     else {
       if (this.#recentRejections.size === 0)
@@ -126,10 +126,13 @@ export class AuditLog {
   /** Logs the counts of suppressed rejections, and starts a new interval. */
   flush(): void {
     this.#cancelTimer();
-    for (const { record, more } of this.#recentRejections.values()) {
+    for (const { record, more: suppressedCount } of this.#recentRejections.values()) {
       const { client, address, request, status } = record;
-      if (more > 0)
-        this.#logger.info({ audit: 'refused', client, address, request, status, more }, 'more requests were refused');
+      if (suppressedCount > 0)
+        this.#logger.info(
+          { audit: 'refused', client, address, request, status, more: suppressedCount },
+          'more requests were refused',
+        );
     }
     if (this.#overflowCount > 0)
       this.#logger.info({ audit: 'refused', more: this.#overflowCount }, 'more requests of other clients were refused');

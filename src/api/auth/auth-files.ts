@@ -10,7 +10,7 @@ export interface AuthOptions extends FileAuthorizerOptions, Pick<WatchedFileOpti
   readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter' | 'registerGauge'>;
 }
 
-/** The paths of the files. Each is null if its flag is not set. */
+/** The paths of the `--auth` and `--oidc` files. Each is null if its flag is not set. */
 export interface AuthFiles {
   readonly auth: string | null;
   readonly oidc: string | null;
@@ -26,17 +26,20 @@ export interface AuthSetup {
 }
 
 /** Rejects with a one-line error if a file is invalid. */
-export async function openAuth({ auth, oidc }: AuthFiles, options: AuthOptions): Promise<AuthSetup> {
-  if (auth === null) return { authorizer: null, files: [], userResolver: null, signInRoutes: undefined };
-  if (oidc === null) {
-    const { authorizer, file } = await openAuthorizer(auth, options);
+export async function openAuth(
+  { auth: authPath, oidc: oidcPath }: AuthFiles,
+  options: AuthOptions,
+): Promise<AuthSetup> {
+  if (authPath === null) return { authorizer: null, files: [], userResolver: null, signInRoutes: undefined };
+  if (oidcPath === null) {
+    const { authorizer, file } = await openAuthorizer(authPath, options);
     return { authorizer, files: [file], userResolver: null, signInRoutes: undefined };
   }
   // Few nodes use OIDC, so its libraries are loaded on demand.
   const { openSignIn } = await import('./sign-in/sign-in-setup.ts');
-  const signIn = await openSignIn(oidc, options);
+  const signIn = await openSignIn(oidcPath, options);
   const { userResolver } = signIn;
-  const { authorizer, file } = await openAuthorizer(auth, { ...options, userResolver });
+  const { authorizer, file } = await openAuthorizer(authPath, { ...options, userResolver });
   signIn.onChange = () => authorizer.clearUserCache();
   return { authorizer, files: [file, signIn.file], userResolver, signInRoutes: signIn.createRoutes(authorizer) };
 }
@@ -47,9 +50,9 @@ async function openAuthorizer(
 ): Promise<{ readonly authorizer: FileAuthorizer; readonly file: WatchedFile }> {
   let authorizer: FileAuthorizer | undefined;
   const load = (content: string): void => {
-    const parsed = parseAuthFile(content);
-    if (authorizer === undefined) authorizer = new FileAuthorizer(parsed, options);
-    else authorizer.load(parsed);
+    const authFile = parseAuthFile(content);
+    if (authorizer === undefined) authorizer = new FileAuthorizer(authFile, options);
+    else authorizer.load(authFile);
   };
   const file = await WatchedFile.open(path, { ...options, flag: 'auth', load });
   return { authorizer: authorizer as unknown as FileAuthorizer, file };

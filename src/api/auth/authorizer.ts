@@ -38,9 +38,9 @@ export const failoverHeader = 'quorate-second-try';
 
 export interface Authorizer {
   /**
-   * Returns the client's principal, or throws the `QuorateError` to respond with. The `open` role is never rejected.
-   * The result is a promise only when an identity provider's token or a session is not cached yet; the promise then
-   * rejects instead of throwing.
+   * Returns the client's principal, or throws the `QuorateError` to respond with. A request for a route with the `open`
+   * role is never rejected. The result is a promise only if the request has an identity provider's token or a session
+   * that is not cached yet. In that case, a failure rejects the promise.
    */
   authorize(request: RequestMetadata, role: Role): Principal | Promise<Principal>;
 }
@@ -58,8 +58,8 @@ declare module 'fastify' {
     /** False if the route reads no spans and is therefore excluded from the audit log. */
     isAudited?: false;
     /**
-     * False to exclude the route from `--self-traces`. On a route that follows the log, its own span would be a new
-     * event.
+     * False to exclude the route from `--self-traces`. On a route that streams the log, the request's own span would
+     * produce a new event.
      */
     isTraced?: false;
     /**

@@ -15,7 +15,7 @@ interface CertificateIdentity {
 }
 
 const noCertificate: CertificateIdentity = { isPresented: false, names: [], error: null };
-/** The result is cached for the connection, which may carry millions of requests. */
+/** The identity is cached per connection, because one connection may carry millions of requests. */
 const identityCache = new WeakMap<Socket, CertificateIdentity>();
 
 function getCertificateIdentity(socket: Socket | undefined): CertificateIdentity {

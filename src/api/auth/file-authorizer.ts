@@ -107,7 +107,7 @@ export class FileAuthorizer implements Authorizer {
       const client = this.#authenticate(request, role);
       if (!(client instanceof Promise)) return this.#checkRole(client, role);
       return client
-        .then((resolved) => this.#checkRole(resolved, role))
+        .then((resolvedClient) => this.#checkRole(resolvedClient, role))
         .catch((error: unknown) => this.#reject(error, request, role));
     } catch (error) {
       return this.#reject(error, request, role);
@@ -165,8 +165,8 @@ export class FileAuthorizer implements Authorizer {
     // one.
     if (rawHeaders.filter((name) => name.length === 13 && name.toLowerCase() === 'authorization').length > 1)
       throw unauthenticatedError('the request has several Authorization headers: send one');
-    const cached = this.#headerCache.get(authorization) ?? this.#userCache?.get(authorization);
-    if (cached !== undefined) return cached;
+    const cachedClient = this.#headerCache.get(authorization) ?? this.#userCache?.get(authorization);
+    if (cachedClient !== undefined) return cachedClient;
     const token = parseToken(authorization);
     const user = this.#userCache?.resolve(token, authorization);
     if (user != null) return user;

@@ -32,27 +32,28 @@ export async function openCertificates(
 ): Promise<NodeCertificates> {
   const { tls, peerTls } = config;
   const trustMode = tls?.clientCertificates === 'none' ? 'nobody' : 'clients';
-  const node = peerTls?.san == null ? config.id : null;
+  const nodeId = peerTls?.san == null ? config.id : null;
   const clientFiles =
     tls && (await CertificateFiles.open({ ...options, ...tls, flag: '--tls', trustMode, node: null }));
   const peerFiles =
-    peerTls && (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trustMode: 'peers', node }));
-  const certificates = Object.entries({ clients: clientFiles, peers: peerFiles }).flatMap(([use, files]) =>
-    files ? [{ use, files }] : [],
+    peerTls &&
+    (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trustMode: 'peers', node: nodeId }));
+  const certificates = Object.entries({ clients: clientFiles, peers: peerFiles }).flatMap(([purpose, files]) =>
+    files ? [{ use: purpose, files }] : [],
   );
-  const createCollectorByUse = (read: (files: CertificateFiles) => number) => () =>
-    Object.fromEntries(certificates.map(({ use, files }) => [use, read(files)]));
+  const createCollectorByPurpose = (read: (files: CertificateFiles) => number) => () =>
+    Object.fromEntries(certificates.map(({ use: purpose, files }) => [purpose, read(files)]));
   options.metrics.registerLabeledGauge(
     'use',
     'quorate_tls_certificate_not_after_timestamp_seconds',
     'Unix time, in seconds, at which the certificate of this node expires, by its use: clients or peers.',
-    createCollectorByUse(({ expiresMs }) => expiresMs / 1_000),
+    createCollectorByPurpose(({ expiresMs }) => expiresMs / 1_000),
   );
   options.metrics.registerLabeledCounter(
     'use',
     'quorate_tls_reload_failures_total',
     'How many times new certificate files were wrong, so that the old ones stayed in force. The log says what is wrong.',
-    createCollectorByUse(({ failureCount }) => failureCount),
+    createCollectorByPurpose(({ failureCount }) => failureCount),
   );
   return {
     tls: tls &&

@@ -33,8 +33,8 @@ export class UserCache {
   /** Keyed by the full Authorization header, or by the session cookie. */
   readonly #byCredential = new Map<string, CacheEntry>();
   /**
-   * One bucket per user. It has no rate limit or metric, but identifies the user to admission control, so that one user
-   * cannot reserve all the memory for exports.
+   * One token bucket per user. The bucket has no rate limit or metric. It only identifies the user to admission
+   * control, so that one user cannot reserve all the memory for exports.
    */
   readonly #quotas = new Map<string, TokenBucket>();
 
@@ -55,8 +55,8 @@ export class UserCache {
 
   /** Returns the cached user, or undefined if the credential is not cached or has expired. */
   get(credential: string): AuthenticatedUser | undefined {
-    const cached = this.#byCredential.get(credential);
-    return cached !== undefined && cached.expiresAtMs > this.#clock.nowMs() ? cached.authenticated : undefined;
+    const entry = this.#byCredential.get(credential);
+    return entry !== undefined && entry.expiresAtMs > this.#clock.nowMs() ? entry.authenticated : undefined;
   }
 
   /**

@@ -35,11 +35,11 @@ export interface UserResolver {
 export function computePermissions(user: User, rules: readonly UserRule[]): Permissions {
   const matchingRules = rules.filter((rule) => matchesRule(user, rule));
   if (matchingRules.some(isRevocation)) return { roles: new Set(), services: null };
-  const readScopes = matchingRules.filter(({ roles }) => roles.has('read')).map(({ services }) => services);
-  const isRestricted = readScopes.length > 0 && !readScopes.includes(null);
+  const readableServiceSets = matchingRules.filter(({ roles }) => roles.has('read')).map(({ services }) => services);
+  const isRestricted = readableServiceSets.length > 0 && !readableServiceSets.includes(null);
   return {
     roles: new Set(matchingRules.flatMap(({ roles }) => [...roles])),
-    services: isRestricted ? new Set(readScopes.flatMap((services) => [...(services ?? [])])) : null,
+    services: isRestricted ? new Set(readableServiceSets.flatMap((services) => [...(services ?? [])])) : null,
   };
 }
 
@@ -82,10 +82,10 @@ function matchesRevocation(user: User, { names, groups, claims }: UserRule): boo
 /** The normalized values of each list in the `--auth` file, computed once per version of the file. */
 const normalizedListCache = new WeakMap<ReadonlySet<string>, ReadonlySet<string>>();
 
-function hasNormalizedMatch(listedValues: ReadonlySet<string>, actual: readonly string[] | null): boolean {
+function hasNormalizedMatch(listedValues: ReadonlySet<string>, actualValues: readonly string[] | null): boolean {
   const normalized = normalizedListCache.get(listedValues) ?? new Set([...listedValues].map(normalizeIdentifier));
   normalizedListCache.set(listedValues, normalized);
-  return actual?.some((value) => normalized.has(normalizeIdentifier(value))) === true;
+  return actualValues?.some((value) => normalized.has(normalizeIdentifier(value))) === true;
 }
 
 /** Explains why a user has no role, as a clause for an error message. */
@@ -95,16 +95,16 @@ export function explainMissingRole(user: User, rules: readonly UserRule[]): stri
     return `an entry without roles in "people" in the file of --auth has ended the access of ${name}`;
   const { email, _claim_names: referencedClaims } = user.claims;
   const listedNames = rules.flatMap(({ names }) => [...(names ?? [])]);
-  const findListed = (values: readonly string[]): string | undefined =>
+  const findListedName = (values: readonly string[]): string | undefined =>
     listedNames.find((listedName) =>
       values.some((value) => normalizeIdentifier(value) === normalizeIdentifier(listedName)),
     );
-  if (isEmailUnverified(user.claims) && findListed(toClaimStrings(email) ?? []) !== undefined)
+  if (isEmailUnverified(user.claims) && findListedName(toClaimStrings(email) ?? []) !== undefined)
     return 'the identity provider has not verified the email address: verify it there, then sign in again';
-  const similarName = findListed([name]);
+  const similarName = findListedName([name]);
   if (similarName !== undefined && similarName !== name)
     return `"people" in the --auth file lists ${name} with different capitalization, and a grant needs the exact spelling`;
-  // Entra ID replaces more than 200 groups with a reference.
+  // Microsoft Entra ID replaces the groups claim with a reference if the user is in more than 200 groups.
   if (groups === null && getClaim({ referencedClaims }, `referencedClaims.${groupsClaim}`) !== undefined)
     return `the provider omitted the claim "${groupsClaim}" because the user is in too many groups: use app roles, or emit only the groups assigned to the application`;
   const hasGroupRules = rules.some((rule) => rule.groups !== null);
@@ -147,10 +147,10 @@ export function trimUserForSession(user: User, rules: readonly UserRule[]): User
 /** Looks up a claim by a dotted path such as `realm_access.roles`. Claim names may themselves contain dots. */
 export function getClaim(claims: Claims, path: string): unknown {
   if (Object.hasOwn(claims, path)) return claims[path];
-  for (let dot = path.indexOf('.'); dot >= 0; dot = path.indexOf('.', dot + 1)) {
-    const inner = Object.hasOwn(claims, path.slice(0, dot)) ? claims[path.slice(0, dot)] : null;
-    if (typeof inner !== 'object' || inner === null) continue;
-    const value = getClaim(inner as Claims, path.slice(dot + 1));
+  for (let dotIndex = path.indexOf('.'); dotIndex >= 0; dotIndex = path.indexOf('.', dotIndex + 1)) {
+    const nestedClaims = Object.hasOwn(claims, path.slice(0, dotIndex)) ? claims[path.slice(0, dotIndex)] : null;
+    if (typeof nestedClaims !== 'object' || nestedClaims === null) continue;
+    const value = getClaim(nestedClaims as Claims, path.slice(dotIndex + 1));
     if (value !== undefined) return value;
   }
   return undefined;

@@ -34,13 +34,17 @@ export class ChangeAlerts {
   constructor(options: ChangeAlertsOptions) {
     this.#options = options;
     const { clock, metrics } = options;
-    const countOngoing = (kind: DetectedChange['kind']): number =>
+    const countOngoingChanges = (kind: DetectedChange['kind']): number =>
       this.#currentChanges.filter((change) => change.kind === kind && change.untilMs === null).length;
     metrics.registerLabeledGauge(
       'kind',
       'quorate_changes',
       'Changes that go on, as the first page of the web UI shows them: calls that fail, that are slow, or that are made more often.',
-      () => ({ failed: countOngoing('failed'), slow: countOngoing('slow'), calls: countOngoing('calls') }),
+      () => ({
+        failed: countOngoingChanges('failed'),
+        slow: countOngoingChanges('slow'),
+        calls: countOngoingChanges('calls'),
+      }),
     );
     metrics.registerCounter(
       'quorate_changes_told_total',

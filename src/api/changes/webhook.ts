@@ -118,9 +118,9 @@ function parseTarget(content: string): WebhookTarget {
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '');
-  const parsed = /^https?:\/\//i.test(url) ? URL.parse(url) : null;
-  if (parsed === null) throw new Error('its first line must be a URL, such as https://chat.example/hooks/T0K3N');
-  if (parsed.username !== '' || parsed.password !== '')
+  const parsedUrl = /^https?:\/\//i.test(url) ? URL.parse(url) : null;
+  if (parsedUrl === null) throw new Error('its first line must be a URL, such as https://chat.example/hooks/T0K3N');
+  if (parsedUrl.username !== '' || parsedUrl.password !== '')
     throw new Error('its URL holds a password: write it as a header, `Authorization: Basic ...`');
   const headers = new Headers();
   for (const [index, line] of lines.entries()) {

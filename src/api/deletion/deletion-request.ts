@@ -69,11 +69,11 @@ export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequ
   const isById = typeof traceId === 'string' && condition['where'] === undefined;
   if (!isById && (traceId !== undefined || confirm === undefined)) throw badRequest(deletionBodyMessage);
   if (confirm !== undefined && !Number.isSafeInteger(confirm)) throw badRequest(deletionBodyMessage);
-  const id = isById ? parseTraceId(traceId) : null;
-  const conditionBody = id === null ? condition : { ...condition, where: `trace:${id}` };
+  const traceIdFilter = isById ? parseTraceId(traceId) : null;
+  const conditionBody = traceIdFilter === null ? condition : { ...condition, where: `trace:${traceIdFilter}` };
   const parsedTicket = parseOptionalTicket(ticket ?? null);
   return {
-    id,
+    id: traceIdFilter,
     selection: parseDeletionCondition(conditionBody, nowMs, deletionBodyMessage),
     confirmedCount: confirm as number | undefined,
     ticket: parsedTicket,
@@ -82,16 +82,16 @@ export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequ
 
 /** Finds the traces to delete. Rejects with `conflict` if their number differs from the confirmed one. */
 export async function resolveDeletion(
-  { id, selection, confirmedCount, ticket }: DeletionRequest,
+  { id: traceIdFilter, selection, confirmedCount, ticket }: DeletionRequest,
   find: FindMatches,
 ): Promise<ResolvedDeletion> {
   const traceIds = new TraceIdList();
   const totals = await collectTotals(accumulateMatches(find(selection), traceIds));
   // A trace that has expired from the cluster can still exist in backups, and only a tombstone removes it from the
   // backups.
-  if (id !== null && traceIds.size === 0) traceIds.add([id]);
+  if (traceIdFilter !== null && traceIds.size === 0) traceIds.add([traceIdFilter]);
   const coverage = summarizeGaps(
-    readGaps(totals).filter((gap) => id === null || !gapsCoveredByTombstone.has(gap.reason)),
+    readGaps(totals).filter((gap) => traceIdFilter === null || !gapsCoveredByTombstone.has(gap.reason)),
   );
   if (traceIds.size === 0 && totals.unfinished === undefined) throw noMatchError(coverage);
   if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)
@@ -132,15 +132,19 @@ export async function* accumulateMatches(
   batches: AsyncGenerator<DeletionMatches, void, void>,
   traceIds: TraceIdList | null = null,
 ): AsyncGenerator<DeletionPreviewChunk, void, void> {
-  let [traces, spans, matching] = [0, 0, 0];
+  let [traceCount, spanCount, matchingSpanCount] = [0, 0, 0];
   for await (const batch of batches) {
     traceIds?.add(batch.traceIds);
-    traces += batch.traceIds.length;
-    spans += batch.spans;
-    matching += batch.matching;
+    traceCount += batch.traceIds.length;
+    spanCount += batch.spans;
+    matchingSpanCount += batch.matching;
     const searchedTo = batch.searchedToNs === null ? null : String(batch.searchedToNs);
-    yield { traceIds: batch.traceIds, ...pickTotals({ ...batch, traces, spans, matching }), searchedTo };
-    if (traces > limits.deletionTracesMax)
+    yield {
+      traceIds: batch.traceIds,
+      ...pickTotals({ ...batch, traces: traceCount, spans: spanCount, matching: matchingSpanCount }),
+      searchedTo,
+    };
+    if (traceCount > limits.deletionTracesMax)
       throw new QuorateError(
         'too-large',
         `more than ${limits.deletionTracesMax} traces match: delete them in several parts, by "from" and "to"`,

@@ -45,24 +45,25 @@ export async function deletionRoutes(
 
   serve(routes.deleteTraces, async ({ body, query, principal, request }, reply): Promise<DeletionResult> => {
     const actor = principal.name === anonymousName ? null : principal.name;
-    const { gaps, ...resolved } =
+    const { gaps, ...resolvedDeletion } =
       body instanceof Uint8Array
         ? { traceIds: body, spans: query.spans, ticket: query.ticket, gaps: [] }
         : await resolveDeletion(body, (selection) =>
             deletionBackend.find(selection, principal, createCancelSignal(reply)),
           );
-    const traceCount = resolved.traceIds.length / traceIdBytes;
+    const traceCount = resolvedDeletion.traceIds.length / traceIdBytes;
     // A node rejects an empty list. A gateway treats it as a request to complete an unfinished deletion.
     if (!Number.isInteger(traceCount)) throw badRequest('the body must be trace ids of 16 bytes each');
-    if (resolved.spans < 0) throw badRequest('spans must be the number of spans in these traces, so at least 0');
-    request.outcome = { traces: traceCount, spans: resolved.spans };
-    const deletion = await deletionBackend.deleteTraces({ ...resolved, by: actor }, principal);
-    request.outcome = { deletion: deletion.deletion, traces: traceCount, spans: resolved.spans };
+    if (resolvedDeletion.spans < 0)
+      throw badRequest('spans must be the number of spans in these traces, so at least 0');
+    request.outcome = { traces: traceCount, spans: resolvedDeletion.spans };
+    const deletion = await deletionBackend.deleteTraces({ ...resolvedDeletion, by: actor }, principal);
+    request.outcome = { deletion: deletion.deletion, traces: traceCount, spans: resolvedDeletion.spans };
     return { ...deletion, ...summarizeGaps([...gaps, ...readGaps(deletion)]) };
   });
 
-  // The web UI shows its delete button only to permitted users. Probing with a rejected request would fill the audit
-  // log.
+  // The web UI calls this route to decide whether to show its delete button. Probing with a real deletion request would
+  // fill the audit log with rejections.
   serve(routes.getDeletionPermission, async ({ request: { raw } }) => {
     try {
       const { role, requiresAllServices } = routes.deleteTraces;
@@ -76,19 +77,19 @@ export async function deletionRoutes(
 
   serve(routes.listDeletions, async ({ principal }) => ({ deletions: await deletionBackend.list(principal) }));
 
-  serve(routes.getDeletion, async ({ params: { number }, principal }) => {
+  serve(routes.getDeletion, async ({ params: { number: deletionNumber }, principal }) => {
     const [match, duplicate] = (await deletionBackend.list(principal)).filter(
-      ({ deletion }) => String(deletion) === number,
+      ({ deletion }) => String(deletion) === deletionNumber,
     );
     if (match === undefined)
       throw new QuorateError(
         'not-found',
-        `there is no deletion ${number.slice(0, 64)}: GET /api/v1/deletions lists them`,
+        `there is no deletion ${deletionNumber.slice(0, 64)}: GET /api/v1/deletions lists them`,
       );
     if (duplicate === undefined) return match;
     throw new QuorateError(
       'conflict',
-      `several clusters have a deletion ${number}: GET /api/v1/deletions lists them, and a node knows its own`,
+      `several clusters have a deletion ${deletionNumber}: GET /api/v1/deletions lists them, and a node knows its own`,
     );
   });
 }

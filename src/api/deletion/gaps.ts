@@ -40,7 +40,7 @@ export function readGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>>): rea
 
 /** Removes duplicates, and puts the gaps that make a deletion incomplete first. */
 export function summarizeGaps(allGaps: readonly DeletionGap[]): DeletionCoverage {
-  const distinct = new Map(allGaps.map((gap) => [JSON.stringify([gap.cell, gap.reason, gap.message]), gap]));
-  const gaps = [...distinct.values()].toSorted((a, b) => Number(b.mayRemainReadable) - Number(a.mayRemainReadable));
+  const distinctGaps = new Map(allGaps.map((gap) => [JSON.stringify([gap.cell, gap.reason, gap.message]), gap]));
+  const gaps = [...distinctGaps.values()].toSorted((a, b) => Number(b.mayRemainReadable) - Number(a.mayRemainReadable));
   return { complete: !gaps.some((gap) => gap.mayRemainReadable), gaps };
 }

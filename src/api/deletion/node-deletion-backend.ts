@@ -1,6 +1,6 @@
 /**
  * Deletion on a node: finds the traces in the log and the archive, and commits a tombstone that hides them on every
- * node. Whatever either step could not reach is reported as a gap (docs/deletion.md).
+ * node. Any data that either step could not reach is reported as a gap (docs/deletion.md).
  */
 import type { FileFault } from '../../common/archive-faults.ts';
 import { createBugError, QuorateError } from '../../common/errors.ts';
@@ -19,7 +19,7 @@ import {
   findNodeGaps,
   findTimeGaps,
 } from './location-gaps.ts';
-import { SearchPlan } from './search-plan.ts';
+import { DeletionSearchPlan } from './search-plan.ts';
 
 type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction' | 'store'>;
 
@@ -38,7 +38,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
    */
   const listUnsearchedFaults = (): readonly FileFault[] => {
     const { trimmedTo } = cluster.status.retention;
-    const unsearchedFiles = archive.files.filter(({ first }) => first > trimmedTo);
+    const unsearchedFiles = archive.files.filter(({ first: firstIndex }) => firstIndex > trimmedTo);
     return archive.integrity.faults.filter((fault) =>
       unsearchedFiles.some(({ name }) => fault.name.includes(`/${name}.`)),
     );
@@ -50,13 +50,13 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       // Until the file list is fully loaded, the status may count only some of the files.
       await archive.loadFiles();
       const { hasArchive } = await searches.estimateArchiveSearch(time);
-      const { files = 0, holdsBack = false } = archive.status ?? {};
-      if (!hasArchive && files > 0 && holdsBack)
+      const { files: fileCount = 0, holdsBack: blocksRetention = false } = archive.status ?? {};
+      if (!hasArchive && fileCount > 0 && blocksRetention)
         throw new QuorateError(
           'conflict',
           'this node cannot read the archive, which may have such traces, too: ask a node that runs with --archive',
         );
-      const plan = new SearchPlan(query, redaction);
+      const plan = new DeletionSearchPlan(query, redaction);
       const gaps = [
         ...(await probeForeignHashes(plan, time, searches)),
         ...findBarrierGaps(barrier),
@@ -95,11 +95,11 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
 }
 
 /**
- * Searches the newest spans for values that appear to be hashed, because the redaction flags of other nodes and earlier
- * runs are not recorded.
+ * Searches the newest spans for values that appear to be hashed, and returns a gap if there are any. This probe is
+ * needed because the redaction flags of other nodes and earlier runs are not recorded.
  */
 async function probeForeignHashes(
-  { foreignHashProbe: probe }: SearchPlan,
+  { foreignHashProbe: probe }: DeletionSearchPlan,
   time: TimeRangeNs,
   searches: Pick<SearchService, 'readPage'>,
 ): Promise<DeletionGap[]> {

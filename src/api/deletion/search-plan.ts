@@ -43,14 +43,14 @@ const anyAttribute = '*';
  * Pattern matching cannot yield within a value. At this multiple of a search's budget, the slowest patterns take about
  * half a second.
  */
-const patternWorkFactor = 16;
+const patternBudgetFactor = 16;
 
-export class SearchPlan {
+export class DeletionSearchPlan {
   readonly query: Query;
   readonly #rules: RedactionRules | null;
   readonly #hashedNames: AttributeNames;
   /** The affected attributes, by gap reason. */
-  readonly #namesByReason = new Map<PlanReason, Set<string>>();
+  readonly #namesByReason = new Map<PlanGapReason, Set<string>>();
   /** Attributes that are compared with a plain value, and that this node does not hash. */
   readonly #plainKeys = new Set<string>();
 
@@ -58,7 +58,7 @@ export class SearchPlan {
   constructor(query: Query, rules: RedactionRules | null) {
     this.#rules = rules;
     this.#hashedNames = new AttributeNames(rules?.hash ?? []);
-    this.query = { ...query, traces: this.#planTraces(query.traces) };
+    this.query = { ...query, traces: this.#planTraceCondition(query.traces) };
   }
 
   /** Grows while the query runs, because a pattern limit is reported only once a value has exceeded it. */
@@ -71,8 +71,9 @@ export class SearchPlan {
   }
 
   /**
-   * Finds evidence that another node, or this one with earlier flags, hashed an attribute that the condition compares with a plain
-   * value. Null if the condition has no such attribute.
+   * A query for evidence that another node, or this node with earlier flags, hashed an attribute that the condition
+   * compares with a plain value, and the gap to report if the query matches. Null if the condition has no such
+   * attribute.
    */
   get foreignHashProbe(): { readonly query: Query; readonly gap: DeletionGap } | null {
     const keys = [...this.#plainKeys];
@@ -81,7 +82,7 @@ export class SearchPlan {
       kind: 'and',
       operands: [
         { kind: 'attribute', key, test: hashFormatTest },
-        // Numbers with 16 digits are far more common than hashes without a letter.
+        // Require a letter: a value of 16 decimal digits is far more likely to be a number than a hash.
         { kind: 'attribute', key, test: { kind: 'pattern', pattern: '[a-f]' } },
       ],
     });
@@ -92,28 +93,31 @@ export class SearchPlan {
     };
   }
 
-  #planTraces(condition: TraceCondition): TraceCondition {
+  #planTraceCondition(condition: TraceCondition): TraceCondition {
     switch (condition.kind) {
       case 'and':
       case 'or':
-        return { ...condition, operands: condition.operands.map((operand) => this.#planTraces(operand)) };
+        return { ...condition, operands: condition.operands.map((operand) => this.#planTraceCondition(operand)) };
       case 'some':
       case 'none':
-        return { ...condition, spans: this.#planSpans(condition.spans, condition.kind === 'none') };
+        return { ...condition, spans: this.#planSpanCondition(condition.spans, condition.kind === 'none') };
       default:
         return condition;
     }
   }
 
-  #planSpans(condition: SpanCondition, isNegated: boolean): SpanCondition {
+  #planSpanCondition(condition: SpanCondition, isNegated: boolean): SpanCondition {
     switch (condition.kind) {
       case 'and':
       case 'or':
-        return { ...condition, operands: condition.operands.map((operand) => this.#planSpans(operand, isNegated)) };
+        return {
+          ...condition,
+          operands: condition.operands.map((operand) => this.#planSpanCondition(operand, isNegated)),
+        };
       case 'not':
-        return { ...condition, operands: this.#planSpans(condition.operands, !isNegated) };
+        return { ...condition, operands: this.#planSpanCondition(condition.operands, !isNegated) };
       case 'checked':
-        return { ...condition, operands: this.#planSpans(condition.operands, isNegated) };
+        return { ...condition, operands: this.#planSpanCondition(condition.operands, isNegated) };
       case 'span-kind':
       case 'status':
       case 'trace-id':
@@ -121,16 +125,16 @@ export class SearchPlan {
       case 'duration':
         return condition;
       default:
-        return this.#planValue(condition, isNegated);
+        return this.#planValueCondition(condition, isNegated);
     }
   }
 
-  #planValue(condition: ValueCondition, isNegated: boolean): SpanCondition {
+  #planValueCondition(condition: ValueCondition, isNegated: boolean): SpanCondition {
     const name = getConditionName(condition);
     const hashing = this.#classifyHashing(condition);
     const value = getExactValue(condition);
     const rules = this.#rules;
-    const storedValueCondition = this.#extendPattern(condition, isNegated);
+    const storedValueCondition = this.#extendPatternBudget(condition, isNegated);
     if (condition.kind === 'attribute' && condition.key !== null && hashing === 'none')
       if (value !== null && !new RegExp(hashPattern).test(value)) this.#plainKeys.add(condition.key);
     if (rules === null) return storedValueCondition;
@@ -138,12 +142,12 @@ export class SearchPlan {
     /** Conditions for the spans that are known to pass the test, and for the spans on which it cannot be decided. */
     const passingConditions: SpanCondition[] = [];
     const undecidedConditions: SpanCondition[] = [];
-    const isExistence = condition.kind === 'attribute' && condition.test.kind === 'exists';
-    if (hashing !== 'none' && !isExistence && !isDecidedByHash(condition)) {
+    const isExistenceTest = condition.kind === 'attribute' && condition.test.kind === 'exists';
+    if (hashing !== 'none' && !isExistenceTest && !isDecidedByHash(condition)) {
       this.#reportGap('hashed-attribute', name);
       undecidedConditions.push(withTest(condition, hashFormatTest));
     }
-    if (hashing === 'whole' && value === null && !isExistence)
+    if (hashing === 'whole' && value === null && !isExistenceTest)
       // A prefix, pattern or comparison would match the hashes of unrelated values by chance.
       passingConditions.push({
         kind: 'and',
@@ -191,21 +195,21 @@ export class SearchPlan {
   /**
    * Lets a pattern read more of each value than it does in a search, and reports a gap if a value is longer than that.
    */
-  #extendPattern(condition: ValueCondition, isNegated: boolean): ValueCondition {
+  #extendPatternBudget(condition: ValueCondition, isNegated: boolean): ValueCondition {
     if (condition.kind === 'text' || condition.test.kind !== 'pattern') return condition;
     const onUndecided = (): boolean => {
       this.#reportGap('pattern-limit', getConditionName(condition));
       return isNegated;
     };
-    return { ...condition, test: { ...condition.test, prefixLimit: { workFactor: patternWorkFactor, onUndecided } } };
+    return { ...condition, test: { ...condition.test, prefixLimit: { workFactor: patternBudgetFactor, onUndecided } } };
   }
 
-  #reportGap(reason: PlanReason, name: string): void {
+  #reportGap(reason: PlanGapReason, name: string): void {
     this.#namesByReason.set(reason, (this.#namesByReason.get(reason) ?? new Set<string>()).add(name));
   }
 }
 
-type PlanReason = keyof typeof gapMessageFormatters;
+type PlanGapReason = keyof typeof gapMessageFormatters;
 
 const gapMessageFormatters = {
   'hashed-attribute': (names: string) =>
@@ -261,7 +265,8 @@ function isDecidedByHash(condition: ValueCondition): boolean {
   if (condition.kind === 'text' || condition.kind === 'to' || condition.test.kind !== 'equals') return false;
   const { test } = condition;
   if (!('isString' in test) || test.isString || parseCanonicalInteger(test.text) !== null) return true;
-  // `1.50` also matches the double 1.5. Its hash cannot be searched for, because the unequal string "1.5" has it too.
+  // `1.50` also matches the double 1.5. Searching for the hash of that double is not safe, because the string "1.5",
+  // which does not match, has the same hash.
   const number = parseDecimal(test.text);
   return Number.isNaN(number) || String(number) === test.text;
 }

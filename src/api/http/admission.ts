@@ -20,14 +20,14 @@ export class AdmissionController {
   /** Reserves `bytes`, or returns null if they are not available. `client` is null for a client without a name. */
   admit(bytes: number, client: object | null = null): Reservation | null {
     let requestBytes = 0;
-    const grow = (total: number): boolean => {
-      const extraBytes = Math.max(0, total - requestBytes);
+    const grow = (totalBytes: number): boolean => {
+      const extraBytes = Math.max(0, totalBytes - requestBytes);
       if (
         this.#reservedBytes + extraBytes > this.#maxBytes ||
         !this.#isWithinClientLimit(client, requestBytes, extraBytes)
       )
         return false;
-      this.#adjust(extraBytes, client);
+      this.#adjustReservedBytes(extraBytes, client);
       requestBytes += extraBytes;
       return true;
     };
@@ -38,20 +38,20 @@ export class AdmissionController {
       },
       grow,
       release: () => {
-        this.#adjust(-requestBytes, client);
+        this.#adjustReservedBytes(-requestBytes, client);
         requestBytes = 0;
       },
     };
   }
 
-  /** A client's only request is exempt from the per-client limit. */
+  /** A client that has no other request in progress is exempt from the per-client limit. */
   #isWithinClientLimit(client: object | null, requestBytes: number, extraBytes: number): boolean {
     if (client === null) return true;
     const clientBytes = this.#bytesByClient.get(client) ?? 0;
     return clientBytes === requestBytes || clientBytes + extraBytes <= this.#maxBytes / 2;
   }
 
-  #adjust(bytes: number, client: object | null): void {
+  #adjustReservedBytes(bytes: number, client: object | null): void {
     this.#reservedBytes += bytes;
     if (client === null) return;
     const clientBytes = (this.#bytesByClient.get(client) ?? 0) + bytes;
@@ -64,9 +64,10 @@ export interface Reservation {
   /** Bytes currently reserved. */
   readonly bytes: number;
   /**
-   * Raises the reservation to `total` bytes. Call it before allocating them. Returns false if they are not available.
+   * Raises the reservation to `totalBytes`. Call this before allocating the memory. Returns false if the memory is not
+   * available.
    */
-  readonly grow: (total: number) => boolean;
+  readonly grow: (totalBytes: number) => boolean;
   /** Returns all reserved bytes to the budget. Safe to call twice. */
   readonly release: () => void;
 }

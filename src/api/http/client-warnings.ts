@@ -9,7 +9,7 @@ import type { Clock } from '../../platform/clock.ts';
 export class ClientWarnings {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #logged = new Set<string>();
+  readonly #loggedLines = new Set<string>();
   readonly #countByClient = new Map<string, number>();
   #windowStartMs = -Infinity;
 
@@ -24,18 +24,18 @@ export class ClientWarnings {
   warn(client: string, message: string, fields: object = {}): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#windowStartMs >= limits.clientWarningsMs) {
-      this.#logged.clear();
+      this.#loggedLines.clear();
       this.#countByClient.clear();
       this.#windowStartMs = nowMs;
     }
     const line = `${client} ${message}`;
     const count = this.#countByClient.get(client) ?? 0;
-    const isFull = count >= limits.clientWarningsPerSourceMax || this.#logged.size >= limits.clientWarningsMax;
-    if (isFull || this.#logged.has(line)) return;
-    this.#logged.add(line);
+    const isFull = count >= limits.clientWarningsPerSourceMax || this.#loggedLines.size >= limits.clientWarningsMax;
+    if (isFull || this.#loggedLines.has(line)) return;
+    this.#loggedLines.add(line);
     this.#countByClient.set(client, count + 1);
     this.#logger.warn({ client, ...fields }, message);
-    if (this.#logged.size === limits.clientWarningsMax)
+    if (this.#loggedLines.size === limits.clientWarningsMax)
       this.#logger.warn({}, 'many clients make mistakes: until a minute has passed, the log leaves out the others');
   }
 }

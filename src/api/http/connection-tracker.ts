@@ -5,13 +5,13 @@ import { limits } from '../../common/limits.ts';
 import type { ServerOptions } from '../api-options.ts';
 
 /** The ingest paths for OTLP and Zipkin. */
-const exportPaths = /^\/v1\/|\/api\/v2\/spans/;
+const exportPathPattern = /^\/v1\/|\/api\/v2\/spans/;
 
 interface ConnectionState {
   /** The first response after this time closes the connection. */
   readonly expiresAtMs: number;
   /** Number of requests queued behind an earlier response. */
-  pipelinedRequests: number;
+  pipelinedRequestCount: number;
   /** Whether the last request was an export. */
   isExporter: boolean;
 }
@@ -39,17 +39,17 @@ export class ConnectionTracker {
     const nowMs = clock.monotonicMs();
     const state = this.#states.get(socket) ?? {
       expiresAtMs: nowMs + getMaxConnectionAgeMs(),
-      pipelinedRequests: 0,
+      pipelinedRequestCount: 0,
       isExporter: false,
     };
     this.#states.set(socket, state);
-    state.isExporter = method === 'POST' && exportPaths.test(url);
+    state.isExporter = method === 'POST' && exportPathPattern.test(url);
     if (nowMs > state.expiresAtMs) response.shouldKeepAlive = false;
     // Node.js assigns the socket to a response only after the previous response has been sent.
     if (response.socket !== null) return true;
-    state.pipelinedRequests += 1;
-    response.once('close', () => (state.pipelinedRequests -= 1));
-    if (state.pipelinedRequests <= limits.pipelinedRequestsMax) return true;
+    state.pipelinedRequestCount += 1;
+    response.once('close', () => (state.pipelinedRequestCount -= 1));
+    if (state.pipelinedRequestCount <= limits.pipelinedRequestsMax) return true;
     metrics.countRejection({ limit: 'pipelinedRequestsMax' });
     socket.destroy();
     return false;

@@ -9,7 +9,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
 import type { ServerMetrics, Protocol } from '../metrics/server-metrics.ts';
 
-export interface ConnectionsOptions {
+export interface ConnectionManagerOptions {
   readonly clock: Clock;
   readonly protocol: Protocol;
   readonly maxPerSource: number;
@@ -18,8 +18,8 @@ export interface ConnectionsOptions {
   readonly metrics: ServerMetrics;
 }
 
-/** The connections of one server. */
-export interface Connections {
+/** Manages the listeners and connections of one server. */
+export interface ConnectionManager {
   /**
    * Binds `address` by calling `bind`. `localhost` binds both 127.0.0.1 and ::1, because some clients try only one of
    * them. Resolves with the address and the bound port. Rejects if the port is in use.
@@ -38,8 +38,8 @@ export interface Connections {
 /** Enforces the connection limits on `server`. A connection above a limit is closed immediately. */
 export function limitConnections(
   server: Server,
-  { clock, protocol, maxPerSource, maxTotal, metrics }: ConnectionsOptions,
-): Connections {
+  { clock, protocol, maxPerSource, maxTotal, metrics }: ConnectionManagerOptions,
+): ConnectionManager {
   const countBySource = new Map<string, number>();
   const sockets = new Set<Socket>();
   // This listener must run before the server's own, which would start reading.
@@ -56,9 +56,9 @@ export function limitConnections(
     metrics.trackConnections(protocol, 1);
     socket.once('close', () => {
       sockets.delete(socket);
-      const remaining = (countBySource.get(source) ?? 1) - 1;
-      if (remaining === 0) countBySource.delete(source);
-      else countBySource.set(source, remaining);
+      const remainingCount = (countBySource.get(source) ?? 1) - 1;
+      if (remainingCount === 0) countBySource.delete(source);
+      else countBySource.set(source, remainingCount);
       metrics.trackConnections(protocol, -1);
     });
   });
@@ -80,7 +80,7 @@ export function limitConnections(
     return (listener.address() as AddressInfo).port;
   };
   /** On a machine without IPv6, listen only on 127.0.0.1. */
-  const addIpv6 = (port: number): Promise<unknown> =>
+  const addIpv6Listener = (port: number): Promise<unknown> =>
     addListener({ host: '::1', port }).catch((error: unknown) => {
       const { code } = error as NodeJS.ErrnoException;
       if (code !== 'EADDRNOTAVAIL' && code !== 'EAFNOSUPPORT') throw error;
@@ -90,13 +90,13 @@ export function limitConnections(
       const isLocalhost = address.host === 'localhost';
       await bind(isLocalhost ? { ...address, host: '127.0.0.1' } : address);
       const { port } = server.address() as AddressInfo;
-      if (isLocalhost) await addIpv6(port);
+      if (isLocalhost) await addIpv6Listener(port);
       return { host: address.host, port };
     },
     addListener: async ({ host, port }) => {
       if (host !== 'localhost') return addListener({ host, port });
       const boundPort = await addListener({ host: '127.0.0.1', port });
-      await addIpv6(boundPort);
+      await addIpv6Listener(boundPort);
       return boundPort;
     },
     close: async (closeServer, timeoutMs = limits.stopPatienceMs) => {
@@ -105,9 +105,9 @@ export function limitConnections(
       });
       // A client that has sent nothing is not waiting for a response.
       for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy();
-      const closed = extraListeners.map((listener) => once(listener, 'close'));
+      const closePromises = extraListeners.map((listener) => once(listener, 'close'));
       for (const listener of extraListeners) listener.close();
-      await Promise.all([closeServer(), ...closed]);
+      await Promise.all([closeServer(), ...closePromises]);
       cancelTimeout();
     },
   };

@@ -39,8 +39,8 @@ const defaultRetryAfterSeconds = 1;
 const exportRetryAfterSeconds = { min: 3, max: 8 } as const;
 
 /**
- * Marks an export that was rejected because the `node` or the `client`'s quota is at capacity. It must not be retried
- * on another node.
+ * Marks an export that was rejected for lack of capacity, and must not be retried on another node. The value is `node`
+ * if the node is overloaded, or `client` if the client has exceeded its quota.
  */
 export const busyHeader = 'quorate-busy';
 

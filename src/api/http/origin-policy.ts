@@ -74,8 +74,8 @@ export class OriginPolicy {
   }
 
   /**
-   * Throws `foreign-page` if an origin other than this node's own or a listed one attempts a change. WebSockets have no
-   * preflight, so their permission to read is checked here too.
+   * Throws `foreign-page` if a page attempts a change, unless it comes from this node's own origin or a listed one.
+   * WebSocket requests have no preflight, so this method also checks whether their origin may read.
    */
   checkOrigin({ method, raw, routeOptions }: FastifyRequest): void {
     if (isWebSocketRequest(raw) && !this.#origins.has(anyOrigin))
@@ -88,9 +88,11 @@ export class OriginPolicy {
   #requireTrustedOrigin(request: IncomingMessage, action: string): void {
     const { headers } = request;
     const { origin, host } = headers;
-    const site = headers['sec-fetch-site'];
-    if (origin === undefined && (site === undefined || site === 'same-origin' || site === 'none')) return;
-    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin({ origin, host, site }))) return;
+    const fetchSite = headers['sec-fetch-site'];
+    if (origin === undefined && (fetchSite === undefined || fetchSite === 'same-origin' || fetchSite === 'none'))
+      return;
+    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin({ origin, host, site: fetchSite })))
+      return;
     throw this.#createRejection(request, action);
   }
 
@@ -120,11 +122,11 @@ interface OriginHeaders {
  * Returns true if the page was served from the address that it is requesting. An attacker can point a host name at this
  * node (DNS rebinding), so only names that cannot be rebound are trusted: HTTPS hosts, `localhost` and IP addresses.
  */
-function isTrustedSameOrigin({ origin, host, site }: OriginHeaders): boolean {
+function isTrustedSameOrigin({ origin, host, site: fetchSite }: OriginHeaders): boolean {
   if (!URL.canParse(origin)) return false;
   const url = new URL(origin);
   // Browsers omit Sec-Fetch-Site over plain HTTP, so compare Host instead. Over HTTPS, a proxy may have rewritten Host.
-  const isSameOrigin = site === undefined ? url.host === host?.toLowerCase() : site === 'same-origin';
+  const isSameOrigin = fetchSite === undefined ? url.host === host?.toLowerCase() : fetchSite === 'same-origin';
   const hostname = url.hostname.replace(/^\[(.*)\]$/, '$1');
   return isSameOrigin && (url.protocol === 'https:' || hostname === 'localhost' || isIP(hostname) > 0);
 }

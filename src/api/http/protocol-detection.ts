@@ -1,6 +1,6 @@
 /**
  * Detects a client's protocol from the first bytes of its connection. A client on the wrong port cannot parse that
- * port's protocol, so it gets an error in its own.
+ * port's protocol, so it gets an error in the protocol that it used.
  */
 import type { Server, Socket } from 'node:net';
 import type { Clock } from '../../platform/clock.ts';
@@ -9,12 +9,12 @@ import type { Clock } from '../../platform/clock.ts';
 export type DetectedProtocol = 'http/1' | 'http/2' | 'tls' | 'unknown';
 
 /** HTTP/2 starts with `PRI`, and HTTP/1 with a method such as `PUT`. */
-const prefixBytes = 3;
-const tlsHandshake = 0x16;
+const prefixSizeBytes = 3;
+const tlsHandshakeRecordType = 0x16;
 
 export function detectProtocol(firstBytes: Uint8Array): DetectedProtocol {
-  if (firstBytes[0] === tlsHandshake) return 'tls';
-  const prefix = Buffer.from(firstBytes.subarray(0, prefixBytes)).toString('latin1');
+  if (firstBytes[0] === tlsHandshakeRecordType) return 'tls';
+  const prefix = Buffer.from(firstBytes.subarray(0, prefixSizeBytes)).toString('latin1');
   if (prefix === 'PRI') return 'http/2';
   return /^[A-Z]{3}$/.test(prefix) ? 'http/1' : 'unknown';
 }
@@ -40,7 +40,7 @@ export function sniffConnections(server: Server, { clock, idleTimeoutMs, interce
     const cancelIdleTimer = clock.after(idleTimeoutMs, () => socket.destroy());
     socket.once('close', cancelIdleTimer);
     const sniff = (): void => {
-      const firstBytes = socket.read(prefixBytes) as Buffer | null;
+      const firstBytes = socket.read(prefixSizeBytes) as Buffer | null;
       if (firstBytes === null) {
         socket.once('readable', sniff);
         return;

@@ -46,15 +46,15 @@ export async function sendPartialResults(
   // Without a listener, an error before the first line would crash the process.
   lines.on('error', () => undefined);
   const firstLine = Promise.withResolvers<void>();
-  const pending = compute((partial) => {
+  const finalResult = compute((partial) => {
     lines.write(`${JSON.stringify({ ...partial, isPart: true })}\n`);
     firstLine.resolve();
   });
-  pending.then(
+  finalResult.then(
     (result) => lines.end(`${JSON.stringify(result)}\n`),
     (error: unknown) => lines.destroy(toError(error)),
   );
-  await Promise.race([firstLine.promise, pending]);
+  await Promise.race([firstLine.promise, finalResult]);
   onDisconnect(reply, () => lines.destroy());
   return reply.type(ndjsonContentType).send(lines);
 }

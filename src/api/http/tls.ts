@@ -37,7 +37,7 @@ interface RequireTlsOptions {
 /** Makes `server` emit `secureConnection` for each TLS connection, like Node.js's HTTPS server. */
 export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOptions): void {
   const { clock, warnings, limits, protocol } = options;
-  const { port, alpn } = protocolInfo[protocol];
+  const { port: portName, alpn } = protocolInfo[protocol];
   const tlsServer = tls.createServer({ ALPNProtocols: [alpn], handshakeTimeout: limits.headersTimeoutMs });
   // A socket no longer has its remote address after a failed handshake.
   const clientAddress = new AsyncLocalStorage<string>();
@@ -47,14 +47,15 @@ export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOp
     // Node.js does not destroy the socket, even after a timeout.
     socket.destroy();
     const message = describeHandshakeError(error.code ?? '', protocol);
-    if (message !== null) warnings.warn(clientAddress.getStore() ?? '', `the ${port} refused a client: ${message}`);
+    if (message !== null) warnings.warn(clientAddress.getStore() ?? '', `the ${portName} refused a client: ${message}`);
   });
   sniffConnections(server, {
     clock,
     idleTimeoutMs: limits.headersTimeoutMs,
-    intercept: (socket, detected) => {
-      if (detected === 'tls') clientAddress.run(socket.remoteAddress ?? '', () => tlsServer.emit('connection', socket));
-      else return !tls.allowsPlaintext && rejectPlaintext(socket, detected, options);
+    intercept: (socket, detectedProtocol) => {
+      if (detectedProtocol === 'tls')
+        clientAddress.run(socket.remoteAddress ?? '', () => tlsServer.emit('connection', socket));
+      else return !tls.allowsPlaintext && rejectPlaintext(socket, detectedProtocol, options);
       return true;
     },
   });
@@ -75,20 +76,20 @@ function describeHandshakeError(code: string, protocol: Protocol): string | null
 export const tlsRequiredMessage = 'this port takes only TLS: use https:// in the endpoint';
 
 /**
- * Returns false for a gRPC client, which understands only gRPC errors, so the server must reject each of its calls
- * instead.
+ * Rejects a connection without TLS, and returns true. Returns false for a gRPC client, which understands only gRPC
+ * errors, so the server must reject each of its calls instead.
  */
 function rejectPlaintext(
   socket: Socket,
-  detected: DetectedProtocol,
+  detectedProtocol: DetectedProtocol,
   { clock, warnings, protocol }: RequireTlsOptions,
 ): boolean {
-  if (detected !== 'unknown')
+  if (detectedProtocol !== 'unknown')
     warnings.warn(
       socket.remoteAddress ?? '',
       `a client connected to the ${protocolInfo[protocol].port} without TLS and was refused: use https:// in its endpoint`,
     );
-  if (protocol === 'grpc' && detected === 'http/2') return false;
+  if (protocol === 'grpc' && detectedProtocol === 'http/2') return false;
   sendRawResponse(socket, 400, tlsRequiredMessage);
   lingerAndClose(socket, clock);
   return true;

@@ -11,7 +11,7 @@ import { type WebSocket, WebSocketServer } from 'ws';
 /** Clients are not expected to send messages. */
 const maxMessageBytes = 1_024;
 /** The HTTP status of a successful WebSocket upgrade. */
-export const switchingProtocols = 101;
+export const switchingProtocolsStatus = 101;
 
 const upgrader = new WebSocketServer({ noServer: true, maxPayload: maxMessageBytes, perMessageDeflate: false });
 /** The socket of an upgrade request, and the bytes that followed its headers. */
@@ -21,7 +21,10 @@ interface Upgrade {
 }
 const upgrades = new WeakMap<IncomingMessage, Upgrade>();
 
-/** Other upgrade offers, such as HTTP/2 from Java's HTTP client, are ignored. */
+/**
+ * Returns true if the request asks for a WebSocket. Other upgrade offers, such as HTTP/2 from Java's HTTP client, are
+ * ignored.
+ */
 export const isWebSocketRequest = ({ headers }: Pick<IncomingMessage, 'headers'>): boolean =>
   headers.upgrade?.toLowerCase() === 'websocket';
 
@@ -69,7 +72,7 @@ function hijackConnection(reply: FastifyReply): Upgrade {
   if (upgrade === undefined) throw new Error('the request does not ask for a WebSocket');
   const { raw: response } = reply.hijack();
   response.detachSocket(upgrade.socket as Parameters<ServerResponse['detachSocket']>[0]);
-  response.statusCode = switchingProtocols;
+  response.statusCode = switchingProtocolsStatus;
   // The audit log waits for the response to close, which for a WebSocket is when the connection closes.
   upgrade.socket.once('close', () => response.emit('close'));
   return upgrade;

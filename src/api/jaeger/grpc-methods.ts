@@ -15,7 +15,7 @@ import { writeObject } from '../../otlp/write-object.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
-import { Listings } from '../query/listings.ts';
+import { ListingService } from '../query/listings.ts';
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { jaegerResponses, jaegerRequests } from './grpc-messages.ts';
 import { findJaegerTraces, type JaegerSearch } from './search.ts';
@@ -77,14 +77,14 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
       const traceId = parseJaegerTraceId(getStringField(params, 'traceId'));
       const trace = await FullTraceReader.openComplete(reads, traceId, null);
       if (trace === null) throw new QuorateError('not-found', 'trace not found');
-      yield* sendTraces([{ traceId, trace }], params['rawTraces'] === true, deps);
+      yield* streamTraceMessages([{ traceId, trace }], params['rawTraces'] === true, deps);
     },
     [`${storagePackage}.TraceReader/GetTraces`]: async function* (request, reads, deps) {
       const requestedIds = getObjectArrayField(decodeRequest(jaegerRequests.storageTraces, request), 'query').map(
         (entry) => getStringField(entry, 'traceId'),
       );
       const ids = requestedIds.filter((id) => id.length === 32);
-      yield* sendTraces(openTraces(reads, ids, null), true, deps);
+      yield* streamTraceMessages(openTraces(reads, ids, null), true, deps);
     },
     [`${storagePackage}.Capabilities/GetCapabilities`]: async function* () {
       yield writeObject(jaegerResponses.capabilities, {
@@ -99,7 +99,7 @@ async function* listServices(
   reads: TraceReadApi,
   { clock }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const services = await new Listings(reads, clock).listServices();
+  const services = await new ListingService(reads, clock).listServices();
   yield writeObject(jaegerResponses.services, { services: services.map(toJaegerServiceName) });
 }
 
@@ -111,7 +111,7 @@ async function* listOperations(
   const params = decodeRequest(jaegerRequests.operations, request);
   const [service, kind] = [getStringField(params, 'service'), getStringField(params, 'spanKind')];
   const allOperations =
-    service === '' ? [] : await new Listings(reads, clock).listOperations(fromJaegerServiceName(service));
+    service === '' ? [] : await new ListingService(reads, clock).listOperations(fromJaegerServiceName(service));
   const operations = allOperations
     .filter((operation) => kind === '' || operation.kind === kind)
     .map((operation) => ({ name: operation.name, spanKind: operation.kind }));
@@ -126,7 +126,10 @@ async function* listDependencies(
   const params = decodeRequest(jaegerRequests.dependencies, request);
   const [fromNs, toNs] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
   if (fromNs === null || toNs === null) throw badRequest('start_time and end_time are missing: give both');
-  const links = await new Listings(reads, clock).listDependencies(Number(fromNs / nsPerMs), Number(toNs / nsPerMs));
+  const links = await new ListingService(reads, clock).listDependencies(
+    Number(fromNs / nsPerMs),
+    Number(toNs / nsPerMs),
+  );
   const dependencies = links.map(({ parent, child, calls }) => ({
     parent: toJaegerServiceName(parent),
     child: toJaegerServiceName(child),
@@ -148,12 +151,12 @@ function createFindTracesMethod(schema: MessageSchema): JaegerMethod {
       schema === jaegerRequests.storageSearch ||
       getObjectField(decodeRequest(schema, request), 'query')['rawTraces'] === true;
     const result = await findJaegerTraces(reads.searches, parseSearch(request, schema, deps.clock.nowMs()));
-    yield* sendTraces(openFoundTraces(reads, result), isRaw, deps);
+    yield* streamTraceMessages(openFoundTraces(reads, result), isRaw, deps);
   };
 }
 
 /** Yields the traces as TracesData messages. A large trace is split across several messages. */
-async function* sendTraces(
+async function* streamTraceMessages(
   traces: Iterable<OpenedTrace> | AsyncIterable<OpenedTrace>,
   isRaw: boolean,
   { executor }: JaegerDeps,
@@ -162,7 +165,7 @@ async function* sendTraces(
     return yield* splitTraces(yield* splitSharedSpanIds(page, isRaw), maxMessageBytes);
   };
   for await (const { trace } of traces)
-    if (trace !== null) for await (const page of trace.pages()) yield* await executor.run(encodeMessages(page));
+    if (trace !== null) for await (const page of trace.readPages()) yield* await executor.run(encodeMessages(page));
 }
 
 function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number): JaegerSearch {

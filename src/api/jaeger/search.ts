@@ -34,7 +34,7 @@ export interface JaegerSearch {
 
 export interface JaegerSummary extends TraceSummary {
   /** Number of spans whose parent is missing from the trace. */
-  readonly orphans: number;
+  readonly orphanCount: number;
 }
 
 export interface JaegerSearchResult extends UnpagedSearchResult {
@@ -59,15 +59,15 @@ export async function findJaegerTraces(
 
 function* countOrphans(spans: readonly SpanSlice[]): Generator<void, number, void> {
   const fields = new SpanFields();
-  const ids = new Set<number>();
-  const parents: number[] = [];
+  const spanKeys = new Set<number>();
+  const parentKeys: number[] = [];
   for (const [index, { bytes, start, end }] of spans.entries()) {
     if (index % spansPerYield === 0) yield;
     fields.read(bytes, start, end);
-    ids.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
-    if (!fields.isRoot(bytes)) parents.push(computeSpanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));
+    spanKeys.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
+    if (!fields.isRoot(bytes)) parentKeys.push(computeSpanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));
   }
-  return parents.filter((parent) => !ids.has(parent)).length;
+  return parentKeys.filter((parent) => !spanKeys.has(parent)).length;
 }
 
 function buildCondition({

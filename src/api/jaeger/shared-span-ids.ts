@@ -11,7 +11,7 @@ import { encodeBytesField } from '../../otlp/wire.ts';
 import { withServiceName } from './service-names.ts';
 
 const otlpKinds = { server: 2, client: 3 } as const;
-const idBytes = 8;
+const spanIdSizeBytes = 8;
 const spansPerYield = 256;
 /** Protobuf field numbers of an OTLP span. */
 const spanIdField = 2;
@@ -22,8 +22,8 @@ const parentSpanIdField = 4;
  * service name. Returns the input if nothing needs to change. If `isRaw`, shared IDs are kept. Yields periodically.
  */
 export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generator<void, Uint8Array, void> {
-  const parsed = yield* walkExport(traces, noSpanLimits);
-  const { spanCount, scopes, spans } = parsed;
+  const walkedExport = yield* walkExport(traces, noSpanLimits);
+  const { spanCount, scopes, spans } = walkedExport;
   const bytes = Buffer.from(traces.buffer, traces.byteOffset, traces.length);
   const fields = new SpanFields();
   const ids: { readonly id: string; readonly parent: string; readonly kind: number }[] = [];
@@ -31,7 +31,7 @@ export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generat
     fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
     ids.push({
-      id: bytes.toString('hex', spanIdOffset, spanIdOffset + idBytes),
+      id: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdSizeBytes),
       parent: bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength),
       kind,
     });
@@ -41,15 +41,15 @@ export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generat
   const namedScopes = scopes.map(withServiceName);
   if (newIds.size === 0 && namedScopes.every((scope, index) => scope === scopes[index])) return traces;
   const spansByScope = scopes.map((): Uint8Array[] => []);
-  for (const [row, { id, parent, kind }] of ids.entries()) {
+  for (const [row, { id, parent: parentId, kind }] of ids.entries()) {
     const newId = kind === otlpKinds.server ? newIds.get(id) : undefined;
     // The server span becomes a child of the client span, and adopts all other children of the shared ID.
-    const newParent = newId === undefined ? newIds.get(parent) : id;
+    const newParentId = newId === undefined ? newIds.get(parentId) : id;
     // Append the new IDs: in protobuf, the last occurrence of a field wins.
     const span = Buffer.concat([
       bytes.subarray(spans.start[row], spans.end[row]),
       ...(newId === undefined ? [] : [encodeBytesField(spanIdField, Buffer.from(newId, 'hex'))]),
-      ...(newParent === undefined ? [] : [encodeBytesField(parentSpanIdField, Buffer.from(newParent, 'hex'))]),
+      ...(newParentId === undefined ? [] : [encodeBytesField(parentSpanIdField, Buffer.from(newParentId, 'hex'))]),
     ]);
     spansByScope[spans.scope[row] as number]?.push(span);
     if (row % spansPerYield === 0) yield;
@@ -72,7 +72,7 @@ function assignServerSpanIds(
     let newId: string;
     do {
       counter += 1;
-      newId = counter.toString(16).padStart(2 * idBytes, '0');
+      newId = counter.toString(16).padStart(2 * spanIdSizeBytes, '0');
     } while (usedIds.has(newId));
     newIds.set(id, newId);
   }

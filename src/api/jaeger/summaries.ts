@@ -8,9 +8,9 @@ export function toJaegerSummaryJson({
   startNs,
   durationNs,
   root,
-  spans,
-  errors,
-  orphans,
+  spans: spanCount,
+  errors: errorCount,
+  orphanCount,
   services,
 }: JaegerSummary): JsonObject {
   return {
@@ -18,8 +18,8 @@ export function toJaegerSummaryJson({
     ...(root === null ? {} : { rootServiceName: toJaegerServiceName(root.service), rootOperationName: root.name }),
     minStartTimeUnixNano: String(startNs),
     maxEndTimeUnixNano: String(startNs + durationNs),
-    ...toCountFields(spans, errors),
-    ...(orphans === 0 ? {} : { orphanSpanCount: orphans }),
+    ...toCountFields(spanCount, errorCount),
+    ...(orphanCount === 0 ? {} : { orphanSpanCount: orphanCount }),
     services: services
       .map((service) => ({ name: toJaegerServiceName(service.name), ...toCountFields(service.spans, service.errors) }))
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),

@@ -1,5 +1,6 @@
 /**
- * Response bodies of Jaeger's v1 HTTP API. Traces are streamed as they are read, since a response can hold a thousand.
+ * Response bodies of Jaeger's v1 HTTP API. Traces are streamed as they are read, since a response can hold a thousand
+ * traces.
  */
 import type { JsonCodec } from '../json/json-codec.ts';
 import { describeArchiveGap, type OpenedTrace } from '../query/full-trace-reader.ts';
@@ -44,7 +45,7 @@ export async function* encodeV1Traces(
     if (encoder !== null) prefix = `${encoder.suffix},`;
     encoder = new V1TraceEncoder(traceId, { isRaw, isPretty, isSinglePage: trace.isLastPage });
     yield prefix + encoder.prefix;
-    for await (const page of trace.pages()) yield* json.toChunks(encoder.encodePage(page));
+    for await (const page of trace.readPages()) yield* json.toChunks(encoder.encodePage(page));
     if (trace.isArchiveUnavailable) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
     else if (trace.hasExpired) encoder.warnings.push('a part of this trace has expired');
   }

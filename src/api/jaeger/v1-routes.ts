@@ -12,7 +12,7 @@ import { sendJsonStream } from '../http/streaming.ts';
 import { setSearchHeaders } from '../query/unpaged-search.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
-import { Listings } from '../query/listings.ts';
+import { ListingService } from '../query/listings.ts';
 import {
   getRepeatedParameter,
   type CompatibilityRequest,
@@ -55,8 +55,8 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
   await jaegerMonitorRoutes(server, { store, clock });
 
-  const createListings = ({ services }: Principal, reply: FastifyReply): Listings =>
-    new Listings(store.getScopedReadApi(services), clock, reply);
+  const createListings = ({ services }: Principal, reply: FastifyReply): ListingService =>
+    new ListingService(store.getScopedReadApi(services), clock, reply);
 
   server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) => {
     const services = await createListings(principal, reply).listServices();

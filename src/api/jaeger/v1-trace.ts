@@ -120,8 +120,8 @@ export class V1TraceEncoder {
   }
 
   #getProcessId(resource: DecodedResource): string {
-    const cached = this.#processIdsByResource.get(resource);
-    if (cached !== undefined) return cached;
+    const cachedId = this.#processIdsByResource.get(resource);
+    if (cachedId !== undefined) return cachedId;
     const json = this.#stringify({
       serviceName: toJaegerServiceName(resource.serviceName),
       tags: resource.attributes.filter(([key]) => key !== 'service.name').map(toTag),

@@ -10,9 +10,9 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setSearchHeaders } from '../query/unpaged-search.ts';
-import { parseTime } from '../query/time-range.ts';
+import { parseRequestTime } from '../query/time-range.ts';
 import { type OpenedTrace, openFoundTraces, openTraces } from '../query/full-trace-reader.ts';
-import { Listings } from '../query/listings.ts';
+import { ListingService } from '../query/listings.ts';
 import {
   type CompatibilityRequest,
   getBooleanParameter,
@@ -39,7 +39,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   );
 
   server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => {
-    const services = await new Listings(store.getScopedReadApi(principal.services), clock, reply).listServices();
+    const services = await new ListingService(store.getScopedReadApi(principal.services), clock, reply).listServices();
     return { services: services.map(toJaegerServiceName) };
   });
 
@@ -48,7 +48,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const kind = getStringParameter(parameters, 'spanKind');
     const service = getStringParameter(parameters, 'service');
     if (service === null) return { operations: [] };
-    const listings = new Listings(store.getScopedReadApi(principal.services), clock, reply);
+    const listings = new ListingService(store.getScopedReadApi(principal.services), clock, reply);
     const operations = await listings.listOperations(fromJaegerServiceName(service));
     const matchingOperations = operations.filter((operation) => kind === null || operation.kind === kind);
     // The UI rejects the whole response if any operation lacks a kind.
@@ -92,10 +92,10 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     isRaw: boolean,
   ): Promise<FastifyReply> {
     const chunks = encodeOtlpResult(traces, isRaw, json);
-    const first = await chunks.next();
-    if (first.done === true) throw new QuorateError('not-found', 'no trace was found');
+    const firstChunk = await chunks.next();
+    if (firstChunk.done === true) throw new QuorateError('not-found', 'no trace was found');
     const allChunks = (async function* () {
-      yield first.value;
+      yield firstChunk.value;
       yield* chunks;
     })();
     return sendJsonStream(reply, allChunks, () => void chunks.return());
@@ -115,7 +115,7 @@ async function* encodeOtlpResult(
   };
   for await (const { trace } of traces)
     if (trace !== null)
-      for await (const page of trace.pages())
+      for await (const page of trace.readPages())
         for await (const chunk of json.toChunks(encodePage(page))) {
           yield prefix + chunk;
           prefix = '';
@@ -143,8 +143,8 @@ function parseSearch(query: RawParameters): JaegerSearch {
   if (startTimeMin === null || startTimeMax === null)
     throw badRequest('query.startTimeMin and query.startTimeMax are missing: give the time to search');
   const time = {
-    fromNs: parseTime('query.startTimeMin', startTimeMin),
-    toNs: parseTime('query.startTimeMax', startTimeMax),
+    fromNs: parseRequestTime('query.startTimeMin', startTimeMin),
+    toNs: parseRequestTime('query.startTimeMax', startTimeMax),
   };
   if (time.toNs <= time.fromNs) throw badRequest('query.startTimeMin must be before query.startTimeMax');
   const limit = getIntegerParameter(query, 'searchDepth') ?? defaultSearchDepth;

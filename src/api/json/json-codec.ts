@@ -25,8 +25,8 @@ export interface JsonCodecOptions {
 export class JsonCodec {
   readonly #executor: Executor;
   /**
-   * Runs at low priority, because a client can wait for a large response. `#decoder` has normal priority, because an
-   * exporter is waiting for its acknowledgment.
+   * The encoder thread runs at low priority, because a client can wait for a large response. The decoder thread has
+   * normal priority, because an exporter is waiting for its acknowledgment.
    */
   readonly #encoder: LazyThread;
   readonly #decoder: LazyThread;
@@ -43,7 +43,7 @@ export class JsonCodec {
    */
   async encode(traces: Uint8Array): Promise<string | AsyncIterable<Uint8Array>> {
     if (traces.length < limits.jsonInlineBytesMax) return this.#executor.run(concatChunks(streamTracesJson(traces)));
-    return this.#encoder.get().encode(traces);
+    return this.#encoder.getOrStart().encode(traces);
   }
 
   /**
@@ -61,7 +61,7 @@ export class JsonCodec {
   /** Returns the result of `decodeJsonExport`, or rejects with `JsonError`. `body` must not be used afterward. */
   async decode(body: Uint8Array, decodeLimits: DecodeLimits): Promise<DecodedExport> {
     if (body.length < limits.jsonInlineBytesMax) return decodeJsonExport(body, decodeLimits);
-    return this.#decoder.get().decode(body, decodeLimits);
+    return this.#decoder.getOrStart().decode(body, decodeLimits);
   }
 
   /** Stops the workers. Conversions in progress are rejected. */
@@ -99,7 +99,7 @@ class LazyThread {
     this.#nice = nice;
   }
 
-  get(): JsonThread {
+  getOrStart(): JsonThread {
     if (this.#isClosed) throw new QuorateError('not-ready', 'this node is stopping: ask another node');
     this.#wasUsed = true;
     return this.#thread ?? this.#start();

@@ -23,13 +23,13 @@ export type JsonWorkerRequest =
       readonly limits: DecodeLimits;
     };
 
-export interface Chunk {
+export interface JsonChunk {
   readonly bytes: Uint8Array;
   readonly isLast: boolean;
 }
 
 export type JsonWorkerResponse =
-  | { readonly kind: 'chunk'; readonly requestId: number; readonly chunk: Chunk }
+  | { readonly kind: 'chunk'; readonly requestId: number; readonly chunk: JsonChunk }
   | { readonly kind: 'decoded'; readonly requestId: number; readonly decoded: DecodedExport }
   | {
       readonly kind: 'failed';

@@ -8,7 +8,7 @@ import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { jsonWorkerUrl } from '../../common/program-files.ts';
 import { PendingRequests } from '../../platform/pending-requests.ts';
 import {
-  type Chunk,
+  type JsonChunk,
   type DecodeLimits,
   type JsonWorkerResponse,
   toTransferable,
@@ -26,7 +26,7 @@ const youngGenerationMb = 3;
 
 export class JsonThread {
   readonly #worker: Worker;
-  readonly #pending = new PendingRequests();
+  readonly #pendingRequests = new PendingRequests();
   #lastStreamId = 0;
   #activeStreamCount = 0;
   #failure: Error | null = null;
@@ -53,7 +53,7 @@ export class JsonThread {
 
   /** True while a request is pending or a stream is incomplete. */
   get isInUse(): boolean {
-    return this.#activeStreamCount > 0 || this.#pending.size > 0;
+    return this.#activeStreamCount > 0 || this.#pendingRequests.size > 0;
   }
 
   /**
@@ -107,7 +107,10 @@ export class JsonThread {
     await this.#worker.terminate();
   }
 
-  async #requestChunk(createMessage: (id: number) => JsonWorkerRequest, buffers: ArrayBuffer[] = []): Promise<Chunk> {
+  async #requestChunk(
+    createMessage: (id: number) => JsonWorkerRequest,
+    buffers: ArrayBuffer[] = [],
+  ): Promise<JsonChunk> {
     const response = await this.#request(createMessage, buffers);
     if (response.kind !== 'chunk') throw createBugError(`The thread that converts JSON answered ${response.kind}`);
     return response.chunk;
@@ -115,11 +118,11 @@ export class JsonThread {
 
   #request(createMessage: (id: number) => JsonWorkerRequest, buffers: ArrayBuffer[]): Promise<JsonWorkerResponse> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
-    return this.#pending.add((id) => this.#worker.postMessage(createMessage(id), buffers));
+    return this.#pendingRequests.add((id) => this.#worker.postMessage(createMessage(id), buffers));
   }
 
   #receive(message: JsonWorkerResponse): void {
-    const request = this.#pending.take(message.requestId);
+    const request = this.#pendingRequests.take(message.requestId);
     if (message.kind !== 'failed') request?.resolve(message);
     else if (message.name === 'JsonError') request?.reject(new JsonError(message.message, message.field));
     else request?.reject(new Error(message.message));
@@ -128,6 +131,6 @@ export class JsonThread {
   #markFailed(error: Error): void {
     // The error is retryable, because a new thread may succeed.
     this.#failure ??= new QuorateError('unavailable', `${error.message}: send it again`);
-    this.#pending.rejectAll(this.#failure);
+    this.#pendingRequests.rejectAll(this.#failure);
   }
 }

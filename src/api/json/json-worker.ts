@@ -10,7 +10,7 @@ import { limits } from '../../common/limits.ts';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { streamTracesJson } from '../../otlp/json/json-encode.ts';
 import {
-  type Chunk,
+  type JsonChunk,
   type JsonWorkerResponse,
   toTransferable,
   type JsonWorkerRequest,
@@ -76,7 +76,7 @@ function decodeAndFree({ body, limits: decodeLimits }: Extract<JsonWorkerRequest
   }
 }
 
-function encodeNextChunk(streamId: number): Chunk {
+function encodeNextChunk(streamId: number): JsonChunk {
   const stream = streams.get(streamId);
   if (stream === undefined)
     throw createBugError(`The JSON text ${streamId} is unknown to the thread that converts JSON`);

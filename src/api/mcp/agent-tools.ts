@@ -14,7 +14,7 @@ import { createSingleStep, createStepsWithin, computeCoveringStepMs } from '../.
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
-import type { SpanReader } from '../query/span-reader.ts';
+import type { TraceSpanReader } from '../query/span-reader.ts';
 import { latestNs, parseRange } from '../query/time-range.ts';
 import { ConversationPage } from './conversation.ts';
 import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
@@ -30,10 +30,10 @@ interface AgentToolDeps extends Pick<McpOptions, 'clock' | 'executor' | 'prices'
   readonly addTool: AddTool;
   readonly reads: TraceReadApi;
   /** Rejects if the trace does not exist. */
-  readonly readTrace: (traceId: string, reader: SpanReader) => Promise<LoadedTrace>;
+  readonly loadTrace: (traceId: string, reader: TraceSpanReader) => Promise<LoadedTrace>;
 }
 
-export function addAgentTools({ addTool, reads, readTrace, clock, executor, prices = noPrices }: AgentToolDeps): void {
+export function addAgentTools({ addTool, reads, loadTrace, clock, executor, prices = noPrices }: AgentToolDeps): void {
   const estimateCost = prices.computeCost.bind(prices);
 
   /** Finds the most recent traces of a conversation, and returns their IDs from oldest to newest. */
@@ -42,14 +42,14 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
     const query: Query = { traces: { kind: 'some', spans }, lastMs: null };
     const time = { fromNs: 0n, toNs: latestNs };
     const request = { query, time, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
-    const { traces, end } = await reads.searches.readPage(request, null);
+    const { traces, end: pageEnd } = await reads.searches.readPage(request, null);
     const coverageNote =
-      end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
-    const continuationHint = `${coverageNote}To go on, ask find_traces for ${formatQuery(query)} with after=${end.next}, and read_conversation for a traceId.`;
+      pageEnd.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(pageEnd.searchedToNs)} were searched. `;
+    const continuationHint = `${coverageNote}To go on, ask find_traces for ${formatQuery(query)} with after=${pageEnd.next}, and read_conversation for a traceId.`;
     if (traces.length === 0) {
       const nowMs = clock.nowMs();
       const explanation =
-        end.next === null
+        pageEnd.next === null
           ? await explainUnknownName(reads, { keyword: 'conversation', text: id }, { lastMs: dayMs, nowMs })
           : continuationHint;
       throw new QuorateError(
@@ -59,7 +59,7 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
     }
     return {
       ids: traces.toSorted((a, b) => (a.startNs < b.startNs ? -1 : 1)).map(({ traceId }) => traceId),
-      notes: end.next === null ? [] : [`These are its newest ${traces.length} traces. ${continuationHint}`],
+      notes: pageEnd.next === null ? [] : [`These are its newest ${traces.length} traces. ${continuationHint}`],
     };
   };
 
@@ -73,11 +73,11 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
       { calls, steps, by: 'model', estimateCost },
       null,
     );
-    const since = searchedToNs === null ? '' : ` since ${formatIsoTime(searchedToNs)}`;
+    const sinceClause = searchedToNs === null ? '' : ` since ${formatIsoTime(searchedToNs)}`;
     const lines = usage.map((entry) => `- ${quoteName(entry.model ?? 'unknown')}: ${formatUsage(entry, 'model')}`);
     return lines.length === 0
       ? []
-      : [`The whole conversation${since}, by model:`, ...lines, ...describeMissingPrices(usage)];
+      : [`The whole conversation${sinceClause}, by model:`, ...lines, ...describeMissingPrices(usage)];
   };
 
   addTool(
@@ -88,14 +88,14 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
       conversation: z.string().min(1).optional().describe('The id of a conversation, in place of traceId'),
       from: z.number().int().min(1).default(1).describe('Continues: the number that the answer before gave'),
     },
-    async ({ traceId, conversation, from }, reader) => {
+    async ({ traceId, conversation, from: firstStep }, reader) => {
       if ((traceId === undefined) === (conversation === undefined))
         throw badRequest('Give either traceId or conversation.');
       const { ids, notes } =
         conversation === undefined ? { ids: [traceId ?? ''], notes: [] } : await findConversationTraces(conversation);
       const usageSummary =
-        conversation === undefined || from > 1 || ids.length === 1 ? [] : await summarizeUsage(conversation);
-      const page = new ConversationPage(from);
+        conversation === undefined || firstStep > 1 || ids.length === 1 ? [] : await summarizeUsage(conversation);
+      const page = new ConversationPage(firstStep);
       const transcript = new Conversation();
       const allNotes = new Set([...usageSummary, ...notes]);
       let remainingBytes = maxConversationBytes;
@@ -103,7 +103,7 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
         if (remainingBytes <= 0)
           allNotes.add('Its later traces are left out, as all are very large: find_traces names them.');
         if (remainingBytes <= 0 || page.isFull) break;
-        const { spans, bytes, notes: traceNotes } = await readTrace(id, reader);
+        const { spans, bytes, notes: traceNotes } = await loadTrace(id, reader);
         page.add(spans, await executor.run(transcript.readSteps(spans)), sumTraceUsage(spans, estimateCost));
         for (const note of traceNotes) allNotes.add(note);
         remainingBytes -= bytes;
@@ -122,7 +122,7 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
         .describe('Which calls count, as find_traces takes it. agent:, conversation: and said: choose whole traces.'),
       by: z.enum(usageKeys).default('model'),
     },
-    async ({ query: queryString, by }) => {
+    async ({ query: queryString, by: groupKey }) => {
       const query = parseQueryParameter(queryString);
       const calls = toCallSelection(query.traces);
       if (calls === null)
@@ -130,10 +130,10 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
       const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const { usage, searchedToNs, hasMore } = await reads.searches.aggregateUsage(
-        { calls, steps, by, estimateCost },
+        { calls, steps, by: groupKey, estimateCost },
         null,
       );
-      const callTargets = by === 'tool' ? 'tools' : 'models';
+      const callTargets = groupKey === 'tool' ? 'tools' : 'models';
       const coverageNote =
         searchedToNs === null
           ? []
@@ -143,7 +143,7 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
       if (usage.length === 0) {
         const explanation = searchedToNs === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
         const toolHint =
-          by === 'tool' || !queryString.includes('tool:') ? [] : ['Calls of tools are counted with by=tool.'];
+          groupKey === 'tool' || !queryString.includes('tool:') ? [] : ['Calls of tools are counted with by=tool.'];
         return [
           `No calls of ${callTargets} in ${describeLookback(query)} match.`,
           ...toolHint,
@@ -151,17 +151,19 @@ export function addAgentTools({ addTool, reads, readTrace, clock, executor, pric
           ...explanation,
         ].join('\n');
       }
-      const lines = formatUsageLines(usage, by);
-      const sortOrder = by === 'tool' ? 'those that failed most first' : 'those with the most tokens first';
+      const lines = formatUsageLines(usage, groupKey);
+      const sortOrder = groupKey === 'tool' ? 'those that failed most first' : 'those with the most tokens first';
       return [
-        `Calls of ${callTargets} in ${describeLookback(query)} by ${by}, ${sortOrder}:`,
+        `Calls of ${callTargets} in ${describeLookback(query)} by ${groupKey}, ${sortOrder}:`,
         ...lines.slice(0, maxValues),
         ...(lines.length > maxValues || hasMore
           ? [`… ${Math.max(1, lines.length - maxValues)} or more are left out`]
           : []),
         ...coverageNote,
         ...describeMissingPrices(usage),
-        ...(by === 'tool' ? ['For failed calls, ask find_traces for tool:NAME error, then read_conversation.'] : []),
+        ...(groupKey === 'tool'
+          ? ['For failed calls, ask find_traces for tool:NAME error, then read_conversation.']
+          : []),
       ].join('\n');
     },
   );

@@ -53,7 +53,14 @@ function formatAttributeDiffs(firstSpans: readonly DecodedSpan[], secondSpans: r
     if (a === undefined || b === undefined || firstRest.length + secondRest.length > 0) return [];
     const [firstAttributes, secondAttributes] = [a, b].map((span) => new Map(span.attributes));
     return [...new Set([...(firstAttributes?.keys() ?? []), ...(secondAttributes?.keys() ?? [])])]
-      .map((key) => [key, formatValue(firstAttributes?.get(key)), formatValue(secondAttributes?.get(key))] as const)
+      .map(
+        (key) =>
+          [
+            key,
+            formatOptionalValue(firstAttributes?.get(key)),
+            formatOptionalValue(secondAttributes?.get(key)),
+          ] as const,
+      )
       .filter(([, first, second]) => first !== second)
       .map(([key, first, second]) => `- ${operation}: ${toSingleLine(key)} = ${first} / ${second}`);
   });
@@ -62,7 +69,7 @@ function formatAttributeDiffs(firstSpans: readonly DecodedSpan[], secondSpans: r
   return ['Attributes with different values, first / second:', ...lines.slice(0, maxAttributeDiffs), ...omittedNote];
 }
 
-const formatValue = (value: AttributeValue | undefined): string =>
+const formatOptionalValue = (value: AttributeValue | undefined): string =>
   value === undefined ? 'absent' : truncateWithLength(formatValueAsJson(value), maxValueLength);
 
 const abs = (ns: bigint): bigint => (ns < 0n ? -ns : ns);

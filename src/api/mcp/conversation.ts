@@ -116,7 +116,15 @@ export class ConversationPage {
   }
 
   #formatStep(step: Step, span: DecodedSpan, { startNs, spansById, executedCallIds }: TraceContext): string[] {
-    const { agents, model, tool, tokens, earlier, rewritten, said } = step;
+    const {
+      agents,
+      model,
+      tool,
+      tokens,
+      earlier: earlierMessageCount,
+      rewritten: historyRewrite,
+      said: messages,
+    } = step;
     const actor = agents.length === 0 ? 'The agent' : agents.slice(-maxAgentNames).map(formatName).join(' > ');
     const action =
       tool !== null
@@ -128,10 +136,10 @@ export class ConversationPage {
     const timing = `+${formatDuration(span.startTimeUnixNano - startNs)}, took ${formatDuration(computeDurationNs(span))}`;
     const lines = new BoundedLines(maxStepLength);
     lines.add(`${this.#stepCount}. ${actor} ${action} (${timing}${tokenSummary}) [${shortenSpanId(span)}]`);
-    if (earlier > 0) lines.add(`${earlier} messages of earlier turns are left out.`);
-    if (rewritten !== null)
+    if (earlierMessageCount > 0) lines.add(`${earlierMessageCount} messages of earlier turns are left out.`);
+    if (historyRewrite !== null)
       lines.add(
-        `The history was rewritten: of ${rewritten.of} messages, the first ${rewritten.kept} were kept. The provider's cache ends there.`,
+        `The history was rewritten: of ${historyRewrite.of} messages, the first ${historyRewrite.kept} were kept. The provider's cache ends there.`,
       );
     if (hasFailed(span)) lines.addText('It failed', describeFailure(span));
     const failedDescendant = spansById.get(step.failedBelow ?? '');
@@ -144,7 +152,7 @@ export class ConversationPage {
       lines.addValue('Arguments', tool.args);
       if (tool.result !== span.status.message) lines.addValue('Result', tool.result);
     }
-    for (const { role, parts } of said)
+    for (const { role, parts } of messages)
       for (const part of parts)
         addPart(lines, standardRoles.has(role) ? role : formatName(role), part, executedCallIds);
     this.#isTruncated ||= lines.isTruncated;

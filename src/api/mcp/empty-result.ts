@@ -78,10 +78,15 @@ async function listServiceNames({ statistics }: TraceReadApi, { lastMs, nowMs }:
 
 async function listCallNames(
   { searches }: TraceReadApi,
-  by: AgentKeyword,
+  groupKey: AgentKeyword,
   { lastMs, nowMs }: Lookback,
 ): Promise<KnownNames> {
-  const request = { calls: allCalls, steps: createSingleStep(nowMs - lastMs, nowMs), by, estimateCost: () => null };
+  const request = {
+    calls: allCalls,
+    steps: createSingleStep(nowMs - lastMs, nowMs),
+    by: groupKey,
+    estimateCost: () => null,
+  };
   const { usage, searchedToNs, hasMore } = await searches.aggregateUsage(request, null);
   return {
     names: [...new Set(usage.flatMap(({ value }) => value ?? []))],
@@ -93,7 +98,9 @@ async function listCallNames(
 const findSimilarName = (text: string, names: readonly string[]): string | undefined =>
   (text.length >= 3 ? names.find((name) => name.startsWith(text)) : undefined) ?? findNearestName(text, names);
 
-/** Returns the service, agent, tool and similar names that a matching trace must contain. */
+/**
+ * Returns the names that the query requires a matching trace to contain, such as those of services, agents and tools.
+ */
 function collectRequiredNames(query: TraceCondition): NameReference[] {
   if (query.kind === 'some') return collectSpanNames(query.spans);
   return query.kind === 'and' ? query.operands.flatMap(collectRequiredNames) : [];

@@ -7,24 +7,27 @@ import { mergeUsage } from '../../query/analysis/usage-accumulator.ts';
 import { quoteName } from './outline.ts';
 
 /**
- * Returns one line per value of `by`. Tools are sorted by failures. Other values keep their order, which is by tokens.
+ * Returns one line per value of `groupKey`. Tools are sorted by their number of failures. Other values keep their input
+ * order, which is by token count.
  */
-export function formatUsageLines(usage: readonly ModelUsage[], by: UsageKey): string[] {
-  const values = [...Map.groupBy(usage, ({ value }) => value).values()].map(([first, ...rest]) =>
+export function formatUsageLines(usage: readonly ModelUsage[], groupKey: UsageKey): string[] {
+  const mergedEntries = [...Map.groupBy(usage, ({ value }) => value).values()].map(([first, ...rest]) =>
     rest.reduce(mergeUsage, first as ModelUsage),
   );
-  const ordered = by === 'tool' ? values.toSorted((a, b) => b.errors - a.errors || b.calls - a.calls) : values;
-  return ordered.map(
-    (entry) => `- ${entry.value === null ? `no ${by} named` : quoteName(entry.value)}: ${formatUsage(entry, by)}`,
+  const sortedEntries =
+    groupKey === 'tool' ? mergedEntries.toSorted((a, b) => b.errors - a.errors || b.calls - a.calls) : mergedEntries;
+  return sortedEntries.map(
+    (entry) =>
+      `- ${entry.value === null ? `no ${groupKey} named` : quoteName(entry.value)}: ${formatUsage(entry, groupKey)}`,
   );
 }
 
 /** For example, `4 calls, 1 failed, 1.02 s each, read 1323 tokens (87 % cached), wrote 86, cost $0.0026`. */
-export function formatUsage(usage: ModelUsage, by: UsageKey): string {
-  const { calls, errors, tookNs } = usage;
-  const meanDuration = formatDuration(BigInt(Math.round(tookNs / Math.max(1, calls))));
+export function formatUsage(usage: ModelUsage, groupKey: UsageKey): string {
+  const { calls, errors, tookNs: totalDurationNs } = usage;
+  const meanDuration = formatDuration(BigInt(Math.round(totalDurationNs / Math.max(1, calls))));
   const callSummary = `${calls} ${calls === 1 ? 'call' : 'calls'}, ${errors} failed, ${meanDuration} each`;
-  return by === 'tool' ? callSummary : `${callSummary}, ${formatTokenCounts(usage)}${formatCostSuffix(usage)}`;
+  return groupKey === 'tool' ? callSummary : `${callSummary}, ${formatTokenCounts(usage)}${formatCostSuffix(usage)}`;
 }
 
 /** For example, `, cost $0.0026`. Returns an empty string if no price is known. */

@@ -82,7 +82,7 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
   const rows = buildRows(spans);
   const selectedRows = selectRows(rows);
   const selfTimesNs = computeSelfTimes(spans);
-  const firstNs = rows[0]?.span.startTimeUnixNano ?? 0n;
+  const traceStartNs = rows[0]?.span.startTimeUnixNano ?? 0n;
   const omittedByAncestor = Map.groupBy(
     rows.filter((row) => !selectedRows.has(row)),
     createAncestorFinder(selectedRows),
@@ -94,16 +94,16 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
   const closeRows = (depth: number): void => {
     for (let row = stack.at(-1); row !== undefined && row.depth >= depth; row = stack.at(-1)) {
       stack.pop();
-      const omitted = omittedByAncestor.get(row);
-      if (omitted !== undefined)
-        lines.push(`${'  '.repeat(row.depth + 1)}… ${summarizeOmitted(omitted.map(({ span }) => span))}`);
+      const omittedRows = omittedByAncestor.get(row);
+      if (omittedRows !== undefined)
+        lines.push(`${'  '.repeat(row.depth + 1)}… ${summarizeOmitted(omittedRows.map(({ span }) => span))}`);
     }
   };
   for (const row of rows) {
     if (!selectedRows.has(row)) continue;
     closeRows(row.depth);
     const indent = '  '.repeat(row.depth);
-    lines.push(indent + formatRow(row, firstNs, selfTimesNs.get(row.span) ?? 0n, rootId));
+    lines.push(indent + formatRow(row, traceStartNs, selfTimesNs.get(row.span) ?? 0n, rootId));
     if (detailedSpans.has(row.span))
       lines.push(...formatAttributes(row.span.attributes, maxAttributesInTree).map((line) => indent + line));
     stack.push(row);
@@ -121,8 +121,8 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
 function selectDetailedSpans(rows: readonly Row[]): DecodedSpan[] {
   const failedRows = rows.filter(({ span }) => hasFailed(span));
   const parentsOfFailed = new Set(failedRows.map(({ parent }) => parent));
-  const ordered = [...rows.slice(0, 1), ...failedRows.filter((row) => !parentsOfFailed.has(row)), ...failedRows];
-  return [...new Set(ordered.map(({ span }) => span))].slice(0, maxDetailedSpans);
+  const rowsByPriority = [...rows.slice(0, 1), ...failedRows.filter((row) => !parentsOfFailed.has(row)), ...failedRows];
+  return [...new Set(rowsByPriority.map(({ span }) => span))].slice(0, maxDetailedSpans);
 }
 
 function buildRows(spans: readonly DecodedSpan[]): Row[] {
@@ -150,11 +150,11 @@ function selectRows(rows: readonly Row[]): ReadonlySet<Row> {
     siblingCounts.set(key, count + 1);
     return count < maxSimilarSiblings ? 1 : 0;
   };
-  const byDuration = rows.toSorted((a, b) => compareBigInts(computeDurationNs(b.span), computeDurationNs(a.span)));
-  const ranks = new Map(byDuration.map((row) => [row, rankRow(row)]));
+  const rowsByDuration = rows.toSorted((a, b) => compareBigInts(computeDurationNs(b.span), computeDurationNs(a.span)));
+  const ranks = new Map(rowsByDuration.map((row) => [row, rankRow(row)]));
   const selectedRows = new Set<Row>();
   const isSmall = rows.length <= maxSimilarSiblings * 4;
-  for (const row of byDuration.toSorted((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0))) {
+  for (const row of rowsByDuration.toSorted((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0))) {
     if (selectedRows.size >= maxRows || (ranks.get(row) === 0 && !isSmall)) break;
     const path: Row[] = [];
     for (let ancestor: Row | null = row; ancestor !== null && !selectedRows.has(ancestor); ancestor = ancestor.parent)
@@ -174,14 +174,14 @@ const createAncestorFinder =
   };
 
 /** For example, `- checkout "POST /orders" 1.20 s (40.0 ms itself) at +3.00 ms [a1b2c3d4] FAILED: no money`. */
-function formatRow({ span, hasChildren, depth }: Row, firstNs: bigint, selfNs: bigint, rootId: string): string {
+function formatRow({ span, hasChildren, depth }: Row, traceStartNs: bigint, selfNs: bigint, rootId: string): string {
   const durationNs = computeDurationNs(span);
   const parts = [
     `- ${formatOperation(span)}`,
     span.endTimeUnixNano === 0n ? 'not ended' : formatDuration(durationNs),
     ...(hasChildren && selfNs * 10n >= durationNs ? [`(${formatDuration(selfNs)} itself)`] : []),
     ...(depth === 0 && span.parentSpanId !== rootId ? ['(its parent is missing)'] : []),
-    `at +${formatDuration(span.startTimeUnixNano - firstNs)}`,
+    `at +${formatDuration(span.startTimeUnixNano - traceStartNs)}`,
     `[${shortenSpanId(span)}]`,
     ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
   ];

@@ -12,19 +12,25 @@ export const quoteLines = (text: string): string =>
 
 const maxPageLength = 10_000;
 
-/** Returns one page of an attribute's value, starting at the 1-based character position `from`. */
-export function formatAttributePage({ attributes, events, resource }: DecodedSpan, key: string, from: number): string {
+/** Returns one page of an attribute's value. `startPosition` is the 1-based position of the first character. */
+export function formatAttributePage(
+  { attributes, events, resource }: DecodedSpan,
+  key: string,
+  startPosition: number,
+): string {
   const allAttributes = [...attributes, ...events.flatMap((event) => event.attributes), ...resource.attributes];
   const value = allAttributes.find(([name]) => name === key)?.[1];
   if (value === undefined)
     return `The span has no attribute ${toSingleLine(key)}. Without attribute, read_trace lists all.`;
   const text = typeof value === 'string' ? value : formatValueAsJson(value);
-  if (from > Math.max(1, text.length)) return `The value has only ${text.length} characters: ask with a lower from.`;
+  if (startPosition > Math.max(1, text.length))
+    return `The value has only ${text.length} characters: ask with a lower from.`;
   let length = maxPageLength;
   // The line prefixes can make a text of many short lines much longer.
-  while (quoteLines(text.slice(from - 1, from - 1 + length)).length > maxPageLength + 1_000) length /= 2;
-  const end = Math.min(text.length, from - 1 + Math.floor(length));
-  const nextPageHint = end < text.length ? [`There is more: ask again with from=${end + 1}.`] : [];
-  const title = `Characters ${from} to ${end} of ${text.length}:`;
-  return [title, quoteLines(text.slice(from - 1, end)), ...nextPageHint].join('\n');
+  while (quoteLines(text.slice(startPosition - 1, startPosition - 1 + length)).length > maxPageLength + 1_000)
+    length /= 2;
+  const endPosition = Math.min(text.length, startPosition - 1 + Math.floor(length));
+  const nextPageHint = endPosition < text.length ? [`There is more: ask again with from=${endPosition + 1}.`] : [];
+  const title = `Characters ${startPosition} to ${endPosition} of ${text.length}:`;
+  return [title, quoteLines(text.slice(startPosition - 1, endPosition)), ...nextPageHint].join('\n');
 }

@@ -2,17 +2,17 @@
 import type { z } from 'zod';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import type { SpanReader, SpanReaderFactory } from '../query/span-reader.ts';
+import type { TraceSpanReader, SpanReaderFactory } from '../query/span-reader.ts';
 
 export interface McpOptions extends Pick<ApiOptions, 'clock' | 'executor' | 'logger' | 'prices'>, QueryDeps {
-  readonly readers: SpanReaderFactory;
+  readonly readerFactory: SpanReaderFactory;
 }
 
 export type AddTool = <Shape extends z.ZodRawShape>(
   name: string,
   description: string,
   shape: Shape,
-  handler: (args: z.infer<z.ZodObject<Shape>>, reader: SpanReader) => Promise<string>,
+  handler: (args: z.infer<z.ZodObject<Shape>>, reader: TraceSpanReader) => Promise<string>,
 ) => void;
 
 export interface LoadedTrace {

@@ -30,7 +30,7 @@ import { findDifferences } from '../query/difference-routes.ts';
 import { findGroups } from '../query/span-groups.ts';
 import { parseTraceId } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
-import type { SpanReader } from '../query/span-reader.ts';
+import type { TraceSpanReader } from '../query/span-reader.ts';
 import { latestNs, parseRange } from '../query/time-range.ts';
 import { FullTraceReader } from '../query/full-trace-reader.ts';
 import { addAgentTools } from './agent-tools.ts';
@@ -68,7 +68,7 @@ const shortQueryHelp = 'A query, as find_traces takes it';
 
 /** Creates the MCP server for one request. `reads` is restricted to the services that the client may read. */
 export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpServer {
-  const { clock, executor, logger, readers, prices = noPrices } = options;
+  const { clock, executor, logger, readerFactory, prices = noPrices } = options;
   const server = new McpServer({ name: 'quorate', version }, { instructions });
   const querySchema = z.string().describe(shortQueryHelp);
   const traceIdSchema = z.string().describe('32 hex digits');
@@ -80,7 +80,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       annotations: { readOnlyHint: true, openWorldHint: false },
     };
     server.registerTool(name, config, async (args) => {
-      const reader = readers.open();
+      const reader = readerFactory.open();
       try {
         return toTextResult(await handler(args, reader));
       } catch (error) {
@@ -99,12 +99,19 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     const toMs = clock.nowMs();
     return { fromMs: toMs - (lastMs ?? 0), toMs };
   };
-  const search = async (queryString: string, limit: number, after: string | null = null): Promise<SearchResult> => {
+  const search = async (queryString: string, limit: number, cursor: string | null = null): Promise<SearchResult> => {
     const query = parseQueryParameter(queryString);
     const time = parseRange({ to: String(latestNs) }, clock.nowMs(), query.lastMs);
-    const turns = new TurnCollector(prices.computeCost.bind(prices));
-    const request = { query, time, limit, after, timeBudgetMs: limits.searchStreamMs, visit: turns.visit };
-    return { ...(await reads.searches.readPage(request, null)), query, turns };
+    const turnCollector = new TurnCollector(prices.computeCost.bind(prices));
+    const request = {
+      query,
+      time,
+      limit,
+      after: cursor,
+      timeBudgetMs: limits.searchStreamMs,
+      visit: turnCollector.visit,
+    };
+    return { ...(await reads.searches.readPage(request, null)), query, turns: turnCollector };
   };
 
   addTool(
@@ -116,8 +123,12 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
       const grouping = service === undefined ? byService : byOperation(service);
-      const { series, summarisedFrom, more } = (await reads.statistics.computeCallRates(null, steps, grouping)).result;
-      const coverageNote = describeCoverage(summarisedFrom) + describeTruncation(more);
+      const {
+        series,
+        summarisedFrom: coveredFromMs,
+        more: hasMore,
+      } = (await reads.statistics.computeCallRates(null, steps, grouping)).result;
+      const coverageNote = describeCoverage(coveredFromMs) + describeTruncation(hasMore);
       if (series.length === 0) {
         const reference = service === undefined ? null : ({ keyword: 'service', text: service } as const);
         const explanation =
@@ -143,10 +154,12 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     async ({ last: lookback, service = null }) => {
       const { fromMs, toMs } = parseLookback(lookback);
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
-      const { edges, summarisedFrom, more } = (
-        await reads.statistics.readServiceMap(null, time, { at: service, hops: 1 })
-      ).result;
-      const coverageNote = describeCoverage(summarisedFrom) + describeTruncation(more);
+      const {
+        edges,
+        summarisedFrom: coveredFromMs,
+        more: hasMore,
+      } = (await reads.statistics.readServiceMap(null, time, { at: service, hops: 1 })).result;
+      const coverageNote = describeCoverage(coveredFromMs) + describeTruncation(hasMore);
       const matchingEdges = edges.filter(({ from, to }) => service === null || from === service || to === service);
       if (matchingEdges.length === 0) {
         const reference = service === null ? null : ({ keyword: 'service', text: service } as const);
@@ -181,13 +194,17 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
         );
       }
       const request = { key, service, prefix: '', limit: maxValues };
-      const { values, sample, more } = (await reads.statistics.listAttributeValues(null, time, request)).result;
+      const {
+        values,
+        sample,
+        more: hasMore,
+      } = (await reads.statistics.listAttributeValues(null, time, request)).result;
       if (values.length === 0)
         return `No span of the last ${lookback} has ${toSingleLine(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
       return [
         `Values of ${toSingleLine(key)}, and on how many spans of the sample:`,
         ...values.map(({ value, count }) => `- ${toSingleLine(value)}: ${count}`),
-        ...(more === true ? ['… and rarer values'] : []),
+        ...(hasMore === true ? ['… and rarer values'] : []),
       ].join('\n');
     },
   );
@@ -200,8 +217,8 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       limit: z.number().int().min(1).max(maxTraces).default(defaultTraceLimit),
       after: z.string().optional().describe('Continues a search: the value that the answer before gave'),
     },
-    async ({ query: queryString, limit, after = null }) => {
-      const { traces, end, query, turns } = await search(queryString, limit, after);
+    async ({ query: queryString, limit, after: cursor = null }) => {
+      const { traces, end, query, turns: turnCollector } = await search(queryString, limit, cursor);
       const coverageNote =
         end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
       const nextPageHint =
@@ -209,12 +226,12 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       const expiryNote = end.hasExpired ? ['A part of this time has expired.'] : [];
       if (traces.length > 0)
         return [
-          ...traces.map((trace) => formatTraceSummary(trace, turns.get(trace.traceId))),
+          ...traces.map((trace) => formatTraceSummary(trace, turnCollector.get(trace.traceId))),
           ...nextPageHint,
           ...expiryNote,
         ].join('\n');
       if (end.next !== null) return ['No trace found so far.', ...nextPageHint].join('\n');
-      if (after !== null) return ['There are no more traces.', ...expiryNote].join('\n');
+      if (cursor !== null) return ['There are no more traces.', ...expiryNote].join('\n');
       const explanation = await explainEmptyResult(reads, query, clock.nowMs());
       return [`No trace matches in ${describeLookback(query)}.`, ...expiryNote, ...explanation].join('\n');
     },
@@ -234,12 +251,12 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
         .default(false)
         .describe('Only the slowest 5 % of each operation, compared with others of the same operations'),
     },
-    async ({ query: queryString, against, slow }) => {
-      const rawParameters = { q: queryString, against, ...(slow ? { slow: 'true' } : {}) };
+    async ({ query: queryString, against: baselineQuery, slow: isSlowOnly }) => {
+      const rawParameters = { q: queryString, against: baselineQuery, ...(isSlowOnly ? { slow: 'true' } : {}) };
       const nowMs = clock.nowMs();
       const parameters = bindParameters(routes.compareTraces.query, rawParameters, nowMs);
       const comparison = await findDifferences(reads, parameters, nowMs, null);
-      const exampleQuery = slow ? comparison.query : queryString;
+      const exampleQuery = isSlowOnly ? comparison.query : queryString;
       if (comparison.inside === 0)
         return comparison.sampled
           ? 'No such trace was found, but there was no time for all. Ask for less time, for example last:5m, or try again.'
@@ -256,8 +273,8 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       if (comparison.differences.length === 0)
         return `The ${comparison.inside} traces have nothing in common that the ${comparison.outside} others lack.\n${examplesLine}`;
       const lines = comparison.differences.map(
-        ({ condition, inside, outside, also, calls }) =>
-          `- ${condition ?? 'they repeat calls'}: ${formatPercent(inside, comparison.inside)} of them, ${formatPercent(outside, comparison.outside)} of the others${also.length === 0 ? '' : `; the same traces have ${also.slice(0, 5).join(', ')}`}${calls ? `; they call ${calls.service} "${toSingleLine(calls.operation)}" ${calls.inside} times instead of ${calls.outside}` : ''}`,
+        ({ condition, inside: selectedCount, outside: baselineCount, also: coOccurringConditions, calls }) =>
+          `- ${condition ?? 'they repeat calls'}: ${formatPercent(selectedCount, comparison.inside)} of them, ${formatPercent(baselineCount, comparison.outside)} of the others${coOccurringConditions.length === 0 ? '' : `; the same traces have ${coOccurringConditions.slice(0, 5).join(', ')}`}${calls ? `; they call ${calls.service} "${toSingleLine(calls.operation)}" ${calls.inside} times instead of ${calls.outside}` : ''}`,
       );
       return `${formatList(`Compared ${comparison.inside} traces that match with ${comparison.outside} others:`, lines, maxDifferences)}\n${examplesLine}`;
     },
@@ -273,27 +290,34 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
         .describe('service, version, operation, to (what was called), kind, status, or an attribute such as tenant.id'),
       first: z.enum(groupOrderNames).default('calls').describe('What the first values have most of'),
     },
-    async ({ query: queryString, by, first }) => {
+    async ({ query: queryString, by: groupKey, first: firstInput }) => {
       const nowMs = clock.nowMs();
-      const parameters = bindParameters(routes.groupSpans.query, { q: queryString, by }, nowMs);
+      const parameters = bindParameters(routes.groupSpans.query, { q: queryString, by: groupKey }, nowMs);
       const { result } = await findGroups(reads, parameters, nowMs, null);
-      const { groups, others, without, counted, summarisedFrom } = result;
+      const {
+        groups,
+        others: otherGroups,
+        without: missingKeyGroup,
+        counted: accuracy,
+        summarisedFrom: coveredFromMs,
+      } = result;
       const ungroupedLines = [
-        ...(others === null ? [] : [formatGroup('other values', others)]),
-        ...(without === null ? [] : [formatGroup('without it', without)]),
+        ...(otherGroups === null ? [] : [formatGroup('other values', otherGroups)]),
+        ...(missingKeyGroup === null ? [] : [formatGroup('without it', missingKeyGroup)]),
       ];
-      const accuracyNote = [formatCountAccuracy(counted), describeCoverage(summarisedFrom).slice(2)]
+      const accuracyNote = [formatCountAccuracy(accuracy), describeCoverage(coveredFromMs).slice(2)]
         .filter((note) => note !== '')
         .join('; ');
       if (groups.length === 0) {
         const query = parseQueryParameter(queryString);
-        const isUsageKey = usageKeys.some((key) => key === by);
+        const isUsageKey = usageKeys.some((key) => key === groupKey);
         const lines = [
           ...ungroupedLines,
-          ...(isUsageKey ? [`list_usage counts the calls of AI agents by ${by}.`] : []),
+          ...(isUsageKey ? [`list_usage counts the calls of AI agents by ${groupKey}.`] : []),
         ];
-        const explanation = without === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
-        const noMatchMessage = without === null ? 'No span matches' : `No span that matches has ${toSingleLine(by)}`;
+        const explanation = missingKeyGroup === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
+        const noMatchMessage =
+          missingKeyGroup === null ? 'No span matches' : `No span that matches has ${toSingleLine(groupKey)}`;
         return [
           `${noMatchMessage} in ${describeLookback(query)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}.`,
           ...lines,
@@ -301,16 +325,20 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
         ].join('\n');
       }
       const lines = groups
-        .toSorted(groupOrders[first])
+        .toSorted(groupOrders[firstInput])
         .map((group) => formatGroup(JSON.stringify(toSingleLine(group.value)), group));
       return [
-        formatList(`Spans by ${toSingleLine(by)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}:`, lines, maxSeries),
+        formatList(
+          `Spans by ${toSingleLine(groupKey)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}:`,
+          lines,
+          maxSeries,
+        ),
         ...ungroupedLines,
       ].join('\n');
     },
   );
 
-  const readTrace = async (id: string, reader: SpanReader): Promise<LoadedTrace> => {
+  const loadTrace = async (id: string, reader: TraceSpanReader): Promise<LoadedTrace> => {
     const traceId = parseTraceId(id);
     const trace = await FullTraceReader.open(reads, traceId, null);
     if (trace === null)
@@ -345,7 +373,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     },
     async ({ traceId: id, spanId, attribute, from }, reader) => {
       if (attribute !== undefined && spanId === undefined) throw badRequest('Give the spanId of the attribute, too.');
-      const { spans, notes } = await readTrace(id, reader);
+      const { spans, notes } = await loadTrace(id, reader);
       if (spanId === undefined) return [...notes, `${spans.length} spans:`, formatOutline(spans)].join('\n');
       const span = spans.find((candidate) => candidate.spanId.startsWith(spanId.toLowerCase()));
       if (span === undefined) return [...notes, `The trace has no span ${toSingleLine(spanId)}.`].join('\n');
@@ -359,7 +387,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     },
   );
 
-  addAgentTools({ ...options, addTool, reads, readTrace });
+  addAgentTools({ ...options, addTool, reads, loadTrace });
 
   const readTurnSteps = async (spans: readonly DecodedSpan[]): Promise<TurnStep[]> => [
     ...toTurnSteps(spans, (await executor.run(new Conversation().readSteps(spans))).steps),
@@ -370,9 +398,11 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     'Says how one trace differs from another, for example a slow one from a usual one. Of AI agents, it names the first different step.',
     { traceId: traceIdSchema, otherTraceId: traceIdSchema },
     async ({ traceId: id, otherTraceId }, reader) => {
-      const [first, second] = [await readTrace(id, reader), await readTrace(otherTraceId, reader)];
-      const steps = formatStepDiff(await readTurnSteps(first.spans), await readTurnSteps(second.spans));
-      return [...first.notes, ...second.notes, ...steps, formatTraceDiff(first.spans, second.spans)].join('\n');
+      const [firstInput, second] = [await loadTrace(id, reader), await loadTrace(otherTraceId, reader)];
+      const steps = formatStepDiff(await readTurnSteps(firstInput.spans), await readTurnSteps(second.spans));
+      return [...firstInput.notes, ...second.notes, ...steps, formatTraceDiff(firstInput.spans, second.spans)].join(
+        '\n',
+      );
     },
   );
   return server;
@@ -444,8 +474,8 @@ function formatPercent(count: number, total: number): string {
 }
 
 /** Returns a clause that gives the start of the counted range, or an empty string if the whole range was counted. */
-const describeCoverage = (summarisedFrom: number | null): string =>
-  summarisedFrom === null ? '' : `, but only since ${formatIsoTime(msToNs(summarisedFrom))}: ask for less time`;
+const describeCoverage = (coveredFromMs: number | null): string =>
+  coveredFromMs === null ? '' : `, but only since ${formatIsoTime(msToNs(coveredFromMs))}: ask for less time`;
 
 const describeTruncation = (hasMore: true | undefined): string =>
   hasMore === true ? ' (there are too many to list them all)' : '';

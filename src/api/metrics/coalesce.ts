@@ -6,12 +6,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
  * everything that happened before the calls.
  */
 export function coalescePerTick<Result>(compute: () => Promise<Result>): () => Promise<Result> {
-  let pending: Promise<Result> | null = null;
+  let pendingResult: Promise<Result> | null = null;
   return () => {
-    pending ??= nextTurn().then(() => {
-      pending = null;
+    pendingResult ??= nextTurn().then(() => {
+      pendingResult = null;
       return compute();
     });
-    return pending;
+    return pendingResult;
   };
 }

@@ -80,9 +80,9 @@ interface MetricDescriptor {
 export function registerMetric(
   registry: Pick<Registry, 'registerMetric'>,
   metric: MetricDescriptor,
-  read: () => readonly object[],
+  collect: () => readonly object[],
 ): void {
-  const get = async (): Promise<object> => ({ ...metric, values: read() });
+  const get = async (): Promise<object> => ({ ...metric, values: collect() });
   // The registry uses no other members of a metric.
   registry.registerMetric({ ...metric, get } as unknown as Metric);
 }
@@ -90,9 +90,13 @@ export function registerMetric(
 /** Registers a histogram whose series are read at each scrape. */
 export function registerHistogram(
   registry: Pick<Registry, 'registerMetric'>,
-  { name, help, read }: { readonly name: string; readonly help: string; readonly read: () => readonly Series[] },
+  {
+    name,
+    help,
+    read: collect,
+  }: { readonly name: string; readonly help: string; readonly read: () => readonly Series[] },
 ): void {
-  registerMetric(registry, { name, help, type: 'histogram' }, () => read().flatMap(toSamples));
+  registerMetric(registry, { name, help, type: 'histogram' }, () => collect().flatMap(toSamples));
 
   function toSamples({ labels, durations, exemplars }: Series): object[] {
     let count = 0;

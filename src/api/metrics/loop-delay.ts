@@ -1,11 +1,11 @@
 /**
- * Measures event loop delay. `/metrics` reports the delay since the last scrape, and the cluster status reports that of
- * the last few seconds. Each has its own histogram, because a scrape resets the one that it reads.
+ * Measures event loop delay. `/metrics` reports the delay since the last scrape, and the cluster status reports the
+ * delay of the last few seconds. Each has its own histogram, because a scrape resets the histogram that it reads.
  */
 import { createHistogram } from 'node:perf_hooks';
 import type { Clock } from '../../platform/clock.ts';
 
-/** Each sample wakes the process, even on an idle node. */
+/** The interval is long because each sample wakes the process, even on an idle node. */
 const sampleIntervalMs = 50;
 const windowMs = 10_000;
 

@@ -141,7 +141,10 @@ export class ServerMetrics {
       else this.registerGauge(name, help, read);
   }
 
-  /** Registers a histogram of durations that are recorded elsewhere. `read` returns null until there are any. */
+  /**
+   * Registers a histogram of durations that are recorded elsewhere. `read` returns null while the histogram does not
+   * exist yet.
+   */
   registerHistogram(name: string, help: string, read: () => LatencyHistogram | null): void {
     registerHistogram(this.registry, {
       name,
@@ -189,9 +192,9 @@ export class ServerMetrics {
     this.#inflatedBytes.inc({ protocol }, bytes.inflated);
   }
 
-  countSpans(accepted: number, rejected: ReadonlyMap<SpanRejectionReason, number>): void {
-    this.#spansAccepted.inc(accepted);
-    for (const [reason, count] of rejected) this.#spansRejected.inc({ reason }, count);
+  countSpans(acceptedCount: number, rejectedCounts: ReadonlyMap<SpanRejectionReason, number>): void {
+    this.#spansAccepted.inc(acceptedCount);
+    for (const [reason, count] of rejectedCounts) this.#spansRejected.inc({ reason }, count);
   }
 
   countEmptyExport(protocol: ExportProtocol): void {

@@ -49,9 +49,9 @@ const toAddressKey = ({ service, address }: Caller): string => JSON.stringify([s
 /** The values of Tempo's `connection_type` label. */
 type ConnectionType = '' | 'database' | 'messaging_system' | 'virtual_node';
 
-const errorStatus = 2;
+const errorStatusCode = 2;
 const kinds = { server: 2, client: 3, consumer: 5 } as const;
-/** The generation size of the maps of callers and unpaired callees, and the maximum number of pending calls. */
+/** The size of one generation in `#callers` and `#calleesByParent`, and the maximum number of pending calls. */
 const maxTrackedSpans = 100_000;
 /** How long a call waits for the callee's span. */
 const pairingTimeoutMs = 30_000;
@@ -84,7 +84,10 @@ export class ServiceGraph implements LogConsumer {
   readonly #callers = new GenerationalMap<Caller>();
   /** Calls to addresses, oldest first. */
   readonly #pendingCalls: Caller[] = [];
-  /** The service that each caller reaches at an address. Null if there are several. */
+  /**
+   * The service that each caller reaches at an address, keyed by `toAddressKey`. Null if several services share the
+   * address.
+   */
   readonly #serviceByAddress = new Map<string, string | null>();
   /** Callee spans that arrived before their parent. */
   readonly #calleesByParent = new GenerationalMap<(CallSide & { readonly isConsumer: boolean })[]>();
@@ -149,7 +152,7 @@ export class ServiceGraph implements LogConsumer {
         // The scrub finds and repairs corrupt blocks.
         this.#skippedBlockCount += 1;
       }
-      this.#flushUnpaired();
+      this.#flushUnpairedCalls();
     }
   }
 
@@ -178,7 +181,7 @@ export class ServiceGraph implements LogConsumer {
   #addSpan({ bytes, fields }: StoredSpan, service: string): void {
     const { kind, statusCode, attributes, traceIdOffset, spanIdOffset, parentSpanIdOffset } = fields;
     const durationMs = fields.durationNs / nsPerMsNumber;
-    const side = { service, durationMs, hasFailed: statusCode === errorStatus };
+    const side = { service, durationMs, hasFailed: statusCode === errorStatusCode };
     const addressBytes = kind === kinds.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
     const operation = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
     const labels = [
@@ -201,23 +204,24 @@ export class ServiceGraph implements LogConsumer {
     this.#callers.set(key, caller);
     if (database === null && caller.address !== '') this.#pendingCalls.push(caller);
     for (const { isConsumer, ...callee } of this.#calleesByParent.get(key) ?? [])
-      this.#pair(caller, callee, isConsumer);
+      this.#pairSpans(caller, callee, isConsumer);
     if ((kind !== kinds.server && kind !== kinds.consumer) || fields.isRoot(bytes)) return;
     const parentKey = computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset);
     const parentSpan = this.#callers.get(parentKey);
     const isConsumer = kind === kinds.consumer;
-    if (parentSpan !== undefined) this.#pair(parentSpan, side, isConsumer);
+    if (parentSpan !== undefined) this.#pairSpans(parentSpan, side, isConsumer);
     else
       this.#calleesByParent.set(parentKey, [...(this.#calleesByParent.get(parentKey) ?? []), { ...side, isConsumer }]);
   }
 
-  #pair(caller: Caller, callee: CallSide, isConsumer: boolean): void {
+  #pairSpans(caller: Caller, callee: CallSide, isConsumer: boolean): void {
     if (caller.address !== '') {
       const addressKey = toAddressKey(caller);
-      const existing = this.#serviceByAddress.get(addressKey);
-      if (existing === undefined && this.#serviceByAddress.size < limits.serviceGraphSeriesMax)
+      const knownService = this.#serviceByAddress.get(addressKey);
+      if (knownService === undefined && this.#serviceByAddress.size < limits.serviceGraphSeriesMax)
         this.#serviceByAddress.set(addressKey, callee.service);
-      else if (existing !== undefined && existing !== callee.service) this.#serviceByAddress.set(addressKey, null);
+      else if (knownService !== undefined && knownService !== callee.service)
+        this.#serviceByAddress.set(addressKey, null);
     }
     // The callee's span arrived after the call had been counted.
     if (caller.state === 'counted') return;
@@ -226,13 +230,13 @@ export class ServiceGraph implements LogConsumer {
   }
 
   /** Counts the calls whose callee span did not arrive in time. */
-  #flushUnpaired(): void {
+  #flushUnpairedCalls(): void {
     const cutoffMs = this.#options.clock.nowMs() - pairingTimeoutMs;
-    const firstUnexpired = this.#pendingCalls.findIndex(({ seenAtMs }) => seenAtMs > cutoffMs);
+    const firstUnexpiredIndex = this.#pendingCalls.findIndex(({ seenAtMs }) => seenAtMs > cutoffMs);
     const expiredCalls = this.#pendingCalls.splice(
       0,
       Math.max(
-        firstUnexpired < 0 ? this.#pendingCalls.length : firstUnexpired,
+        firstUnexpiredIndex < 0 ? this.#pendingCalls.length : firstUnexpiredIndex,
         this.#pendingCalls.length - maxTrackedSpans,
       ),
     );
@@ -261,7 +265,7 @@ export class ServiceGraph implements LogConsumer {
       registerHistogram(registry, { name, help, read: () => source.series });
     const addCounter = (name: string, help: string, { labelNames, series }: LabeledHistogram): void =>
       registerMetric(registry, { name, help, type: 'counter', labelNames }, () => {
-        this.#flushUnpaired();
+        this.#flushUnpairedCalls();
         return series.map(({ labels, durations }) => ({
           labels,
           value: durations.counts.reduce((sum, count) => sum + count, 0),
@@ -291,22 +295,22 @@ export class ServiceGraph implements LogConsumer {
 
 /** A two-generation map that retains at least the last `maxTrackedSpans` entries, and at most twice as many. */
 class GenerationalMap<Value> {
-  #newer = new Map<number, Value>();
-  #older = new Map<number, Value>();
+  #currentGeneration = new Map<number, Value>();
+  #previousGeneration = new Map<number, Value>();
 
   get(key: number): Value | undefined {
-    return this.#newer.get(key) ?? this.#older.get(key);
+    return this.#currentGeneration.get(key) ?? this.#previousGeneration.get(key);
   }
 
   clear(): void {
-    this.#newer.clear();
-    this.#older.clear();
+    this.#currentGeneration.clear();
+    this.#previousGeneration.clear();
   }
 
   set(key: number, value: Value): void {
-    this.#newer.set(key, value);
-    if (this.#newer.size < maxTrackedSpans) return;
-    this.#older = this.#newer;
-    this.#newer = new Map();
+    this.#currentGeneration.set(key, value);
+    if (this.#currentGeneration.size < maxTrackedSpans) return;
+    this.#previousGeneration = this.#currentGeneration;
+    this.#currentGeneration = new Map();
   }
 }

@@ -71,8 +71,8 @@ export class NatsBroker {
   /** Returns the current connection unless it is closed. The client library reconnects automatically. */
   async connect(): Promise<NatsConnection> {
     if (this.#connection !== null && !this.#connection.isClosed()) return this.#connection;
-    const { servers, isTls, credentials } = this.#options.connectionConfig;
-    const authenticator = credentials === null ? {} : { authenticator: await readCredentials(credentials) };
+    const { servers, isTls, credentials: credentialsPath } = this.#options.connectionConfig;
+    const authenticator = credentialsPath === null ? {} : { authenticator: await readCredentials(credentialsPath) };
     this.#connection = await connect({
       ...authenticator,
       servers: [...servers],
@@ -83,9 +83,9 @@ export class NatsBroker {
     }).catch((error: unknown) => {
       if (!(error instanceof AuthorizationError)) throw error;
       const hint =
-        credentials === null
+        credentialsPath === null
           ? 'write USER:PASSWORD into a file, and give it with --nats-credentials FILE'
-          : `correct ${credentials}, the file of --nats-credentials`;
+          : `correct ${credentialsPath}, the file of --nats-credentials`;
       throw new Error(`NATS does not let this node in (${error.message}): ${hint}`, { cause: error });
     });
     return this.#connection;
@@ -107,11 +107,11 @@ export class NatsBroker {
   }
 }
 
-async function readCredentials(file: string): Promise<Authenticator> {
+async function readCredentials(path: string): Promise<Authenticator> {
   try {
-    return parseNatsCredentials(decodeTextFile(await readFile(file)));
+    return parseNatsCredentials(decodeTextFile(await readFile(path)));
   } catch (error) {
-    throw new Error(`the file of --nats-credentials cannot be used (${file}): ${toError(error).message}`, {
+    throw new Error(`the file of --nats-credentials cannot be used (${path}): ${toError(error).message}`, {
       cause: error,
     });
   }

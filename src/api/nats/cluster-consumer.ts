@@ -15,7 +15,10 @@ export const getConsumerName = (epoch: string): string => `quorate-${epoch}`;
 
 /** The JetStream error codes for a consumer that overlaps with another one on a work queue stream. */
 const conflictCodes = [10_099, 10_100];
-/** Running nodes pull continuously. A pull request stays pending for a second, even if its node was killed. */
+/**
+ * Running nodes pull continuously, so a pending pull request shows that a consumer is in use. However, a request stays
+ * pending for about this long even if its node was killed.
+ */
 const pullRequestLifetimeMs = 1_250;
 const idleThresholdMs = 3_000;
 const pollIntervalMs = 250;
@@ -90,9 +93,9 @@ async function isIdle(manager: JetStreamManager, stream: string, name: string, c
   const { delivered } = await manager.consumers.info(stream, name);
   for (let elapsedMs = 0; elapsedMs < idleThresholdMs; elapsedMs = clock.monotonicMs() - startMs) {
     await new Sleeper(clock).sleep(pollIntervalMs);
-    const current = await manager.consumers.info(stream, name);
-    const hasPullRequests = current.num_waiting > 0 && clock.monotonicMs() - startMs > pullRequestLifetimeMs;
-    if (hasPullRequests || current.delivered.consumer_seq !== delivered.consumer_seq) return false;
+    const currentInfo = await manager.consumers.info(stream, name);
+    const hasPullRequests = currentInfo.num_waiting > 0 && clock.monotonicMs() - startMs > pullRequestLifetimeMs;
+    if (hasPullRequests || currentInfo.delivered.consumer_seq !== delivered.consumer_seq) return false;
   }
   return true;
 }

@@ -29,17 +29,17 @@ export function parseNatsCredentials(text: string): Authenticator {
   const { user, password, token } = parseFields(lines);
   if (user !== undefined && password !== undefined) return usernamePasswordAuthenticator(user, password);
   if (token !== undefined) return tokenAuthenticator(token);
-  const [first = '', second] = lines;
-  if (lines.length === 2 && second !== undefined) return usernamePasswordAuthenticator(first, second);
-  if (lines.length !== 1 || first.startsWith('{'))
+  const [firstLine = '', secondLine] = lines;
+  if (lines.length === 2 && secondLine !== undefined) return usernamePasswordAuthenticator(firstLine, secondLine);
+  if (lines.length !== 1 || firstLine.startsWith('{'))
     throw new Error('it must have one line with USER:PASSWORD or a token, or be a .creds file, as `nsc` makes it');
-  if (/^SU[A-Z2-7]{56}$/.test(first)) return nkeyAuthenticator(Buffer.from(first));
-  const url = /^(?:nats|tls):\/\//.test(first) && URL.canParse(first) ? new URL(first) : null;
+  if (/^SU[A-Z2-7]{56}$/.test(firstLine)) return nkeyAuthenticator(Buffer.from(firstLine));
+  const url = /^(?:nats|tls):\/\//.test(firstLine) && URL.canParse(firstLine) ? new URL(firstLine) : null;
   if (url !== null && url.password !== '')
     return usernamePasswordAuthenticator(decodeURIComponent(url.username), decodeURIComponent(url.password));
-  const colon = first.indexOf(':');
-  if (colon < 0) return tokenAuthenticator(first);
-  return usernamePasswordAuthenticator(first.slice(0, colon).trim(), first.slice(colon + 1).trim());
+  const colonIndex = firstLine.indexOf(':');
+  if (colonIndex < 0) return tokenAuthenticator(firstLine);
+  return usernamePasswordAuthenticator(firstLine.slice(0, colonIndex).trim(), firstLine.slice(colonIndex + 1).trim());
 }
 
 type Fields = Partial<Record<'user' | 'password' | 'token', string>>;

@@ -19,7 +19,7 @@ import type { BlockEvent } from '../../service/block-event.ts';
 import type { EventFeed } from '../../service/events.ts';
 import { NatsBroker, type NatsBrokerOptions } from './broker.ts';
 import { otherClustersHeader, SubjectReader } from './stream-end.ts';
-import { pauseMs, TurnScheduler, turnMs } from './turn-scheduler.ts';
+import { pauseMs, TurnScheduler, turnDurationMs } from './turn-scheduler.ts';
 
 export interface PublisherOptions extends NatsBrokerOptions {
   readonly events: EventFeed;
@@ -34,11 +34,11 @@ const ackTimeoutMs = 5_000;
  * How long this node retries after conflicts with other publishers on the subject. Each publisher pauses at least once
  * per turn (see turn-scheduler.ts).
  */
-const contentionTimeoutMs = 2 * turnMs;
+const contentionTimeoutMs = 2 * turnDurationMs;
 /** The text of an oversized change event is truncated to this length. */
 const maxChangeTextLength = 200;
 /** Bytes reserved for the message headers other than `otherClustersHeader`. */
-const headerBytes = 256;
+const reservedHeaderBytes = 256;
 
 export class EventPublisher {
   readonly #options: PublisherOptions;
@@ -97,13 +97,13 @@ export class EventPublisher {
     const streamEnd = await this.#reader.findEnd(manager);
     if (streamEnd === null) return;
     const { otherClusters, maxMessageBytes: maxBytes } = streamEnd;
-    let { position: after, sequence } = streamEnd;
+    let { position: afterIndex, sequence } = streamEnd;
     while (isLeader() && !this.#broker.isClosed) {
-      this.#publishedIndex = after;
-      const { events: batch, lastIndex } = await this.#read(after);
+      this.#publishedIndex = afterIndex;
+      const { events: batch, lastIndex } = await this.#readEvents(afterIndex);
       for (const event of batch) {
         const maxPayloadBytes =
-          Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - headerBytes - otherClusters.length;
+          Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - reservedHeaderBytes - otherClusters.length;
         const messageHeaders = headers();
         messageHeaders.set(otherClustersHeader, otherClusters);
         const ack = await client.publish(subject, fitEventToSize(event, maxPayloadBytes), {
@@ -120,8 +120,8 @@ export class EventPublisher {
       // Report recovery only after publishing. Otherwise a message that the stream rejects would be logged again on
       // every retry.
       this.#broker.logRecovery('events are published to NATS again');
-      if (lastIndex === after) await this.#broker.sleep(pollIntervalMs);
-      after = lastIndex;
+      if (lastIndex === afterIndex) await this.#broker.sleep(pollIntervalMs);
+      afterIndex = lastIndex;
     }
   }
 
@@ -137,17 +137,17 @@ export class EventPublisher {
     );
   }
 
-  async #read(after: LogIndex): ReturnType<EventFeed['read']> {
+  async #readEvents(afterIndex: LogIndex): ReturnType<EventFeed['read']> {
     const { events, logger } = this.#options;
-    if (this.#cachedPage?.after === after) return this.#cachedPage;
+    if (this.#cachedPage?.after === afterIndex) return this.#cachedPage;
     try {
-      const page = await events.read(after, allEventsFilter);
-      this.#cachedPage = page.lastIndex === after ? null : { ...page, after };
+      const page = await events.read(afterIndex, allEventsFilter);
+      this.#cachedPage = page.lastIndex === afterIndex ? null : { ...page, after: afterIndex };
       return page;
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'expired') throw error;
       logger.error(
-        { after: events.formatId(after), upTo: events.formatId(events.baseIndex) },
+        { after: events.formatId(afterIndex), upTo: events.formatId(events.baseIndex) },
         'spans expired before their events were published to NATS, so the stream lacks these events',
       );
       return { events: [], lastIndex: events.baseIndex };
@@ -173,8 +173,8 @@ export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: num
     event.text === undefined
       ? [serializeWith({ traceIds: null }), serializeWith({ traceIds: null, services: null })]
       : [JSON.stringify({ ...event, text: event.text.slice(0, maxChangeTextLength), data: null })];
-  const fitted = candidates.find(isWithinLimit);
-  if (fitted !== undefined) return fitted;
+  const fittingJson = candidates.find(isWithinLimit);
+  if (fittingJson !== undefined) return fittingJson;
   throw new Error(
     'the stream takes only messages that are shorter than an event: raise its limit, for example with `nats stream edit --max-msg-size 1MB`',
   );

@@ -40,8 +40,8 @@ export class ExportConsumer {
     const connection = await this.#broker.connect();
     const manager = await jetstreamManager(connection);
     const stream = await findStream(manager, subject);
-    // A restored cluster lacks the exports since its backup, so it starts over with a new consumer. Reads deduplicate
-    // the spans.
+    // A restored cluster lacks the exports that arrived after its backup, so it reads the stream again with a new
+    // consumer. Spans that it stores twice are deduplicated on read.
     const name = getConsumerName(events.epoch);
     await ensureConsumer(
       manager,

@@ -32,7 +32,10 @@ interface SubjectReaderOptions {
 
 export const otherClustersHeader = 'Quorate-Other-Clusters';
 const maxOtherClusters = 16;
-/** An explicit value, because a missing header identifies version 0.3.0. */
+/**
+ * The header value if there are no other clusters. It cannot be left out, because a missing header identifies a
+ * publisher that runs version 0.3.0.
+ */
 const noOtherClusters = 'none';
 /** Maximum number of messages to scan for an event of this cluster. */
 const maxScannedMessages = 100_000;
@@ -47,7 +50,7 @@ export class SubjectReader {
    * The stream has no event of this cluster up to this sequence number. Cached because other clusters keep publishing
    * during a scan.
    */
-  #scannedUpTo = 0;
+  #lastScannedSequence = 0;
 
   constructor(options: SubjectReaderOptions) {
     this.#options = options;
@@ -73,10 +76,10 @@ export class SubjectReader {
       sequence: lastMessage?.seq ?? 0,
       maxMessageBytes: maxMessageSize > 0 ? maxMessageSize : Infinity,
     };
-    const newestEvent = await this.#findNewest(manager, info, lastMessage, (id) => parseEpoch(id) !== undefined);
+    const newestEvent = await this.#findNewestMessage(manager, info, lastMessage, (id) => parseEpoch(id) !== undefined);
     if (newestEvent === null) {
       // A stream that was deleted and recreated restarts its sequence numbers at 1.
-      this.#scannedUpTo = 0;
+      this.#lastScannedSequence = 0;
       return { ...streamState, otherClusters: noOtherClusters, position: await this.#findStartPosition(manager, info) };
     }
     const id = getMessageId(newestEvent);
@@ -84,9 +87,16 @@ export class SubjectReader {
     const position = events.parseId(id);
     if (position !== null) return { ...streamState, otherClusters: otherClusters || noOtherClusters, position };
     const ancestors = await events.listAncestors();
-    const cluster = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? id;
+    const clusterId = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? id;
     const isAncestor = ancestors.has(parseEpoch(id) ?? '');
-    if (!scheduler.isOurTurn({ sequence: newestEvent.seq, cluster, isLegacy: otherClusters === '', isAncestor }))
+    if (
+      !scheduler.isOurTurn({
+        sequence: newestEvent.seq,
+        cluster: clusterId,
+        isLegacy: otherClusters === '',
+        isAncestor,
+      })
+    )
       return null;
     const resolvePosition = (eventId: string): LogIndex | null => {
       const [epoch = '', index] = eventId.split('-');
@@ -100,16 +110,17 @@ export class SubjectReader {
     const positions = ids.map(resolvePosition).filter((index) => index !== null);
     if (positions.length === 0) {
       // Version 0.3.0 does not list other clusters, but the stream may still contain an event of this one.
-      const ownMessage = await this.#findNewest(
+      const thisClusterMessage = await this.#findNewestMessage(
         manager,
         info,
         newestEvent,
         (eventId) => resolvePosition(eventId) !== null,
-        this.#scannedUpTo,
+        this.#lastScannedSequence,
       );
-      if (ownMessage === null) this.#scannedUpTo = newestEvent.seq;
+      if (thisClusterMessage === null) this.#lastScannedSequence = newestEvent.seq;
       positions.push(
-        (ownMessage && resolvePosition(getMessageId(ownMessage))) ?? (await this.#findStartPosition(manager, info)),
+        (thisClusterMessage && resolvePosition(getMessageId(thisClusterMessage))) ??
+          (await this.#findStartPosition(manager, info)),
       );
     }
     const otherIds = ids.filter((eventId) => events.parseId(eventId) === null).slice(0, maxOtherClusters);
@@ -120,7 +131,7 @@ export class SubjectReader {
    * Scans backward from `lastMessage` to `afterSequence`, and returns the newest message on the subject whose ID
    * satisfies `predicate`.
    */
-  async #findNewest(
+  async #findNewestMessage(
     manager: JetStreamManager,
     { config, state }: StreamInfo,
     lastMessage: StoredMsg | null,
@@ -146,8 +157,8 @@ export class SubjectReader {
   }
 
   /**
-   * Returns the position to start from if the stream has no event of this cluster. Older events would expire
-   * immediately, or evict the events of other clusters.
+   * Returns the position to start from if the stream has no event of this cluster. It skips events that are older than
+   * what the stream retains, because they would expire immediately, or evict the events of other clusters.
    */
   async #findStartPosition(manager: JetStreamManager, { config, state }: StreamInfo): Promise<LogIndex> {
     const { events, clock } = this.#options;

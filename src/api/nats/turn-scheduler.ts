@@ -4,8 +4,9 @@
  *
  *   no cluster blocks another from publishing for longer than one turn
  *
- * Version 0.3.0 does not take turns: it republishes its whole log after each event of another cluster. It is therefore
- * never interrupted, and the period for which it must be silent doubles each time.
+ * A cluster that runs version 0.3.0 does not take turns: it republishes its whole log after each event of another
+ * cluster. This cluster therefore publishes only after such a cluster has been silent for a while, and the required
+ * silence doubles with each conflict.
  */
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -20,7 +21,7 @@ export interface ForeignEvent {
   readonly isAncestor: boolean;
 }
 
-export const turnMs = 5_000;
+export const turnDurationMs = 5_000;
 /**
  * A cluster that publishes continuously pauses this long after each turn. Otherwise other clusters would always lose
  * the race.
@@ -34,7 +35,7 @@ export class TurnScheduler {
    * waiting.
    */
   #currentWait: { readonly firstSequence: number; lastSequence: number; sinceMs: number } | null = null;
-  #legacySilenceMs = turnMs / 2;
+  #legacySilenceMs = turnDurationMs / 2;
   /** When the current period of uninterrupted publishing started. */
   #busySinceMs = -Infinity;
   lastPublishMs = -Infinity;
@@ -53,7 +54,7 @@ export class TurnScheduler {
     if (isLegacy && this.#currentWait.lastSequence !== sequence) this.#currentWait.sinceMs = nowMs;
     this.#currentWait.lastSequence = sequence;
     if (!isAncestor || this.#currentWait.firstSequence !== sequence) this.#warnOnce(cluster, isLegacy);
-    return nowMs - this.#currentWait.sinceMs >= (isLegacy ? this.#legacySilenceMs : turnMs);
+    return nowMs - this.#currentWait.sinceMs >= (isLegacy ? this.#legacySilenceMs : turnDurationMs);
   }
 
   recordPublish(): void {
@@ -64,7 +65,7 @@ export class TurnScheduler {
   }
 
   get shouldPause(): boolean {
-    return this.lastPublishMs - this.#busySinceMs >= turnMs;
+    return this.lastPublishMs - this.#busySinceMs >= turnDurationMs;
   }
 
   #warnOnce(cluster: string, isLegacy: boolean): void {

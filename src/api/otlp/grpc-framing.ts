@@ -13,7 +13,7 @@ import { badRequest } from '../../common/errors.ts';
 import { type RpcStatus, encodeRpcStatus } from '../../otlp/responses.ts';
 
 /** Each message is prefixed with one flag byte and a four-byte length. */
-const prefixBytes = 5;
+const prefixSizeBytes = 5;
 const compressedFlag = 1;
 
 export interface GrpcMessage {
@@ -26,22 +26,22 @@ export interface GrpcMessage {
 
 /** Reads the message prefix, and consumes no chunk beyond the one in which it ends. */
 export async function readMessagePrefix(chunks: AsyncIterator<Uint8Array>): Promise<GrpcMessage> {
-  let buffered: Buffer = Buffer.alloc(0);
-  while (buffered.length < prefixBytes) {
+  let bufferedBytes: Buffer = Buffer.alloc(0);
+  while (bufferedBytes.length < prefixSizeBytes) {
     const step = await chunks.next();
     if (step.done === true) throw badRequest('the call ended without a message: send one message per call');
-    buffered = Buffer.concat([buffered, step.value]);
+    bufferedBytes = Buffer.concat([bufferedBytes, step.value]);
   }
-  const flag = buffered.readUInt8(0);
+  const flag = bufferedBytes.readUInt8(0);
   if (flag > compressedFlag)
     throw badRequest(
       `the message is not gRPC: it begins with the unknown flags ${flag}. Check the gRPC library of the client`,
     );
-  const length = buffered.readUInt32BE(1);
+  const length = bufferedBytes.readUInt32BE(1);
   return {
     isCompressed: flag === compressedFlag,
     length,
-    source: readMessageBytes(buffered.subarray(prefixBytes), chunks, length),
+    source: readMessageBytes(bufferedBytes.subarray(prefixSizeBytes), chunks, length),
   };
 }
 
@@ -98,9 +98,9 @@ export function startResponse(stream: ServerHttp2Stream, metadata: Metadata = {}
 
 /** Adds the length prefix to a message. */
 export function encodeGrpcFrame(message: Uint8Array): Buffer {
-  const frame = Buffer.alloc(prefixBytes + message.length);
+  const frame = Buffer.alloc(prefixSizeBytes + message.length);
   frame.writeUInt32BE(message.length, 1);
-  frame.set(message, prefixBytes);
+  frame.set(message, prefixSizeBytes);
   return frame;
 }
 

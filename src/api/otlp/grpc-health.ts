@@ -71,9 +71,9 @@ function decodeServiceName(request: Uint8Array): string {
     while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === serviceTag) {
-        const end = reader.readLength() + reader.offset;
-        service = Buffer.from(request.subarray(reader.offset, end)).toString('utf8');
-        reader.offset = end;
+        const endOffset = reader.readLength() + reader.offset;
+        service = Buffer.from(request.subarray(reader.offset, endOffset)).toString('utf8');
+        reader.offset = endOffset;
       } else reader.skip(tag);
     }
   } catch (error) {

@@ -77,9 +77,9 @@ const maxStreamId = 2 ** 31 - 1;
 /** Time allowed for calls that the client started before it received the GOAWAY. */
 const goawayGraceMs = 2_000;
 export interface GrpcServer {
-  /** See `Connections.listen`. */
+  /** See `ConnectionManager.listen`. */
   listen(address: Address): Promise<Address>;
-  /** See `Connections.close`. */
+  /** See `ConnectionManager.close`. */
   close(): Promise<void>;
 }
 
@@ -151,13 +151,13 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
       }),
     close: () =>
       connections.close(() => {
-        const closed = once(server, 'close');
+        const closePromise = once(server, 'close');
         server.close();
         for (const watch of watches) watch.end();
         // A closing session waits for its client, which may have vanished. The shutdown timeout then destroys its
         // socket.
         for (const session of sessions) session.close();
-        return closed;
+        return closePromise;
       }),
   };
 }
@@ -291,7 +291,7 @@ class GrpcCall {
           : (getTempoStreamingHint(path) ??
               `this node has no gRPC method ${path.slice(0, 200)}: send traces to ${paths.export}`),
       );
-    const principal = await audit.guard(
+    const principal = await audit.runAuthorization(
       () => ({ address: this.#metadata.socket?.remoteAddress, request: path }),
       () => authorizer.authorize(this.#metadata, role),
     );
@@ -303,7 +303,7 @@ class GrpcCall {
     if (path === paths.export) return this.#serveExport(principal);
     const method = jaegerMethods.get(path);
     if (method !== undefined) return this.#serveRead(method, principal);
-    this.#countHealthCall();
+    this.#admitHealthCall();
     switch (path) {
       case paths.check:
         sendUnaryResponse(this.#stream, checkHealth(await this.#readSmallMessage(), healthOptions));
@@ -319,7 +319,7 @@ class GrpcCall {
     const stream = this.#stream;
     const identity = { client: principal.name, ...getIssuerField(principal) };
     const call = { ...identity, address: this.#metadata.socket?.remoteAddress, request: this.#path };
-    // A stalled client would hold its large-lookup permit indefinitely.
+    // Disconnect a stalled client, which would otherwise hold its permit of the large-lookup semaphore indefinitely.
     stream.setTimeout(fixedLimits.answerStallMs, () => stream.close(constants.NGHTTP2_CANCEL));
     try {
       const request = await this.#readSmallMessage(maxQueryBytes);
@@ -328,9 +328,9 @@ class GrpcCall {
       const reads = store.getScopedReads(principal.services, { principal, signal: controller.signal });
       const messages = method(request, reads, this.#options);
       try {
-        const first = await messages.next();
+        const firstResult = await messages.next();
         startResponse(stream);
-        await pipeline(encodeFrames(first, messages), stream);
+        await pipeline(encodeFrames(firstResult, messages), stream);
       } finally {
         // If the client has disconnected, the generator may be unfinished. Close it to release its large-lookup permit.
         void messages.return().catch(() => undefined);
@@ -389,7 +389,7 @@ class GrpcCall {
   }
 
   /** Limits the health calls per connection, because they need no credentials and a `Watch` never ends. */
-  #countHealthCall(): void {
+  #admitHealthCall(): void {
     const { healthCallCounts } = this.#options;
     const { session } = this.#stream;
     if (session === undefined) return;
@@ -442,10 +442,10 @@ class GrpcCall {
 }
 
 async function* encodeFrames(
-  first: IteratorResult<Uint8Array, void>,
-  rest: AsyncGenerator<Uint8Array, void, void>,
+  firstResult: IteratorResult<Uint8Array, void>,
+  remainingMessages: AsyncGenerator<Uint8Array, void, void>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  if (first.done === true) return;
-  yield encodeGrpcFrame(first.value);
-  for await (const message of rest) yield encodeGrpcFrame(message);
+  if (firstResult.done === true) return;
+  yield encodeGrpcFrame(firstResult.value);
+  for await (const message of remainingMessages) yield encodeGrpcFrame(message);
 }

@@ -71,7 +71,7 @@ export interface Acknowledgement {
 
 /** Only OTLP JSON has field names that can be misspelled. */
 const noFieldWarnings = { hint: null, ignoredKey: null };
-const nothingRejected: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
+const noRejections: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
 /** Translated spans take up to this many times the memory of their JSON. */
 const translationMemoryFactor = 8;
 /** A longer User-Agent is truncated in the log. */
@@ -130,7 +130,7 @@ export class IngestPipeline {
         request,
         hint,
         ignoredKey,
-        rejected: rejectedInTranslation = nothingRejected,
+        rejected: rejectedInTranslation = noRejections,
       }: DecodedExport & Partial<TranslatedExport> = decoded;
       const result = await store.write(request, principal);
       metrics.countSpans(0, rejectedInTranslation.countsByReason);
@@ -150,11 +150,11 @@ export class IngestPipeline {
       }
       // All spans have been copied into blocks, so the buffer can be reused. After an error, it may still be in use.
       this.#bufferPool.release(bytes);
-      const { accepted, countsByReason, mode, warning = null } = result;
-      const rejected = result.rejected + rejectedInTranslation.count;
+      const { accepted: acceptedCount, countsByReason, mode, warning = null } = result;
+      const rejectedCount = result.rejected + rejectedInTranslation.count;
       const firstRejectionMessage = rejectedInTranslation.firstMessage ?? result.firstMessage;
-      metrics.countSpans(accepted, countsByReason);
-      if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
+      metrics.countSpans(acceptedCount, countsByReason);
+      if (acceptedCount + rejectedCount === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
         const message = formatNoSpansMessage(decoded);
         metrics.countEmptyExport(protocol);
         this.#warn(
@@ -164,13 +164,14 @@ export class IngestPipeline {
         );
         return { mode, rejectedSpans: 0, message };
       }
-      // A hint without rejected spans is a warning that part of the request was ignored, probably against the client's
-      // intent.
+      // Even if no span was rejected, a hint warns that part of the request was ignored, which the client probably did
+      // not intend.
       const message = joinMessages(firstRejectionMessage, hint, warning);
       if (warning !== null) this.#warn(client, 'a client sends timestamps in the wrong unit', { why: warning });
       // Log the message, because many exporters do not show it. Spans of deleted traces are not the client's error.
-      if (rejected > (countsByReason.get('deleted') ?? 0)) this.#warnAboutRejectedSpans(client, rejected, message);
-      return { mode, rejectedSpans: rejected, message };
+      if (rejectedCount > (countsByReason.get('deleted') ?? 0))
+        this.#warnAboutRejectedSpans(client, rejectedCount, message);
+      return { mode, rejectedSpans: rejectedCount, message };
     } finally {
       reservation.release();
     }

@@ -91,7 +91,7 @@ async function serveFastPathExport(
   const getMetadata = (): ExportMetadata => ({
     encoding: 'protobuf',
     coding: null,
-    principal: audit.guard(
+    principal: audit.runAuthorization(
       () => ({ address: request.socket.remoteAddress, request: 'POST /v1/traces' }),
       () => authorizer.authorize(request, 'write'),
     ),
@@ -231,10 +231,10 @@ async function finalizeResponse(
  * request. Closes the connection if the body exceeds `maxBytes`.
  */
 export function discardBody(request: IncomingMessage, maxBytes: number): void {
-  let bytes = 0;
+  let discardedBytes = 0;
   request.on('error', () => undefined);
   request.on('data', (chunk: Uint8Array) => {
-    bytes += chunk.length;
-    if (bytes > maxBytes) request.destroy();
+    discardedBytes += chunk.length;
+    if (discardedBytes > maxBytes) request.destroy();
   });
 }

@@ -100,7 +100,7 @@ export async function readBody(
   const received = new CountingSource(body.source, requestBytesMax);
   if (body.coding === null) {
     const { declaredBytes } = body;
-    const bytes = await collectChunks(received.chunks(), { limits, reserve, declaredBytes });
+    const bytes = await collectChunks(received.iterateChunks(), { limits, reserve, declaredBytes });
     return { bytes, receivedBytes: received.bytes };
   }
   if (body.coding === 'snappy') return readSnappy(received, { limits, reserve, declaredBytes: body.declaredBytes });
@@ -108,17 +108,21 @@ export async function readBody(
   let bytes = noBytes;
   // A failed pipeline waits for its source to end, which a stalled client may never do. This promise rejects
   // immediately instead.
-  const { promise: aborted, reject: abort } = Promise.withResolvers<never>();
+  const { promise: abortPromise, reject: abort } = Promise.withResolvers<never>();
   try {
-    const inflating = pipeline(received.chunks(), inflater, async (inflated: AsyncIterable<Uint8Array>) => {
-      bytes = await collectChunks(inflated, { limits, reserve, declaredBytes: null, received }).catch(
-        (error: unknown) => {
-          abort(error);
-          throw error;
-        },
-      );
-    });
-    await Promise.race([inflating, aborted]);
+    const inflationTask = pipeline(
+      received.iterateChunks(),
+      inflater,
+      async (inflatedChunks: AsyncIterable<Uint8Array>) => {
+        bytes = await collectChunks(inflatedChunks, { limits, reserve, declaredBytes: null, received }).catch(
+          (error: unknown) => {
+            abort(error);
+            throw error;
+          },
+        );
+      },
+    );
+    await Promise.race([inflationTask, abortPromise]);
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     throw badRequest(
@@ -140,16 +144,17 @@ export async function readBody(
  */
 async function readSnappy(received: CountingSource, options: CollectOptions): Promise<DecompressedBody> {
   const { limits, reserve } = options;
-  const compressed = await collectChunks(received.chunks(), options);
+  const compressedBytes = await collectChunks(received.iterateChunks(), options);
   try {
-    const { rawBytes, decompress } = openSnappy(
-      Buffer.from(compressed.buffer, compressed.byteOffset, compressed.length),
+    const { rawBytes: decompressedSizeBytes, decompress } = openSnappy(
+      Buffer.from(compressedBytes.buffer, compressedBytes.byteOffset, compressedBytes.length),
     );
-    checkInflatedSize(rawBytes, compressed.length, limits);
+    checkInflatedSize(decompressedSizeBytes, compressedBytes.length, limits);
     // A larger body would never be admitted (limits.admissionBytesMax), so a retry would not help.
-    if (compressed.length + rawBytes > 1.5 * limits.requestBytesMax) throw createTooLargeError(limits.requestBytesMax);
-    if (!reserve(compressed.length + rawBytes)) throw createAdmissionError();
-    const bytes = new Uint8Array(rawBytes);
+    if (compressedBytes.length + decompressedSizeBytes > 1.5 * limits.requestBytesMax)
+      throw createTooLargeError(limits.requestBytesMax);
+    if (!reserve(compressedBytes.length + decompressedSizeBytes)) throw createAdmissionError();
+    const bytes = new Uint8Array(decompressedSizeBytes);
     const job = decompress(bytes);
     while (job.next().done !== true) await nextTurn();
     return { bytes, receivedBytes: received.bytes };
@@ -180,7 +185,7 @@ class CountingSource {
     this.#maxBytes = maxBytes;
   }
 
-  async *chunks(): AsyncGenerator<Uint8Array, void, void> {
+  async *iterateChunks(): AsyncGenerator<Uint8Array, void, void> {
     for await (const chunk of this.#source) {
       this.bytes += chunk.length;
       if (this.bytes > this.#maxBytes) throw createTooLargeError(this.#maxBytes);
@@ -201,7 +206,7 @@ async function collectChunks(
   const { requestBytesMax } = limits;
   let buffer = noBytes;
   /** The memory behind `buffer`, if this function allocated it. */
-  let allocated: ArrayBuffer | null = null;
+  let ownedMemory: ArrayBuffer | null = null;
   let length = 0;
   try {
     for await (const chunk of source) {
@@ -222,8 +227,8 @@ async function collectChunks(
         else {
           const largerBuffer = Buffer.allocUnsafeSlow(size);
           largerBuffer.set(buffer.subarray(0, length));
-          allocated?.transfer(0);
-          allocated = largerBuffer.buffer;
+          ownedMemory?.transfer(0);
+          ownedMemory = largerBuffer.buffer;
           buffer = largerBuffer;
         }
       }
@@ -231,20 +236,20 @@ async function collectChunks(
       length = totalBytes;
     }
   } catch (error) {
-    allocated?.transfer(0);
+    ownedMemory?.transfer(0);
     throw error;
   }
   return buffer.subarray(0, length);
 }
 
-function checkSize(bytes: number, { requestBytesMax }: BodyLimits): void {
-  if (bytes > requestBytesMax) throw createTooLargeError(requestBytesMax);
+function checkSize(sizeBytes: number, { requestBytesMax }: BodyLimits): void {
+  if (sizeBytes > requestBytesMax) throw createTooLargeError(requestBytesMax);
 }
 
-function checkInflatedSize(bytes: number, receivedBytes: number, limits: BodyLimits): void {
-  checkSize(bytes, limits);
+function checkInflatedSize(sizeBytes: number, receivedBytes: number, limits: BodyLimits): void {
+  checkSize(sizeBytes, limits);
   const { inflationRatioMax } = limits;
-  if (bytes <= ratioExemptBytes || bytes <= inflationRatioMax * receivedBytes) return;
+  if (sizeBytes <= ratioExemptBytes || sizeBytes <= inflationRatioMax * receivedBytes) return;
   throw new QuorateError(
     'too-large',
     `the request grows to more than ${inflationRatioMax} times its size when decompressed: send smaller batches, or send them uncompressed`,

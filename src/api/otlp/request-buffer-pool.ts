@@ -17,25 +17,25 @@ export class RequestBufferPool {
    * Only these buffers can be released, and only once: if two requests shared a buffer, one would be acknowledged with
    * the other's spans.
    */
-  readonly #inUse = new WeakSet<ArrayBufferLike>();
+  readonly #buffersInUse = new WeakSet<ArrayBufferLike>();
   #freeBytes = 0;
 
-  /** Returns an uninitialized buffer of `bytes`. */
-  acquire(bytes: number, reserve: ReserveMemory): Uint8Array {
-    const classBytes = getSizeClass(bytes);
+  /** Returns an uninitialized buffer of `sizeBytes`. */
+  acquire(sizeBytes: number, reserve: ReserveMemory): Uint8Array {
+    const classBytes = getSizeClass(sizeBytes);
     // Small buffers are cheap to allocate, and large ones are not worth keeping.
-    if (classBytes === null || !reserve(classBytes)) return Buffer.allocUnsafe(bytes);
-    const pooled = this.#freeLists.get(classBytes)?.pop();
-    if (pooled !== undefined) this.#freeBytes -= classBytes;
-    const buffer = pooled ?? Buffer.allocUnsafeSlow(classBytes).buffer;
-    this.#inUse.add(buffer);
-    return new Uint8Array(buffer, 0, bytes);
+    if (classBytes === null || !reserve(classBytes)) return Buffer.allocUnsafe(sizeBytes);
+    const pooledBuffer = this.#freeLists.get(classBytes)?.pop();
+    if (pooledBuffer !== undefined) this.#freeBytes -= classBytes;
+    const buffer = pooledBuffer ?? Buffer.allocUnsafeSlow(classBytes).buffer;
+    this.#buffersInUse.add(buffer);
+    return new Uint8Array(buffer, 0, sizeBytes);
   }
 
   /** Returns a buffer to the pool. Ignores buffers that did not come from it. */
   release(bytes: Uint8Array): void {
     const { buffer } = bytes;
-    if (!this.#inUse.delete(buffer) || !(buffer instanceof ArrayBuffer)) return;
+    if (!this.#buffersInUse.delete(buffer) || !(buffer instanceof ArrayBuffer)) return;
     const { byteLength } = buffer;
     if (this.#freeBytes + byteLength > limits.spareBufferBytesMax) return;
     const freeList = this.#freeLists.get(byteLength);
@@ -45,10 +45,10 @@ export class RequestBufferPool {
   }
 }
 
-/** Returns the size class for `bytes`, or null if the size is too small or too large to be pooled. */
-function getSizeClass(bytes: number): number | null {
-  if (bytes < minSizeClassBytes / 2 || bytes > limits.spareBufferBytesMax / 8) return null;
+/** Returns the size class for `sizeBytes`, or null if the size is too small or too large to be pooled. */
+function getSizeClass(sizeBytes: number): number | null {
+  if (sizeBytes < minSizeClassBytes / 2 || sizeBytes > limits.spareBufferBytesMax / 8) return null;
   let classBytes = minSizeClassBytes;
-  while (classBytes < bytes) classBytes *= 2;
+  while (classBytes < sizeBytes) classBytes *= 2;
   return classBytes;
 }

@@ -7,8 +7,8 @@ import { maskedCrc32c } from '../../platform/crc32c.ts';
 import { snappyDecompressInto, parseSnappyHeader } from '../../platform/snappy.ts';
 
 const streamHeader = Buffer.from('\u00ff\u0006\u0000\u0000sNaPpY', 'latin1');
-const frameHeaderBytes = 4;
-const checksumBytes = 4;
+const frameHeaderSizeBytes = 4;
+const checksumSizeBytes = 4;
 /** The largest frame that the format allows. The largest request has 1,024 frames of this size. */
 const maxFrameRawBytes = 64 * 1024;
 const maxFrames = 4 * 1024;
@@ -26,10 +26,10 @@ export interface SnappyBody {
   /** The decompressed size that the body declares. */
   readonly rawBytes: number;
   /**
-   * Decompresses the body into `raw`, whose length must be `rawBytes`. Yields after each frame. Throws a RangeError if
-   * the body is corrupt.
+   * Decompresses the body into `output`, whose length must be `rawBytes`. Yields after each frame. Throws a RangeError
+   * if the body is corrupt.
    */
-  readonly decompress: (raw: Uint8Array) => Generator<void, void, void>;
+  readonly decompress: (output: Uint8Array) => Generator<void, void, void>;
 }
 
 /** Reads the declared sizes without decompressing anything. Throws a RangeError if the body is corrupt. */
@@ -41,10 +41,10 @@ export function openSnappy(body: Buffer): SnappyBody {
     : [{ rawBytes: parseSnappyHeader(body).rawBytes, bytes: body, isCompressed: true, checksum: null }];
   return {
     rawBytes: frames.reduce((sum, { rawBytes }) => sum + rawBytes, 0),
-    decompress: function* (raw) {
+    decompress: function* (output) {
       let outputOffset = 0;
       for (const { rawBytes, bytes, isCompressed, checksum } of frames) {
-        const frameOutput = raw.subarray(outputOffset, outputOffset + rawBytes);
+        const frameOutput = output.subarray(outputOffset, outputOffset + rawBytes);
         if (isCompressed) yield* snappyDecompressInto(bytes, frameOutput);
         else frameOutput.set(bytes);
         if (checksum !== null && maskedCrc32c(frameOutput) !== checksum)
@@ -61,16 +61,16 @@ function* parseFrames(body: Buffer): Generator<Frame, void, void> {
   for (let offset = 0; offset < body.length;) {
     frameCount += 1;
     if (frameCount > maxFrames) throw new RangeError(`it has more than ${maxFrames} frames`);
-    if (offset + frameHeaderBytes > body.length) throw new RangeError('a frame is cut');
+    if (offset + frameHeaderSizeBytes > body.length) throw new RangeError('a frame is cut');
     const kind = body.readUInt8(offset);
-    const start = offset + frameHeaderBytes;
-    offset = start + body.readUIntLE(offset + 1, 3);
+    const payloadOffset = offset + frameHeaderSizeBytes;
+    offset = payloadOffset + body.readUIntLE(offset + 1, 3);
     if (offset > body.length) throw new RangeError('a frame is cut');
     if (kind >= firstSkippableKind) continue;
-    if (kind > uncompressedKind || offset - start < checksumBytes)
+    if (kind > uncompressedKind || offset - payloadOffset < checksumSizeBytes)
       throw new RangeError(`a frame of kind ${kind} cannot be read`);
-    const bytes = body.subarray(start + checksumBytes, offset);
-    const checksum = body.readUInt32LE(start);
+    const bytes = body.subarray(payloadOffset + checksumSizeBytes, offset);
+    const checksum = body.readUInt32LE(payloadOffset);
     const isCompressed = kind === compressedKind;
     const rawBytes = isCompressed ? parseSnappyHeader(bytes).rawBytes : bytes.length;
     if (rawBytes > maxFrameRawBytes) throw new RangeError(`a frame holds more than ${maxFrameRawBytes} bytes`);

@@ -51,8 +51,12 @@ function flattenTiers(tiers: unknown): readonly (readonly [string, unknown])[] {
 }
 
 export function getStandardPrice({ fields }: ModelRates): Price {
-  const read = fields[rateFields.input] ?? 0;
-  return { read, cached: fields[rateFields.cacheRead] ?? read, written: fields[rateFields.output] ?? 0 };
+  const inputRate = fields[rateFields.input] ?? 0;
+  return {
+    read: inputRate,
+    cached: fields[rateFields.cacheRead] ?? inputRate,
+    written: fields[rateFields.output] ?? 0,
+  };
 }
 
 /** Returns US dollars, or null if the file lacks a rate that the call needs. */
@@ -60,26 +64,26 @@ export function computeCost(
   { fields, thresholds }: ModelRates,
   { tokens, serviceTier, isTotal }: BilledCall,
 ): number | null {
-  const { read, cached, cacheWritten, written } = tokens;
+  const { read: inputTokens, cached: cacheReadTokens, cacheWritten: cacheWriteTokens, written: outputTokens } = tokens;
   // A long-context rate applies to the whole request, not only to the tokens above the threshold.
-  const exceededThresholds = thresholds.filter((thousands) => read > thousands * 1_000);
-  // The sizes of the individual requests behind a total are unknown.
+  const exceededThresholds = thresholds.filter((thresholdThousands) => inputTokens > thresholdThousands * 1_000);
+  // A total covers several requests of unknown sizes, so it is unknown which of them had the long-context rate.
   if (isTotal && exceededThresholds.length > 0) return null;
   const tier = serviceTier?.toLowerCase() ?? 'standard';
   const suffix = standardTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
   const getRate = (name: string): number | undefined => {
     const longContextField = exceededThresholds
-      .map((thousands) => `${name}_above_${thousands}k_tokens`)
+      .map((thresholdThousands) => `${name}_above_${thresholdThousands}k_tokens`)
       .find((field) => field in fields);
     return fields[(longContextField ?? name) + suffix];
   };
   // A model without a cache rate bills these tokens as ordinary input.
   const getCacheRate = (name: string): number | undefined => getRate(name in fields ? name : rateFields.input);
   const charges = [
-    [read - cached - cacheWritten, getRate(rateFields.input)],
-    [cached, getCacheRate(rateFields.cacheRead)],
-    [cacheWritten, getCacheRate(rateFields.cacheWrite)],
-    [written, getRate(rateFields.output)],
+    [inputTokens - cacheReadTokens - cacheWriteTokens, getRate(rateFields.input)],
+    [cacheReadTokens, getCacheRate(rateFields.cacheRead)],
+    [cacheWriteTokens, getCacheRate(rateFields.cacheWrite)],
+    [outputTokens, getRate(rateFields.output)],
   ] as const;
   if (charges.some(([count, rate]) => count > 0 && rate === undefined)) return null;
   return charges.reduce((sum, [count, rate = 0]) => sum + Math.max(0, count) * rate, 0);

@@ -11,7 +11,10 @@ export interface PriceEntry<Price> {
 }
 
 interface Candidate<Price> extends PriceEntry<Price> {
-  /** How much of the key the name omits: 0 for nothing, 1 for the provider, 2 for more than that. */
+  /**
+   * How much of the key the matched name omits: 0 for nothing, 1 for the provider prefix, and 2 for more than one path
+   * segment.
+   */
   readonly rank: number;
 }
 
@@ -27,10 +30,10 @@ const providerAliases: readonly (readonly [RegExp, string])[] = [
 ];
 
 function normalizeProvider(name: string): string {
-  const lower = name.toLowerCase();
-  const [base = ''] = lower.split('.');
+  const lowercaseName = name.toLowerCase();
+  const [base = ''] = lowercaseName.split('.');
   return (
-    providerAliases.find(([pattern]) => pattern.test(lower))?.[1] ??
+    providerAliases.find(([pattern]) => pattern.test(lowercaseName))?.[1] ??
     base.replaceAll(/[^a-z\d]/g, '').replace(/(?<=.)ai$/, '')
   );
 }
@@ -73,11 +76,14 @@ export class PriceIndex<Price> {
   find(model: string, reportedProvider: string | null): Price | null {
     // `groq/llama` and `groq:llama` include the provider in the model name.
     const [, prefix = '', rest = ''] = /^([\w-]+)([/:].+)/.exec(model.toLowerCase()) ?? [];
-    const [reported, prefixed] = [reportedProvider ?? '', prefix]
+    const [knownReportedProvider, prefixProvider] = [reportedProvider ?? '', prefix]
       .map(normalizeProvider)
       .map((name) => (this.#providers.has(name) ? name : null));
-    const provider = (reported === genericProvider ? (prefixed ?? reported) : (reported ?? prefixed)) ?? null;
-    const modelName = prefixed !== null && rest.startsWith(':') ? rest.slice(1) : model.trim().toLowerCase();
+    const provider =
+      (knownReportedProvider === genericProvider
+        ? (prefixProvider ?? knownReportedProvider)
+        : (knownReportedProvider ?? prefixProvider)) ?? null;
+    const modelName = prefixProvider !== null && rest.startsWith(':') ? rest.slice(1) : model.trim().toLowerCase();
     const names = simplifications.reduce(
       (variants, [pattern, replacement]) => [...variants, (variants.at(-1) as string).replace(pattern, replacement)],
       [modelName],
@@ -97,8 +103,8 @@ export class PriceIndex<Price> {
 
   #selectPrice(candidates: readonly Candidate<Price>[]): Price | null {
     const rank = Math.min(...candidates.map((candidate) => candidate.rank));
-    const [first, ...others] = candidates.filter((candidate) => candidate.rank === rank);
-    return first !== undefined && others.every(({ price }) => this.#isSamePrice(price, first.price))
+    const [first, ...otherCandidates] = candidates.filter((candidate) => candidate.rank === rank);
+    return first !== undefined && otherCandidates.every(({ price }) => this.#isSamePrice(price, first.price))
       ? first.price
       : null;
   }

@@ -22,17 +22,17 @@ export const noPrices: PriceList = { computeCost: () => null, getPrices: async (
 const maxCachedModels = 1_000;
 const maxModelKeyLength = 512;
 
-export class Prices implements PriceList {
+export class FilePriceList implements PriceList {
   #index = new PriceIndex<ModelRates>([], isDeepStrictEqual);
-  /** A usage query resolves the same few names for every call. */
+  /** Caches lookups, because a usage query resolves the same few model names for every call. */
   readonly #cache = new Map<string, ModelRates | null>();
 
   /** Rejects with a one-line error if the file is invalid. */
   static async open(
     path: string,
     options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'metrics'>,
-  ): Promise<{ readonly prices: Prices; readonly file: WatchedFile }> {
-    const prices = new Prices();
+  ): Promise<{ readonly prices: FilePriceList; readonly file: WatchedFile }> {
+    const prices = new FilePriceList();
     return {
       prices,
       file: await WatchedFile.open(path, { ...options, flag: 'prices', load: (content) => prices.load(content) }),
@@ -55,19 +55,19 @@ export class Prices implements PriceList {
   }
 
   computeCost(call: BilledCall): number | null {
-    const rates = call.model === null ? null : this.#resolve(call.model, call.provider);
+    const rates = call.model === null ? null : this.#findRates(call.model, call.provider);
     return rates && computeCost(rates, call);
   }
 
   async getPrices(models: readonly string[]): Promise<PricesResponse> {
     const prices = [...new Set(models)].flatMap((model) => {
-      const rates = this.#resolve(model, null);
+      const rates = this.#findRates(model, null);
       return rates === null ? [] : [{ model, ...getStandardPrice(rates) }];
     });
     return { prices };
   }
 
-  #resolve(model: string, provider: string | null): ModelRates | null {
+  #findRates(model: string, provider: string | null): ModelRates | null {
     const key = `${provider ?? ''}\n${model}`;
     if (key.length > maxModelKeyLength) return null;
     if (this.#cache.size >= maxCachedModels) this.#cache.clear();

@@ -19,8 +19,8 @@ export async function baselineRoutes(
   const serve = createRouter(server, clock);
   serve(routes.getLatencyBaseline, async ({ query, nowMs, principal }, reply) => {
     const { traces, lastMs } = query.q;
-    const { at } = query;
-    const time = at === null ? toEnclosingMs(resolveRange(query, nowMs, lastMs)) : getHourAround(at);
+    const { at: centerNs } = query;
+    const time = centerNs === null ? toEnclosingMs(resolveRange(query, nowMs, lastMs)) : getSurroundingHour(centerNs);
     const { statistics } = store.getScopedReadApi(principal.services);
     const { result, ...freshness } = await statistics.computeBaselines(query.consistency, time, traces);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
@@ -41,7 +41,7 @@ function toEnclosingMs({ fromNs, toNs }: RequestedRange): TimeRangeMs {
 }
 
 /** Returns 60 whole minutes, centered on the given time. */
-function getHourAround(ns: bigint): TimeRangeMs {
+function getSurroundingHour(ns: bigint): TimeRangeMs {
   const fromMs = minuteMs * Math.max(0, Math.floor((Number(ns / nsPerMs) - hourMs / 2) / minuteMs));
   return { fromMs, toMs: fromMs + hourMs };
 }

@@ -58,18 +58,20 @@ export async function findDifferences(
   const selection = conjoin(
     [durationCondition, slowCondition, isFailed ? failedCondition : null].filter((condition) => condition !== null),
   );
-  const { alike: isAlike, against } = query;
+  const { alike: shouldMatchOperations, against: baselineQuery } = query;
   const selectedCondition = selection === null ? traces : narrowQuery(traces, selection);
   // Compare failed calls with successful calls of the same kind, because properties that both groups share explain
   // nothing.
-  const outcome = isAlike && selection === null ? splitByOutcome(traces) : null;
+  const outcome = shouldMatchOperations && selection === null ? splitByOutcome(traces) : null;
   const baselineCondition =
-    against === null ? buildBaselineCondition(outcome?.calls ?? traces, outcome?.outcome ?? selection) : against.traces;
+    baselineQuery === null
+      ? buildBaselineCondition(outcome?.calls ?? traces, outcome?.outcome ?? selection)
+      : baselineQuery.traces;
   // Conditions from the query itself are not worth reporting as differences.
-  const isInQuery = against === null ? createQueryMembershipTest(traces) : (): boolean => false;
+  const isInQuery = baselineQuery === null ? createQueryMembershipTest(traces) : (): boolean => false;
   const {
-    inside: selected,
-    outside: baseline,
+    inside: selectedSample,
+    outside: baselineSample,
     differences,
     ...freshness
   } = await searches.findDifferences(
@@ -77,7 +79,7 @@ export async function findDifferences(
       inside: selectedCondition,
       outside: baselineCondition,
       time,
-      isStratified: isAlike || (against === null && (isSlow || isFailed)),
+      isStratified: shouldMatchOperations || (baselineQuery === null && (isSlow || isFailed)),
       isImplied: (condition) => isInQuery(condition) || ((isFailed || outcome !== null) && isErrorIndicator(condition)),
     },
     consistency,
@@ -87,17 +89,17 @@ export async function findDifferences(
   return {
     freshness,
     query: formatQuery({ traces: selectedCondition, lastMs }),
-    inside: selected.traces,
-    outside: baseline.traces,
-    differences: differences.map(({ condition, also, calls, ...counts }) => ({
+    inside: selectedSample.traces,
+    outside: baselineSample.traces,
+    differences: differences.map(({ condition, also: coOccurringConditions, calls, ...counts }) => ({
       condition: condition && formatSpanCondition(condition),
       ...counts,
-      also: also.map(formatSpanCondition),
+      also: coOccurringConditions.map(formatSpanCondition),
       only: condition && formatQueryWith({ kind: 'some', spans: condition }),
       without: condition && formatQueryWith({ kind: 'none', spans: condition }),
       ...(calls === null ? {} : { calls }),
     })),
-    sampled: !(selected.isComplete && baseline.isComplete),
+    sampled: !(selectedSample.isComplete && baselineSample.isComplete),
   };
 }
 
@@ -150,8 +152,8 @@ function buildBaselineCondition(traces: TraceCondition, selection: SpanCondition
     // A purely negative search would scan every span, so also require a root span, which nearly all traces have.
     return withOperand({ kind: 'some', spans: { kind: 'root' } }, negateQuery(traces));
   }
-  const unselected = narrowQuery(traces, { kind: 'not', operands: selection });
-  return withOperand(unselected, {
+  const unselectedCondition = narrowQuery(traces, { kind: 'not', operands: selection });
+  return withOperand(unselectedCondition, {
     kind: 'none',
     spans: { kind: 'and', operands: [getPrimarySpanCondition(traces), selection] },
   });

@@ -53,11 +53,11 @@ export async function eventRoutes(
     const filter = { services: service === null ? null : new Set(service), onlyErrors };
     const subscriber = createSubscriber(events, reply);
     if (acceptsEventStream(request) || isUpgrade(request.raw)) {
-      const read = async (after: LogIndex): Promise<LogPage> => {
-        const { events: messages, lastIndex } = await events.read(after, filter);
+      const readPage = async (afterIndex: LogIndex): Promise<LogPage> => {
+        const { events: messages, lastIndex } = await events.read(afterIndex, filter);
         return { messages, upTo: lastIndex, isBehind: events.appliedIndex - lastIndex > catchUpThresholdEntries };
       };
-      return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.eventEveryMs });
+      return streamUpdates(reply, subscriber, readPage, { clock, intervalMs: limits.eventEveryMs });
     }
     const { events: batch, lastIndex } = await longPollEvents(
       subscriber,
@@ -76,18 +76,18 @@ export async function eventRoutes(
     const { events, searches } = store.getScopedReadApi(request.principal.services);
     const tail = searches.startTail(query.q);
     const subscriber = createSubscriber(events, reply);
-    const read = async (after: LogIndex): Promise<LogPage> => {
-      if (events.appliedIndex === after) return { messages: [], upTo: after };
-      const { traces, skipped, isTruncated, lastIndex } = await tail.next(after);
-      const hasUpdate = traces.length > 0 || skipped > 0 || isTruncated;
+    const readPage = async (afterIndex: LogIndex): Promise<LogPage> => {
+      if (events.appliedIndex === afterIndex) return { messages: [], upTo: afterIndex };
+      const { traces, skipped: skippedCount, isTruncated, lastIndex } = await tail.next(afterIndex);
+      const hasUpdate = traces.length > 0 || skippedCount > 0 || isTruncated;
       const json = JSON.stringify({
         traces: traces.map(toTraceOverview),
-        skipped,
+        skipped: skippedCount,
         ...(isTruncated ? { truncated: true } : {}),
       });
       return { messages: hasUpdate ? [{ id: events.formatId(lastIndex), json }] : [], upTo: lastIndex };
     };
-    return streamUpdates(reply, subscriber, read, { clock, intervalMs: limits.tailEveryMs });
+    return streamUpdates(reply, subscriber, readPage, { clock, intervalMs: limits.tailEveryMs });
   });
 }
 

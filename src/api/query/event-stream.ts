@@ -52,7 +52,10 @@ export const eventStreamContentType = 'text/event-stream';
 export const reconnectDelayMs = 1_000;
 /** How often the node checks for new log entries. Entries that arrive between two checks are sent together. */
 const pollIntervalMs = 50;
-/** Needed because shutdown waits for all connections to close. */
+/**
+ * Closes the connection after the response. Streams set this header, because shutdown waits for all connections to
+ * close.
+ */
 export const connectionCloseHeader = { connection: 'close' } as const;
 
 export const acceptsEventStream = ({ headers }: FastifyRequest): boolean =>
@@ -79,28 +82,31 @@ export const getEventCursor = ({ headers, query }: FastifyRequest): string | str
 
 /** Returns the log index after which the request starts. */
 export function resolveStartIndex(events: EventFeed, request: FastifyRequest): LogIndex {
-  const after = getEventCursor(request);
-  if (after === undefined || after === '') return events.appliedIndex;
-  if (after === '0') return events.baseIndex;
-  if (typeof after === 'string') return events.resolveId(after);
+  const cursor = getEventCursor(request);
+  if (cursor === undefined || cursor === '') return events.appliedIndex;
+  if (cursor === '0') return events.baseIndex;
+  if (typeof cursor === 'string') return events.resolveId(cursor);
   throw badRequest('after must be given once: give the id of the last event that you have');
 }
 
 /**
- * Streams the results of `read`, at most once per `intervalMs`: over a WebSocket for an upgrade request, and otherwise
- * as server-sent events.
+ * Streams the results of `readPage`, at most once per `intervalMs`: over a WebSocket for an upgrade request, and
+ * otherwise as server-sent events.
  */
 export function streamUpdates(
   reply: FastifyReply,
   subscriber: Subscriber,
-  read: (after: LogIndex) => Promise<LogPage>,
+  readPage: (after: LogIndex) => Promise<LogPage>,
   pacing: StreamPacing,
 ): FastifyReply | Promise<void> {
   const { events, after, isClosed } = subscriber;
   if (!isUpgrade(reply.request.raw))
-    return sendEventStream(reply, formatServerSentEvents(events.formatId(after), followLog(subscriber, read, pacing)));
+    return sendEventStream(
+      reply,
+      formatServerSentEvents(events.formatId(after), followLog(subscriber, readPage, pacing)),
+    );
   return sendOverWebSocket(reply, (isDisconnected) =>
-    followLog({ ...subscriber, isClosed: () => isClosed() || isDisconnected() }, read, pacing),
+    followLog({ ...subscriber, isClosed: () => isClosed() || isDisconnected() }, readPage, pacing),
   );
 }
 
@@ -159,8 +165,8 @@ const closeCodes = { goingAway: 1001, error: 1011 } as const;
 const maxCloseReasonBytes = 123;
 
 /**
- * An oversized reason would prevent the close frame from being sent, and leave the client waiting. Streaming mode makes
- * the decoder drop an incomplete final character.
+ * Truncates a close reason to fit in a close frame. An oversized reason would prevent the frame from being sent, and
+ * leave the client waiting. The `stream` option makes the decoder drop an incomplete final character.
  */
 export const truncateCloseReason = (reason: string): string =>
   new TextDecoder().decode(Buffer.from(reason).subarray(0, maxCloseReasonBytes), { stream: true });
@@ -171,7 +177,7 @@ export const truncateCloseReason = (reason: string): string =>
  */
 async function* followLog(
   { events, after, isClosed, reauthorize }: Subscriber,
-  read: (after: LogIndex) => Promise<LogPage>,
+  readPage: (after: LogIndex) => Promise<LogPage>,
   { clock, intervalMs }: StreamPacing,
 ): AsyncGenerator<StreamUpdate, void, void> {
   let position = after;
@@ -179,15 +185,15 @@ async function* followLog(
   while (!isClosed()) {
     const startMs = clock.monotonicMs();
     await reauthorize();
-    const { messages, upTo, isBehind = false } = await read(position);
+    const { messages, upTo: lastIndex, isBehind = false } = await readPage(position);
     const needsHeartbeat = clock.monotonicMs() - lastSentMs >= limits.eventSilenceMs;
     if (messages.length > 0 || needsHeartbeat) {
-      yield { messages, id: events.formatId(upTo) };
+      yield { messages, id: events.formatId(lastIndex) };
       lastSentMs = clock.monotonicMs();
     }
-    if (upTo === position)
+    if (lastIndex === position)
       await waitForEntries(position, { events, isClosed }, clock, lastSentMs + limits.eventSilenceMs);
-    position = upTo;
+    position = lastIndex;
     if (!isBehind) await waitUntil(clock, isClosed, { deadlineMs: startMs + intervalMs, pollIntervalMs });
   }
 }

@@ -11,21 +11,21 @@ export function parseConsistency(consistency: unknown): Consistency | null {
 }
 
 /**
- * For responses that have no `counted` field: the number of spans that may be counted twice because their export was
- * resent.
+ * Returns a header with the number of spans that may be counted twice because their export was resent. It is used by
+ * responses that have no `counted` field.
  */
 export const buildResentSpansHeader = (spanCount: number): Record<string, string> =>
   spanCount === 0 ? {} : { 'quorate-repeated': String(spanCount) };
 
 export function buildFreshnessHeaders(
-  node: NodeId,
-  { mode, consistency, applied, undrainedMembers }: Freshness,
+  nodeId: NodeId,
+  { mode, consistency, applied: appliedIndex, undrainedMembers }: Freshness,
 ): Record<string, string> {
   return {
-    'quorate-node': node,
+    'quorate-node': nodeId,
     'quorate-mode': mode,
     'quorate-consistency': consistency,
-    'quorate-applied-index': String(applied),
+    'quorate-applied-index': String(appliedIndex),
     ...(undrainedMembers.length === 0 ? {} : { 'quorate-unsettled': undrainedMembers.join(', ') }),
   };
 }

@@ -70,14 +70,14 @@ export class FullTraceReader {
    * Yields each page as TracesData bytes, which are valid until the next page is requested. A resent span can appear on
    * two pages.
    */
-  async *pages(): AsyncGenerator<Uint8Array, void, void> {
+  async *readPages(): AsyncGenerator<Uint8Array, void, void> {
     try {
       for (;;) {
-        const { trace, next, consistency } = this.#page;
+        const { trace, next: nextCursor, consistency } = this.#page;
         if (trace !== null) yield trace;
         this.release();
-        if (next === null) return;
-        this.#page = await this.#reads.read(this.#traceId, consistency, { after: next });
+        if (nextCursor === null) return;
+        this.#page = await this.#reads.read(this.#traceId, consistency, { after: nextCursor });
         this.hasExpired ||= this.#page.expired;
       }
     } finally {
@@ -86,7 +86,8 @@ export class FullTraceReader {
   }
 
   /**
-   * Releases the large-lookup permit. Call it once the trace is no longer needed, even if `pages` was never iterated.
+   * Releases the permit of the large-lookup semaphore. Call this once the trace is no longer needed, even if
+   * `readPages` was never iterated.
    */
   release(): void {
     this.#page.release();

@@ -14,7 +14,7 @@ import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';
 
-export interface Operation {
+export interface ListedOperation {
   readonly name: string;
   /** One of `spanKinds`, or an empty string if unspecified. */
   readonly kind: string;
@@ -32,7 +32,7 @@ const maxValues = 1_000;
 const dependencyNodeKinds: ReadonlySet<string> = new Set(['service', 'messaging']);
 const allTime = { fromNs: 0n, toNs: 2n ** 63n - 1n };
 
-export class Listings {
+export class ListingService {
   readonly #statistics: TraceReadApi['statistics'];
   readonly #searches: TraceReadApi['searches'];
   readonly #clock: Clock;
@@ -52,7 +52,7 @@ export class Listings {
     return series.map(({ name }) => name).toSorted();
   }
 
-  async listOperations(service: string): Promise<Operation[]> {
+  async listOperations(service: string): Promise<ListedOperation[]> {
     const series = await this.#readSeries(byOperation(service));
     return series.map(({ name, kind = '' }) => ({ name, kind: kind === 'unspecified' ? '' : kind }));
   }
@@ -77,7 +77,8 @@ export class Listings {
 
   /**
    * Returns the values of `peer.service` on a service's spans. A sample can miss a rare value, but the index has the
-   * address of every call, so each address that is not in the sample is searched for as a value.
+   * address of every call. For each address that is not among the sampled values, this method therefore searches for a
+   * span with that `peer.service`.
    */
   async listRemoteServices(service: string): Promise<string[]> {
     const key = 'peer.service';
@@ -112,22 +113,31 @@ export class Listings {
     const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
     const { result } = await this.#statistics.readServiceMap(null, time, { at: null, hops: 1 });
-    const { sample, summarisedFrom, more } = result;
+    const { sample, summarisedFrom: coveredFromMs, more } = result;
     this.#markPartial(
-      ...findPartialReasons({ summarisedFrom, ...(more && { more }), sample: { blocks: sample.spans, of: sample.of } }),
+      ...findPartialReasons({
+        summarisedFrom: coveredFromMs,
+        ...(more && { more }),
+        sample: { blocks: sample.spans, of: sample.of },
+      }),
     );
     const nodes = new Map(result.nodes.map((node) => [node.name, node]));
     // These APIs show a broker as one service, regardless of its queue names.
     const getDisplayName = (name: string): string => nodes.get(name)?.system ?? name;
-    const byPair = new Map<string, Dependency>();
+    const dependenciesByPair = new Map<string, Dependency>();
     for (const { from, to, calls, errors } of result.edges) {
       if ([from, to].some((name) => !dependencyNodeKinds.has(nodes.get(name)?.kind ?? ''))) continue;
       const [parent, child] = [getDisplayName(from), getDisplayName(to)];
       const key = JSON.stringify([parent, child]);
-      const existing = byPair.get(key) ?? { parent, child, calls: 0, errors: 0 };
-      byPair.set(key, { parent, child, calls: existing.calls + calls, errors: existing.errors + errors });
+      const previousTotals = dependenciesByPair.get(key) ?? { parent, child, calls: 0, errors: 0 };
+      dependenciesByPair.set(key, {
+        parent,
+        child,
+        calls: previousTotals.calls + calls,
+        errors: previousTotals.errors + errors,
+      });
     }
-    return [...byPair.values()];
+    return [...dependenciesByPair.values()];
   }
 
   async #readSeries(grouping: Grouping): Promise<readonly CallSeries[]> {
@@ -147,9 +157,9 @@ export class Listings {
     const toMs = hourStartMs + 366 * dayMs;
     const { result } = await read(0, toMs).catch(async (error: unknown) => {
       if (!(error instanceof QuorateError) || error.code !== 'unavailable') throw error;
-      const recent = await read(Math.max(0, hourStartMs - dayMs), toMs);
+      const recentResult = await read(Math.max(0, hourStartMs - dayMs), toMs);
       this.#markPartial('time');
-      return recent;
+      return recentResult;
     });
     this.#markPartial(...findPartialReasons(result));
     return result;

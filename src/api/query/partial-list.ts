@@ -9,20 +9,20 @@ export type HeaderSink = Pick<FastifyReply, 'getHeader' | 'header'>;
 
 /** Adds the reasons to the header `Quorate-Partial`. */
 export function markPartial(reply: HeaderSink, ...reasons: readonly string[]): void {
-  const merged = new Set(
+  const mergedReasons = new Set(
     [...String(reply.getHeader('quorate-partial') ?? '').split(', '), ...reasons].filter((reason) => reason !== ''),
   );
-  if (merged.size > 0) void reply.header('quorate-partial', [...merged].join(', '));
+  if (mergedReasons.size > 0) void reply.header('quorate-partial', [...mergedReasons].join(', '));
 }
 
 export function findPartialReasons({
-  more,
+  more: hasMore,
   sample,
-  summarisedFrom = null,
+  summarisedFrom: coveredFromMs = null,
 }: Partial<SampleCoverage & RollupCoverage>): PartialReason[] {
   return [
-    ...(more === true ? ['limit' as const] : []),
+    ...(hasMore === true ? ['limit' as const] : []),
     ...(sample !== undefined && sample.blocks < sample.of ? ['sample' as const] : []),
-    ...(summarisedFrom === null ? [] : ['time' as const]),
+    ...(coveredFromMs === null ? [] : ['time' as const]),
   ];
 }

@@ -3,15 +3,18 @@ import type { CountAccuracy } from '../../common/api-types.ts';
 import { sumCounts } from '../../query/counts.ts';
 
 /**
- * `atLeast` is the count in the sample. `upperBound` counts the same spans without the trace-level conditions. Returns
- * both bounds or, if `upperBound` is itself an estimate, the sampled fraction.
+ * `sampleCount` is the number of matching spans in the sample, which is a lower bound. `upperBound` counts the same
+ * spans without the trace-level conditions. Returns both bounds or, if `upperBound` is itself an estimate, the sampled
+ * fraction.
  */
 export function computeSampleAccuracy(
-  atLeast: number,
+  sampleCount: number,
   upperBound: { readonly counts: readonly number[]; readonly counted: CountAccuracy },
 ): CountAccuracy {
-  const atMost = sumCounts(upperBound.counts);
+  const upperBoundCount = sumCounts(upperBound.counts);
   // An estimate is not a valid upper bound.
   const isEstimate = typeof upperBound.counted === 'object' && 'share' in upperBound.counted;
-  return isEstimate ? { share: Math.min(1, atLeast / Math.max(1, atMost)) } : { atLeast, atMost };
+  return isEstimate
+    ? { share: Math.min(1, sampleCount / Math.max(1, upperBoundCount)) }
+    : { atLeast: sampleCount, atMost: upperBoundCount };
 }

@@ -32,8 +32,15 @@ export async function searchRoutes(
     const scope = resolveSearchScope(query, nowMs);
     const baseRequest = { ...scope, after: query.after, limit: query.limit, timeBudgetMs: limits.searchWorkMs };
     const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
-    const formatTrace: TraceFormatter = (summary) => ({ ...toRankedTrace(summary), ...details.take(summary.traceId) });
-    const search = { ...baseRequest, ...details.searchOptions, ...(query.archive && includeArchive(order, reply)) };
+    const formatTrace: TraceFormatter = (summary) => ({
+      ...toRankedTrace(summary),
+      ...details.takeFields(summary.traceId),
+    });
+    const search = {
+      ...baseRequest,
+      ...details.searchOptions,
+      ...(query.archive && createArchiveSearchOptions(order, reply)),
+    };
     const reads = store.getScopedReadApi(request.principal.services);
     const { searches } = reads;
     if (order !== 'newest') {
@@ -64,7 +71,10 @@ export async function searchRoutes(
 }
 
 /** A search that includes the archive has a longer time limit, and is canceled when its client disconnects. */
-function includeArchive(order: string, reply: FastifyReply): Pick<SearchPageRequest, 'archive' | 'timeBudgetMs'> {
+function createArchiveSearchOptions(
+  order: string,
+  reply: FastifyReply,
+): Pick<SearchPageRequest, 'archive' | 'timeBudgetMs'> {
   if (order !== 'newest')
     throw badRequest(`a search of the archive gives the newest traces first: leave out order=${order}`);
   const controller = new AbortController();

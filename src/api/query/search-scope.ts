@@ -15,13 +15,13 @@ interface SearchParameters {
 
 /** Throws `bad-request`. */
 export function resolveSearchScope(
-  { q, over = null, upTo = null, to, from }: SearchParameters,
+  { q, over: exclusiveMinNs = null, upTo: inclusiveMaxNs = null, to: toNs, from: fromNs }: SearchParameters,
   nowMs: number,
 ): Pick<SearchPageRequest, 'query' | 'time'> {
-  const duration = buildDurationCondition({ exclusiveMinNs: over, inclusiveMaxNs: upTo });
-  const query = duration === null ? q : { ...q, traces: narrowQuery(q.traces, duration) };
+  const durationCondition = buildDurationCondition({ exclusiveMinNs, inclusiveMaxNs });
+  const query = durationCondition === null ? q : { ...q, traces: narrowQuery(q.traces, durationCondition) };
   // There is no default upper bound, so that spans from a clock that is ahead are found too.
-  const range = resolveRange({ from: from ?? 0n, to: to ?? latestNs }, nowMs, query.lastMs);
+  const range = resolveRange({ from: fromNs ?? 0n, to: toNs ?? latestNs }, nowMs, query.lastMs);
   // A query for specific trace IDs finds them regardless of their age.
   return { query, time: isTraceIdLookup(query.traces) ? { fromNs: 0n, toNs: latestNs } : range };
 }

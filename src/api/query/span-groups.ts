@@ -52,7 +52,7 @@ export async function findGroups(
   const { result, ...freshness } = hasOnlySpanConditions(traces)
     ? await reads.statistics.groups(consistency, groupRequest, traces)
     : await groupSampledTraces(reads, groupRequest, traces, consistency);
-  const { groups, others, without, ...rest } = result;
+  const { groups, others: otherGroups, without: missingKeyGroup, ...rest } = result;
   const toGroup = (series: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
     query: condition === null ? null : formatGroupQuery(traces, condition),
     ...withQuantiles(series),
@@ -63,8 +63,8 @@ export async function findGroups(
       fromMs: steps.fromMs,
       stepMs: steps.stepMs,
       groups: groups.map(({ value, ...series }) => ({ value, ...toGroup(series, buildGroupCondition(key, value)) })),
-      others: others === null ? null : toGroup(others, buildOtherGroupsCondition(key, values)),
-      without: without === null ? null : toGroup(without, buildMissingKeyCondition(key)),
+      others: otherGroups === null ? null : toGroup(otherGroups, buildOtherGroupsCondition(key, values)),
+      without: missingKeyGroup === null ? null : toGroup(missingKeyGroup, buildMissingKeyCondition(key)),
       ...rest,
     },
     ...freshness,

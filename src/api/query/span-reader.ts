@@ -12,7 +12,7 @@ import { createLargeLookupSemaphore } from '../../service/lookup.ts';
 
 /** Building a tree from this many spans blocks the event loop for about 50 ms. */
 const maxSpans = 5_000;
-/** Generous, because each call to an AI model repeats a long history. */
+/** The limit is generous, because each call to an AI model repeats the long history of its conversation. */
 export const maxReadBytes = 32 * 1024 * 1024;
 
 export interface DecodedSpans {
@@ -38,12 +38,12 @@ export class SpanReaderFactory {
   }
 
   /** Returns a reader for one response. */
-  open(): SpanReader {
-    return new SpanReader(this.#options, this.#semaphore);
+  open(): TraceSpanReader {
+    return new TraceSpanReader(this.#options, this.#semaphore);
   }
 }
 
-export class SpanReader {
+export class TraceSpanReader {
   readonly #options: Options;
   readonly #semaphore: Semaphore;
   #releasePermit: (() => void) | null = null;
@@ -54,13 +54,13 @@ export class SpanReader {
     this.#semaphore = semaphore;
   }
 
-  /** Calls `acquire` if the trace is large. */
+  /** Decodes the spans of a trace. For a large trace, it first waits for a permit (see `acquirePermit`). */
   async read(trace: FullTraceReader): Promise<DecodedSpans> {
     const spans: DecodedSpan[] = [];
     const seenKeys = new Set<string>();
     let bytes = 0;
     let isTruncated = false;
-    for await (const page of trace.pages()) {
+    for await (const page of trace.readPages()) {
       const previousCount = spans.length;
       bytes += page.length;
       await this.#options.executor.run(appendSpans(page, spans, seenKeys));
@@ -68,7 +68,7 @@ export class SpanReader {
         // Release the lookup's permit first, so that other lookups are not blocked while this reader waits for its own
         // permit.
         trace.release();
-        await this.acquire();
+        await this.acquirePermit();
       }
       isTruncated = spans.length >= maxSpans || (bytes >= maxReadBytes && !trace.isLastPage);
       if (isTruncated || trace.isLastPage) break;
@@ -84,7 +84,7 @@ export class SpanReader {
   }
 
   /** Waits for a permit to hold large traces. Rejects with `unavailable` on timeout. */
-  async acquire(): Promise<void> {
+  async acquirePermit(): Promise<void> {
     if (this.#releasePermit !== null) return;
     const { clock } = this.#options;
     this.#releasePermit = await this.#semaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);

@@ -126,8 +126,8 @@ export async function statisticsRoutes(
       kind: 'some',
       spans: getPrimarySpanCondition(traces),
     });
-    const counted = computeSampleAccuracy(sumCounts(histogram.counts), upperBound);
-    return { fromMs, stepMs, ...histogram, counted, searchedTo: null, sample: { traces: sample.traces } };
+    const accuracy = computeSampleAccuracy(sumCounts(histogram.counts), upperBound);
+    return { fromMs, stepMs, ...histogram, counted: accuracy, searchedTo: null, sample: { traces: sample.traces } };
   });
 }
 
@@ -136,12 +136,12 @@ type ElementFormatter = (element: unknown) => unknown;
 
 /** Adds the latency quantiles over the whole time range. */
 function withQuantiles(series: CallSeries): object {
-  const merged = mergeDurations(series.fineDurations);
+  const mergedDurations = mergeDurations(series.fineDurations);
   return {
     ...series,
-    longestNs: merged.longestNs,
-    p50Ns: computeQuantileNs(merged, 0.5),
-    p95Ns: computeQuantileNs(merged, 0.95),
+    longestNs: mergedDurations.longestNs,
+    p50Ns: computeQuantileNs(mergedDurations, 0.5),
+    p95Ns: computeQuantileNs(mergedDurations, 0.95),
   };
 }
 

@@ -28,8 +28,8 @@ export function parseRange(
   nowMs: number,
   lastMs: number | null = null,
 ): RequestedRange {
-  const to = parseOptionalTime('to', parameters.to, nowMs);
-  return resolveRange({ from: parseOptionalTime('from', parameters.from, nowMs), to }, nowMs, lastMs);
+  const toNs = parseOptionalTime('to', parameters.to, nowMs);
+  return resolveRange({ from: parseOptionalTime('from', parameters.from, nowMs), to: toNs }, nowMs, lastMs);
 }
 
 /**
@@ -37,19 +37,19 @@ export function parseRange(
  * ahead. `lastMs` comes from `last:1h` in a query. If `from` is given too, both bounds apply. Throws `bad-request`.
  */
 export function resolveRange(
-  { to, from }: { readonly from: bigint | null; readonly to: bigint | null },
+  { to: requestedToNs, from: requestedFromNs }: { readonly from: bigint | null; readonly to: bigint | null },
   nowMs: number,
   lastMs: number | null = null,
 ): RequestedRange {
   const nowNs = BigInt(Math.floor(nowMs)) * nsPerMs;
-  const toNs = to ?? nowNs + BigInt(minuteMs) * nsPerMs;
+  const toNs = requestedToNs ?? nowNs + BigInt(minuteMs) * nsPerMs;
   const endNs = toNs < nowNs ? toNs : nowNs;
   const subtractFromEnd = (ms: number): bigint => {
     const ns = endNs - BigInt(Math.round(ms)) * nsPerMs;
     return ns > 0n ? ns : 0n;
   };
-  const explicitFromNs = from ?? 0n;
-  const relativeFromNs = from === null || lastMs !== null ? subtractFromEnd(lastMs ?? hourMs) : 0n;
+  const explicitFromNs = requestedFromNs ?? 0n;
+  const relativeFromNs = requestedFromNs === null || lastMs !== null ? subtractFromEnd(lastMs ?? hourMs) : 0n;
   const fromNs = explicitFromNs > relativeFromNs ? explicitFromNs : relativeFromNs;
   if (fromNs < toNs) return { fromNs, toNs };
   throw badRequest('from must be earlier than to: correct one of them');
@@ -57,13 +57,13 @@ export function resolveRange(
 
 /** Returns null if the value is absent or empty, as in the unfilled field of a form. */
 export const parseOptionalTime = (name: string, value: unknown, nowMs: number): bigint | null =>
-  value === undefined || value === '' ? null : parseTime(name, value, nowMs);
+  value === undefined || value === '' ? null : parseRequestTime(name, value, nowMs);
 
 /**
  * Returns nanoseconds since the Unix epoch. Accepts Unix time in s, ms, µs or ns, RFC 3339 with an optional zone (UTC
  * by default), and relative times such as `now-1h`. Throws `bad-request`.
  */
-export function parseTime(name: string, value: unknown, nowMs: number | null = null): bigint {
+export function parseRequestTime(name: string, value: unknown, nowMs: number | null = null): bigint {
   const text = typeof value === 'string' ? value.trim() : '';
   const ns = parseUnixTime(text) ?? parseDateTime(text) ?? (nowMs === null ? null : parseRelativeTime(text, nowMs));
   // Clamp the result, because some clients send 0001-01-01 for an unset time.
@@ -74,18 +74,19 @@ export function parseTime(name: string, value: unknown, nowMs: number | null = n
 }
 
 /**
- * Infers the unit from the number of integer digits: since 1973, seconds have 9 to 11, and each smaller unit has 3
- * more.
+ * Infers the unit from the number of integer digits. Since 1973, a Unix time in seconds has 9 to 11 digits, and each
+ * smaller unit adds 3 digits.
  */
 function parseUnixTime(text: string): bigint | null {
-  const [, whole = '', fraction = '', exponent = '0'] = /^(\d{1,20})(?:\.(\d*))?(?:e\+?(\d{1,2}))?$/i.exec(text) ?? [];
-  if (whole === '') return null;
-  const shifted = fraction.padEnd(Number(exponent), '0');
-  const digits = `${whole}${shifted.slice(0, Number(exponent))}`;
+  const [, integerDigits = '', fraction = '', exponent = '0'] =
+    /^(\d{1,20})(?:\.(\d*))?(?:e\+?(\d{1,2}))?$/i.exec(text) ?? [];
+  if (integerDigits === '') return null;
+  const paddedFraction = fraction.padEnd(Number(exponent), '0');
+  const digits = `${integerDigits}${paddedFraction.slice(0, Number(exponent))}`;
   if (/^0+$/.test(digits)) return 0n;
   const power = digits.length >= minNsDigits ? 0 : digits.length >= 15 ? 3 : digits.length >= 12 ? 6 : 9;
   if (digits.length < 9 || digits.length > 20) return null;
-  return BigInt(digits + shifted.slice(Number(exponent)).padEnd(power, '0').slice(0, power));
+  return BigInt(digits + paddedFraction.slice(Number(exponent)).padEnd(power, '0').slice(0, power));
 }
 
 /** Also accepts a space before the zone offset, which is how an unescaped plus sign arrives. */
@@ -104,10 +105,10 @@ function parseDateTime(text: string): bigint | null {
 
 /** Grafana's syntax: `now`, `now-1h`, and `now-1h/m` or `now-7d/h` to round down to the minute or hour. */
 function parseRelativeTime(text: string, nowMs: number): bigint | null {
-  const [match, count = '0', unit = 's', roundedTo] = /^now(?:-(\d{1,6})([smhdw]))?(?:\/([mh]))?$/.exec(text) ?? [];
+  const [match, count = '0', unit = 's', roundingUnit] = /^now(?:-(\d{1,6})([smhdw]))?(?:\/([mh]))?$/.exec(text) ?? [];
   const ns = BigInt(Math.floor(nowMs)) * nsPerMs - BigInt(count) * (durationUnits.get(unit) ?? 0n);
   if (match === undefined || ns <= 0n || /-0+[a-z]/.test(text)) return null;
-  return roundedTo === undefined ? ns : ns - (ns % (durationUnits.get(roundedTo) ?? 1n));
+  return roundingUnit === undefined ? ns : ns - (ns % (durationUnits.get(roundingUnit) ?? 1n));
 }
 
 /** Returns the requested length of a step in milliseconds. Throws `bad-request`. */
@@ -146,9 +147,11 @@ export function resolveSteps(
 /** Parses a bare number of `unitNs`, or a duration with a unit such as `1.5s`. Returns null if it is invalid. */
 function parseDurationNs(text: string, unitNs: bigint): bigint | null {
   if (/^\d{1,19}$/.test(text)) return BigInt(text) * unitNs;
-  const [, whole = '', fraction = '', unit = ''] = /^(\d{1,15})(?:\.(\d{1,9}))?([a-zµμ]+)$/.exec(text) ?? [];
+  const [, integerDigits = '', fraction = '', unit = ''] = /^(\d{1,15})(?:\.(\d{1,9}))?([a-zµμ]+)$/.exec(text) ?? [];
   const nsPerUnit = durationUnits.get(unit);
-  return nsPerUnit === undefined ? null : (BigInt(whole + fraction) * nsPerUnit) / 10n ** BigInt(fraction.length);
+  return nsPerUnit === undefined
+    ? null
+    : (BigInt(integerDigits + fraction) * nsPerUnit) / 10n ** BigInt(fraction.length);
 }
 
 const roundUpToMinutes = (ms: number): number => minuteMs * Math.max(1, Math.ceil(ms / minuteMs));

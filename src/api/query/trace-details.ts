@@ -15,7 +15,7 @@ export interface TraceDetails {
   /** Options for the search, which collect the details as it visits each trace. */
   readonly searchOptions: Pick<SearchPageRequest, 'visit'>;
   /** Returns the additional response fields of a trace. Call it only once per trace. */
-  readonly take: (traceId: string) => object;
+  readonly takeFields: (traceId: string) => object;
 }
 
 interface TraceDetailsOptions {
@@ -35,7 +35,7 @@ export function createTraceDetails(
   const spanCollector =
     maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });
   if (columnCollector === null && spanCollector === null && turnCollector === null)
-    return { searchOptions: {}, take: () => ({}) };
+    return { searchOptions: {}, takeFields: () => ({}) };
   return {
     searchOptions: {
       *visit(traceId, traceSpans, rankNs, time) {
@@ -44,7 +44,7 @@ export function createTraceDetails(
         yield* turnCollector?.visit(traceId, traceSpans) ?? [];
       },
     },
-    take: (traceId) => {
+    takeFields: (traceId) => {
       const turn = turnCollector?.get(traceId) ?? null;
       return {
         ...(columnCollector === null ? {} : { columns: columnCollector.get(traceId) }),

@@ -29,13 +29,21 @@ export async function traceRoutes(
   );
   const serve = createRouter(server, clock);
   serve(routes.getTrace, async ({ params: { traceId }, query, request }, reply) => {
-    const { consistency: requestedConsistency, after, asOf: maxIndex } = query;
+    const { consistency: requestedConsistency, after: cursor, asOf: maxIndex } = query;
     const startMs = clock.monotonicMs();
     const result = await store
       .getScopedReadApi(request.principal.services)
-      .read(Buffer.from(traceId, 'hex'), requestedConsistency, { after, maxIndex });
+      .read(Buffer.from(traceId, 'hex'), requestedConsistency, { after: cursor, maxIndex });
     durations.add(clock.monotonicMs() - startMs);
-    const { trace, next, expired, lacksArchive, skippedFiles = [], consistency, release } = result;
+    const {
+      trace,
+      next: nextCursor,
+      expired: hasExpired,
+      lacksArchive: isArchiveUnavailable,
+      skippedFiles = [],
+      consistency,
+      release,
+    } = result;
     // A large lookup holds its permit until the response has been sent.
     onDisconnect(reply, release);
     void reply.headers(buildFreshnessHeaders(store.id, result));
@@ -48,17 +56,17 @@ export async function traceRoutes(
       );
     const isJson = !prefersProtobuf(request.headers.accept);
     const body = isJson ? await json.encode(trace) : trace;
-    if (next !== null) {
+    if (nextCursor !== null) {
       const carriedParameters = `${requestedConsistency === null ? '' : `&consistency=${requestedConsistency}`}${maxIndex === null ? '' : `&asOf=${maxIndex}`}`;
       void reply.header(
         'link',
-        `</api/v1/traces/${traceId}?after=${formatPageCursor(next)}${carriedParameters}>; rel="next"`,
+        `</api/v1/traces/${traceId}?after=${formatPageCursor(nextCursor)}${carriedParameters}>; rel="next"`,
       );
     }
     const partialReasons = [
-      ...(next === null ? [] : ['page']),
-      ...(expired ? ['expired'] : []),
-      ...(lacksArchive === true ? ['archive'] : []),
+      ...(nextCursor === null ? [] : ['page']),
+      ...(hasExpired ? ['expired'] : []),
+      ...(isArchiveUnavailable === true ? ['archive'] : []),
     ];
     if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
     if (skippedFiles.length > 0) void reply.header('quorate-skipped-files', formatSkippedHeader(skippedFiles));
@@ -77,8 +85,8 @@ const formatPageCursor = ({ origin, index }: PageCursor): string =>
 /** JSON is the default. A client gets protobuf if its Accept header lists it, and does not list JSON first. */
 function prefersProtobuf(accept: string | undefined): boolean {
   const types = accept?.split(',').map((part) => part.split(';')[0]?.trim().toLowerCase()) ?? [];
-  const preferred = types.find(
+  const preferredType = types.find(
     (type) => type === 'application/json' || type === protobufContentType || type === 'application/protobuf',
   );
-  return preferred !== undefined && preferred !== 'application/json';
+  return preferredType !== undefined && preferredType !== 'application/json';
 }

@@ -12,7 +12,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
-import { maxReadBytes, type SpanReader, type SpanReaderFactory, type DecodedSpans } from './span-reader.ts';
+import { maxReadBytes, type TraceSpanReader, type SpanReaderFactory, type DecodedSpans } from './span-reader.ts';
 import { toTraceOverview } from './search-routes.ts';
 import { openFoundTraces } from './full-trace-reader.ts';
 import { createRouter, bindParameters } from '../v1/route.ts';
@@ -30,10 +30,13 @@ interface TurnPage {
 }
 
 interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, QueryDeps {
-  readonly readers: SpanReaderFactory;
+  readonly readerFactory: SpanReaderFactory;
 }
 
-export async function turnRoutes(server: FastifyInstance, { store, clock, json, readers }: TurnOptions): Promise<void> {
+export async function turnRoutes(
+  server: FastifyInstance,
+  { store, clock, json, readerFactory }: TurnOptions,
+): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.listTurns, async ({ query, nowMs, principal, request }, reply) => {
     const offset = query.after;
@@ -44,9 +47,9 @@ export async function turnRoutes(server: FastifyInstance, { store, clock, json, 
     // Fetch one extra trace to determine whether there is a next page.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
     const { traces, isTruncated, ...freshness } = await findOrderedTraces('oldest', search, reads, query.consistency);
-    const reader = readers.open();
+    const reader = readerFactory.open();
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
-    await reader.acquire();
+    await reader.acquirePermit();
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     return sendJsonStream(reply, serializePage(reads, { traces, offset, isTruncated }, { reader, json }), () =>
       reader.release(),
@@ -57,17 +60,17 @@ export async function turnRoutes(server: FastifyInstance, { store, clock, json, 
 async function* serializePage(
   reads: TraceReadApi,
   { traces, offset, isTruncated }: TurnPage,
-  { reader, json }: { readonly reader: SpanReader } & Pick<ApiOptions, 'json'>,
+  { reader, json }: { readonly reader: TraceSpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
   const conversation = new Conversation();
   const pageTraces = traces.slice(offset, offset + maxTurnsPerPage);
-  let count = 0;
-  let bytes = 0;
+  let traceCount = 0;
+  let totalBytes = 0;
   let separator = '';
   yield '{"turns":[';
   for await (const { trace } of openFoundTraces(reads, { traces: pageTraces })) {
-    const summary = pageTraces[count] as TraceSummary;
-    count += 1;
+    const summary = pageTraces[traceCount] as TraceSummary;
+    traceCount += 1;
     // The trace has expired since the search.
     if (trace === null) continue;
     const decoded = await reader.read(trace);
@@ -80,11 +83,11 @@ async function* serializePage(
       ),
     );
     separator = ',';
-    bytes += decoded.bytes;
-    if (bytes >= maxReadBytes) break;
+    totalBytes += decoded.bytes;
+    if (totalBytes >= maxReadBytes) break;
   }
-  const next = offset + count < traces.length ? String(offset + count) : null;
-  yield `],"next":${JSON.stringify(next)},"truncated":${isTruncated}}`;
+  const nextCursor = offset + traceCount < traces.length ? String(offset + traceCount) : null;
+  yield `],"next":${JSON.stringify(nextCursor)},"truncated":${isTruncated}}`;
 }
 
 /** Serializes one element of the response's `turns`. */

@@ -41,7 +41,7 @@ export async function searchUnpaged(
 }
 
 /** Sets the headers that report the freshness of the result, and whether it is partial. */
-export function setSearchHeaders(reply: FastifyReply, node: NodeId, result: UnpagedSearchResult): void {
-  void reply.headers(buildFreshnessHeaders(node, result));
+export function setSearchHeaders(reply: FastifyReply, nodeId: NodeId, result: UnpagedSearchResult): void {
+  void reply.headers(buildFreshnessHeaders(nodeId, result));
   if (result.isTruncated) markPartial(reply, 'search');
 }

@@ -2,13 +2,13 @@
 import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { SelfTraces } from './self-traces.ts';
+import type { SelfTracer } from './self-traces.ts';
 
 interface Options {
   readonly id: NodeId;
   readonly clock: Clock;
   readonly cluster: Pick<ClusterAdmin, 'replicaStatus' | 'history'>;
-  readonly traces: Pick<SelfTraces, 'add'>;
+  readonly traces: Pick<SelfTracer, 'recordSpan'>;
 }
 
 /**
@@ -35,7 +35,7 @@ export function traceLeaderChanges({ id, clock, cluster, traces }: Options): () 
         ...(transferReason !== null && { 'quorate.why': transferReason }),
       };
       const attributes = { 'quorate.leader': leader, 'quorate.term': term, ...transferAttributes };
-      traces.add({
+      traces.recordSpan({
         name: transferReason === null ? 'election' : 'hand-over',
         endMs: atMs,
         durationMs: gapMs,

@@ -38,7 +38,7 @@ const flushIntervalMs = 1_000;
 const internalKind = 1;
 const serverKind = 2;
 
-export class SelfTraces {
+export class SelfTracer {
   readonly #options: Options;
   #spans: object[] = [];
   #cancelFlush = (): void => undefined;
@@ -60,16 +60,16 @@ export class SelfTraces {
       const route = routeOptions.url ?? '';
       const attributes = { 'http.request.method': method, 'http.route': route, 'http.response.status_code': status };
       const durationMs = clock.monotonicMs() - startMs;
-      if (this.#add({ name: `${method} ${route}`, durationMs, attributes, failed: status >= 500 }, ids))
+      if (this.#bufferSpan({ name: `${method} ${route}`, durationMs, attributes, failed: status >= 500 }, ids))
         metrics.recordExemplar({ method, route, status }, { durationMs, endMs: clock.nowMs(), ids });
     });
   }
 
   /** Records a span for an export that has just finished, if it was slow. */
-  traceExport(headers: IncomingHttpHeaders, request: FinishedSpan): void {
-    if (request.durationMs < limits.slowExportMs) return;
+  traceExport(headers: IncomingHttpHeaders, span: FinishedSpan): void {
+    if (span.durationMs < limits.slowExportMs) return;
     const ids = createSpanIds(headers);
-    if (ids !== null) this.#add(request, ids);
+    if (ids !== null) this.#bufferSpan(span, ids);
   }
 
   close(): void {
@@ -77,12 +77,12 @@ export class SelfTraces {
   }
 
   /** Records an internal span in a new trace. */
-  add(span: FinishedSpan): void {
-    this.#add(span, createRootIds(), internalKind);
+  recordSpan(span: FinishedSpan): void {
+    this.#bufferSpan(span, createRootIds(), internalKind);
   }
 
   /** Returns false if the span was dropped because of the rate limit. */
-  #add(
+  #bufferSpan(
     { name, durationMs, attributes, failed = false, endMs: explicitEndMs }: FinishedSpan,
     ids: SpanIds,
     kind = serverKind,

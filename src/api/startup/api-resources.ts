@@ -7,7 +7,7 @@ import type { ServerOptions } from '../api-options.ts';
 import { ClientWarnings } from '../http/client-warnings.ts';
 import { ServerMetrics } from '../metrics/server-metrics.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
-import { type PriceList, Prices } from '../prices/prices.ts';
+import { type PriceList, FilePriceList } from '../prices/prices.ts';
 import { AuditLog } from '../auth/audit.ts';
 import { type AuthSetup, openAuth } from '../auth/auth-files.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
@@ -39,7 +39,7 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   const audit = new AuditLog({ clock, logger: auditFile ?? logger });
   const { tls, peerTls, files } = await openCertificates(config, deps);
   const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
-  const prices = config.prices === null ? null : await Prices.open(config.prices, deps);
+  const prices = config.prices === null ? null : await FilePriceList.open(config.prices, deps);
   return {
     metrics,
     warnings,

@@ -6,7 +6,7 @@ import { JsonCodec } from '../json/json-codec.ts';
 import { ChangeAlerts } from '../changes/change-alerts.ts';
 import type { Webhook } from '../changes/webhook.ts';
 import { traceLeaderChanges } from '../self-traces/leader-spans.ts';
-import { SelfTraces } from '../self-traces/self-traces.ts';
+import { SelfTracer } from '../self-traces/self-traces.ts';
 import { createServer } from '../node-routes.ts';
 import { createSpanSender } from '../self-traces/span-sender.ts';
 import type { NatsConfig } from '../../config/nats-flags.ts';
@@ -43,7 +43,7 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
   const { store } = deps;
   const { auditFile, webhook } = deps.resources;
   const nats = config.nats === null ? null : await startNats(config.nats, options, store.events);
-  const alerts = config.watchChanges || webhook !== null ? watchChanges(options, store, webhook) : null;
+  const alerts = config.watchChanges || webhook !== null ? startChangeAlerts(options, store, webhook) : null;
   const servers = { http: await createServer(options), grpc: createGrpcServer(options) };
   const closeServers = (): Promise<unknown> =>
     Promise.all([servers.http.close(), servers.grpc.close(), nats?.close(), alerts?.close()]);
@@ -85,7 +85,7 @@ function createApiOptions(
       ? (request: Uint8Array) => store.write(request)
       : createSpanSender(config.selfTraces, logger);
   const selfTraces =
-    config.selfTraces === null ? null : new SelfTraces({ clock, metrics, id: asNodeId(config.id), write });
+    config.selfTraces === null ? null : new SelfTracer({ clock, metrics, id: asNodeId(config.id), write });
   return {
     ...createServerOptions(config, {
       audit,
@@ -110,7 +110,7 @@ function createApiOptions(
   };
 }
 
-/** Few nodes need NATS, so its client is loaded only for them. */
+/** Few nodes use NATS, so the client library is loaded on demand. */
 async function startNats(
   config: NatsConfig,
   { cluster, clock, ingestPipeline, logger, metrics }: ApiOptions,
@@ -134,7 +134,7 @@ async function startNats(
   return { close: () => Promise.all([publisher.close(), consumer?.close()]) };
 }
 
-function watchChanges(
+function startChangeAlerts(
   { clock, logger, metrics }: ApiOptions,
   { changes, changePublisher: publisher }: TraceStore,
   webhook: Webhook | null,

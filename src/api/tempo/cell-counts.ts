@@ -53,7 +53,7 @@ export function computeCellCounts(
   { getGrid, ...query }: MetricRequest,
   countSpans: CountSpans,
 ): Promise<SpanCounts> {
-  const selected = listBaseMetrics(query)[metricIndex];
-  if (selected === undefined) throw badRequest(`invalid counts: the query has no metric number ${metricIndex}`);
-  return countSpans(selected, isByMinute ? () => getGrid(true) : getGrid);
+  const selectedMetric = listBaseMetrics(query)[metricIndex];
+  if (selectedMetric === undefined) throw badRequest(`invalid counts: the query has no metric number ${metricIndex}`);
+  return countSpans(selectedMetric, isByMinute ? () => getGrid(true) : getGrid);
 }

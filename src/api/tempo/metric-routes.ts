@@ -38,7 +38,7 @@ const shortRangeStepUnitNs = 50n * nsPerMs;
 export interface MetricRouteOptions extends Pick<ApiOptions, 'clock'>, QueryDeps {
   /** Creates the function that counts spans for a request. */
   readonly createCounter: (request: FastifyRequest<CompatibilityRequest>, metricRequest: MetricRequest) => CountSpans;
-  /** A gateway must send the step to its cells before it knows whether they will use per-minute rollups. */
+  /** True on a gateway, which must choose the step before it knows whether its cells will use per-minute rollups. */
   readonly isGateway: boolean;
 }
 
@@ -202,12 +202,12 @@ const formatInstantSeries = (series: TimeSeries): object => ({
  */
 function reportCompleteness(
   reply: FastifyReply,
-  node: ApiOptions['store']['id'],
+  nodeId: ApiOptions['store']['id'],
   result: Omit<MetricResult, 'isByMinute'> & { readonly time: TempoTimeRange },
 ): object {
-  const { time, series, searchedToNs, hasMore, isSample = false, repeated = 0 } = result;
+  const { time, series, searchedToNs, hasMore, isSample = false, repeated: resentSpanCount = 0 } = result;
   if ((searchedToNs !== null || isSample) && series.length === 0) throw createSearchTimeoutError();
-  void reply.headers({ ...buildFreshnessHeaders(node, result), ...buildResentSpansHeader(repeated) });
+  void reply.headers({ ...buildFreshnessHeaders(nodeId, result), ...buildResentSpansHeader(resentSpanCount) });
   if (hasMore) void reply.header('quorate-more', 'series');
   if (isSample) void reply.header('quorate-partial', 'sample');
   return reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });

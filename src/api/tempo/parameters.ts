@@ -7,7 +7,7 @@ import { parseTraceql } from '../../query/traceql/parse.ts';
 import type { TraceqlQuery } from '../../query/traceql/ast.ts';
 import { parseTraceqlDuration, TraceqlError, unquoteString } from '../../query/traceql/lexer.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
-import { parseTime } from '../query/time-range.ts';
+import { parseRequestTime } from '../query/time-range.ts';
 
 /** The end of an unbounded range. The current time would not do, because a sender's clock can be hours ahead. */
 const endOfTimeNs = 2n ** 64n - 1n;
@@ -35,7 +35,7 @@ export interface TempoTimeRange {
 function parseTimestampNs(query: RawParameters, name: string): bigint | null {
   const text = getStringParameter(query, name);
   if (text === null || /^0+$/.test(text)) return null;
-  return /^\d{1,8}$/.test(text) ? BigInt(text) * nsPerSecond : parseTime(name, text);
+  return /^\d{1,8}$/.test(text) ? BigInt(text) * nsPerSecond : parseRequestTime(name, text);
 }
 
 function parseSinceNs(query: RawParameters): bigint | null {
@@ -158,12 +158,12 @@ function translateTagParameters(query: RawParameters): string[] {
 
 function translateTags(text: string): string[] {
   const conditions = new Map<string, string>();
-  for (const [term, key = '', quoted, bareValue = ''] of text.matchAll(
+  for (const [term, key = '', quotedValue, bareValue = ''] of text.matchAll(
     /([^\s=]+)=(?:"((?:\\.|[^"\\])*)"|(\S*))|\S+/g,
   )) {
     if (key === '') throw badRequest(`invalid tags: ${JSON.stringify(term.slice(0, 64))} has no "=": write key=value`);
     if (conditions.has(key)) throw badRequest(`invalid tags: ${key} is there twice`);
-    conditions.set(key, translateTag(key, quoted === undefined ? bareValue : unescapeTagValue(quoted)));
+    conditions.set(key, translateTag(key, quotedValue === undefined ? bareValue : unescapeTagValue(quotedValue)));
   }
   return [...conditions.values()];
 }
@@ -172,11 +172,11 @@ function translateTags(text: string): string[] {
  * Returns the input unchanged if it has an invalid escape: users often type Windows paths without doubling the
  * backslash.
  */
-function unescapeTagValue(quoted: string): string {
+function unescapeTagValue(quotedValue: string): string {
   try {
-    return unquoteString(`"${quoted}"`, 0);
+    return unquoteString(`"${quotedValue}"`, 0);
   } catch (error) {
-    if (error instanceof TraceqlError) return quoted;
+    if (error instanceof TraceqlError) return quotedValue;
     throw error;
   }
 }

@@ -55,10 +55,14 @@ export const createSpanCounter = (reads: Pick<NodeReadApi, 'searches' | 'statist
     // Without a span condition the metric was evaluated on assembled traces, which hold no duplicate spans.
     if (condition === null) return counts;
     const time = getGridTimeRange(getGrid(counts.isByMinute));
-    const { repeated } = await reads.searches.withSearchView(limits.searchStreamMs, null, async (view) => ({
-      repeated: await countResentSpans({ condition, time }, view),
-    }));
-    return { ...counts, repeated };
+    const { repeated: resentSpanCount } = await reads.searches.withSearchView(
+      limits.searchStreamMs,
+      null,
+      async (view) => ({
+        repeated: await countResentSpans({ condition, time }, view),
+      }),
+    );
+    return { ...counts, repeated: resentSpanCount };
   };
 };
 
@@ -86,23 +90,23 @@ const createBaseCounter =
       return { ...exactScan, ...exactScan.measured, isByMinute: false, wholeFromNs: exactScan.measured.searchedToNs };
     const condition = grid.stepNs < nsPerMinute ? getMetricSpanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
-      const { sampled, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (view) =>
+      const { sampled: sampledResult, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (view) =>
         sampleMetric(condition, metric, grid, view),
       );
-      if (sampled === null) throw createSearchTimeoutError();
-      return { ...freshness, ...sampled, searchedToNs: null, isByMinute: false, wholeFromNs: null };
+      if (sampledResult === null) throw createSearchTimeoutError();
+      return { ...freshness, ...sampledResult, searchedToNs: null, isByMinute: false, wholeFromNs: null };
     }
     if (usesRollups) {
-      const { isDecided, summarisedFrom, ...freshness } = await statistics.aggregateRollups(
-        null,
-        toMinuteSteps(minuteGrid),
-        aggregator,
-      );
-      const searchedToNs = summarisedFrom === null ? null : BigInt(summarisedFrom) * nsPerMs;
+      const {
+        isDecided,
+        summarisedFrom: coveredFromMs,
+        ...freshness
+      } = await statistics.aggregateRollups(null, toMinuteSteps(minuteGrid), aggregator);
+      const searchedToNs = coveredFromMs === null ? null : BigInt(coveredFromMs) * nsPerMs;
       if (isDecided)
         return { ...freshness, series: aggregator.result(), searchedToNs, isByMinute: true, wholeFromNs: null };
     }
-    const { measured, ...freshness } = await scanWithinBudget(Infinity);
-    if (measured === null) throw createSearchTimeoutError();
-    return { ...freshness, ...measured, isByMinute: false, wholeFromNs: measured.searchedToNs };
+    const { measured: scanResult, ...freshness } = await scanWithinBudget(Infinity);
+    if (scanResult === null) throw createSearchTimeoutError();
+    return { ...freshness, ...scanResult, isByMinute: false, wholeFromNs: scanResult.searchedToNs };
   };

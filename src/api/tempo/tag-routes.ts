@@ -165,7 +165,8 @@ function parsePartialCondition(query: RawParameters): SpanCondition | null {
 }
 
 /**
- * Returns the name as given and URL-decoded. Old Grafana versions encode it twice, but `load%fan` is also a valid name.
+ * Returns the name both as given and URL-decoded. Old Grafana versions encode a name twice, but decoding is not always
+ * correct, because `load%fan` is also a valid name.
  */
 function getNameVariants(tag: string): string[] {
   try {

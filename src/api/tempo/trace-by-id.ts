@@ -70,18 +70,18 @@ async function readAllPages(
   readonly lastPage: TraceReadResult;
 }> {
   const pages: Uint8Array[] = [];
-  let bytes = 0;
+  let totalBytes = 0;
   let hasExpired = false;
   let archiveGap: string | null = null;
   let cursor: PageCursor | null = null;
   for (;;) {
     const page = await reads.read(traceId, null, { after: cursor });
     if (page.trace !== null) pages.push(page.trace);
-    bytes += page.trace?.length ?? 0;
+    totalBytes += page.trace?.length ?? 0;
     hasExpired ||= page.expired;
     if (page.lacksArchive === true) archiveGap = describeArchiveGap(page.skippedFiles ?? []);
     cursor = page.next;
-    if (cursor !== null && bytes < limits.tempoTraceBytesMax) {
+    if (cursor !== null && totalBytes < limits.tempoTraceBytesMax) {
       page.release();
       continue;
     }

@@ -50,7 +50,7 @@ export async function uiRoutes(
       .headers({ ...commonHeaders, 'content-security-policy': policy, 'cache-control': cacheControl })
       .type(file.type);
     if (negotiateCoding(headers['accept-encoding'], ['gzip']) === null) return reply.send(file.plain);
-    return reply.header('content-encoding', 'gzip').send(file.gzipped);
+    return reply.header('content-encoding', 'gzip').send(file.gzippedBytes);
   };
 
   const pages = new Map(
@@ -113,14 +113,14 @@ async function buildIndexPage(
   if (page === undefined) return undefined;
   const html = page.plain.toString().replaceAll('"./assets/', `"${assetPrefix}assets/`);
   // This tag makes the page request the current user's session (ui/session.ts).
-  const withSignIn = canSignIn ? html.replace('<script', '<meta name="quorate-sign-in" />\n    <script') : html;
-  return createBuiltFile(page.type, Buffer.from(withSignIn));
+  const finalHtml = canSignIn ? html.replace('<script', '<meta name="quorate-sign-in" />\n    <script') : html;
+  return createBuiltFile(page.type, Buffer.from(finalHtml));
 }
 
 interface BuiltFile {
   readonly type: string;
   readonly plain: Buffer;
-  readonly gzipped: Buffer;
+  readonly gzippedBytes: Buffer;
 }
 
 const contentTypes: Readonly<Record<string, string>> = {
@@ -135,7 +135,7 @@ const compress = promisify(gzip);
 const createBuiltFile = async (type: string, plain: Buffer): Promise<BuiltFile> => ({
   type,
   plain,
-  gzipped: await compress(plain, { level: constants.Z_BEST_COMPRESSION }),
+  gzippedBytes: await compress(plain, { level: constants.Z_BEST_COMPRESSION }),
 });
 
 /** Returns the files by their path relative to `directory`. Empty if the UI has not been built. */

@@ -36,7 +36,7 @@ function requireKnownKeys(body: unknown, { shape }: z.ZodObject, message: string
   throw badRequest(message);
 }
 
-export function parseNodeId(value: unknown, name: string): NodeId {
+export function parseNodeIdField(value: unknown, name: string): NodeId {
   if (typeof value === 'string' && isNodeId(value)) return asNodeId(value);
   throw badRequest(`${name} ${JSON.stringify(value ?? null).slice(0, 64)} is not a node id: give for example n4`);
 }
@@ -65,8 +65,8 @@ export const newMember = declareBody(
       'the body must be {"id": "ID"}; it may also have "replaces": "ID", "configurationIndex": NUMBER and "force": true',
     );
     return {
-      node: parseNodeId(id, 'id'),
-      replaces: replaces == null ? null : parseNodeId(replaces, 'replaces'),
+      node: parseNodeIdField(id, 'id'),
+      replaces: replaces == null ? null : parseNodeIdField(replaces, 'replaces'),
       expected: configurationIndex == null ? null : parseConfigurationIndex(configurationIndex),
       force: parseBoolean(force ?? false, 'force'),
     };

@@ -29,7 +29,7 @@ const octetStream = 'application/octet-stream';
  */
 const scopeReasons = {
   wholeTraces: 'this request covers whole traces',
-  // A digest covers the IDs of all traces, and the difference between two digests reveals those of one block.
+  // A digest covers the IDs of all traces, and the difference between two digests reveals the trace IDs of one block.
   digest: 'a digest is of all',
   // File names can contain the IDs of held traces.
   archiveFiles: 'archive files have the spans of all',
@@ -102,7 +102,7 @@ export const adminRoutes = {
     method: 'DELETE',
     path: '/api/v1/cluster/members/:id',
     summary: 'Remove a member',
-    params: { id: field(z.string(), 'The ID of the member.', bodies.parseNodeId) },
+    params: { id: field(z.string(), 'The ID of the member.', bodies.parseNodeIdField) },
     query: {
       configurationIndex: field(logIndexSchema.optional(), bodies.descriptions.configurationIndex, (value) =>
         value === undefined ? null : bodies.parseConfigurationIndex(Number(value)),

@@ -4,15 +4,15 @@ import { badRequest } from '../../common/errors.ts';
 import { parseConsistency } from '../query/freshness.ts';
 import { getBooleanParameter, getRawParameter, parseLogIndex, parseTraceId } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
-import { parseDuration, parseOptionalTime, parseStepLength, parseTime } from '../query/time-range.ts';
-import type { Field } from './route.ts';
+import { parseDuration, parseOptionalTime, parseStepLength, parseRequestTime } from '../query/time-range.ts';
+import type { RouteField } from './route.ts';
 
 /** A parameter whose parser needs only its value, which is undefined if the parameter is absent, and an array if it is repeated. */
 export function field<Value>(
   schema: z.ZodType,
   description: string,
   parse: (value: unknown, name: string, nowMs: number) => Value,
-): Field<Value> {
+): RouteField<Value> {
   return { schema: schema.describe(description), parse: (source, name, nowMs) => parse(source[name], name, nowMs) };
 }
 
@@ -27,22 +27,22 @@ export const optionalString = z.string().optional();
 export const optionalBoolean = z.boolean().default(false);
 export const logIndexSchema = z.int().min(0);
 
-export const pathSegmentField = (description: string): Field<string> => field(z.string(), description, String);
+export const pathSegmentField = (description: string): RouteField<string> => field(z.string(), description, String);
 
 /** A string parameter. Its value is null if it is absent. */
-export const stringField = (description: string): Field<string | null> => ({
+export const stringField = (description: string): RouteField<string | null> => ({
   schema: optionalString.describe(description),
   parse: getRawParameter,
 });
 
 /** A boolean parameter that also accepts 1 and 0. */
-export const booleanField = (description: string): Field<boolean> => ({
+export const booleanField = (description: string): RouteField<boolean> => ({
   schema: optionalBoolean.describe(description),
   parse: getBooleanParameter,
 });
 
 /** A boolean parameter that is either `true` or absent. */
-export const trueOnlyField = (description: string): Field<boolean> =>
+export const trueOnlyField = (description: string): RouteField<boolean> =>
   field(z.literal(true).optional(), description, (value, name) => {
     if (value === undefined || value === 'true') return value === 'true';
     throw badRequest(`${name} must be true: leave it out, or correct it`);
@@ -52,7 +52,7 @@ export const trueOnlyField = (description: string): Field<boolean> =>
 export function enumField<const Values extends readonly [string, ...string[]]>(
   values: Values,
   description: string,
-): Field<Values[number]> {
+): RouteField<Values[number]> {
   const schema = z.enum(values).default(values[0] as never);
   const list = `${values.slice(0, -1).join(', ')} or ${values.at(-1)}`;
   return field(schema, description, (value, name) =>
@@ -61,14 +61,14 @@ export function enumField<const Values extends readonly [string, ...string[]]>(
 }
 
 /** A boolean parameter that accepts only `true` and `false`. */
-export const strictBooleanField = (defaultValue: boolean, description: string): Field<boolean> =>
+export const strictBooleanField = (defaultValue: boolean, description: string): RouteField<boolean> =>
   field(z.boolean().default(defaultValue), description, (value, name) => {
     if (value === undefined) return defaultValue;
     if (value === 'true' || value === 'false') return value === 'true';
     throw badRequest(`${name} must be true or false: correct it, or leave it out`);
   });
 
-export const positiveIntegerField = (defaultValue: number, max: number, description: string): Field<number> => ({
+export const positiveIntegerField = (defaultValue: number, max: number, description: string): RouteField<number> => ({
   schema: z.int().min(1).max(max).default(defaultValue).describe(description),
   parse: (source, name) => {
     const value = getRawParameter(source, name);
@@ -88,7 +88,7 @@ export const optionalLogIndexField = (description: string, formatError: (value: 
  * A parameter that is accepted but ignored, because clients send it to a whole family of routes, as the web UI does
  * with `consistency`.
  */
-export const ignoredField: Field<undefined> = { schema: optionalString, parse: () => undefined, isUnused: true };
+export const ignoredField: RouteField<undefined> = { schema: optionalString, parse: () => undefined, isUnused: true };
 
 export const traceId = field(
   z.string(),
@@ -113,7 +113,7 @@ export const timeFormats =
   'Accepts RFC 3339, a relative time such as `now-1h`, or Unix time in seconds, milliseconds, microseconds or nanoseconds.';
 
 /** Nanoseconds since the Unix epoch. Null if absent or empty. */
-const timeField = (description: string): Field<bigint | null> =>
+const timeField = (description: string): RouteField<bigint | null> =>
   field(optionalString, `${description} ${timeFormats}`, (value, name, nowMs) => parseOptionalTime(name, value, nowMs));
 
 /** The parameters of routes that cover a time range. */
@@ -142,7 +142,7 @@ export const timeSeries = {
   stepsFrom: field(
     optionalString,
     'The start of the first step, less than one step before `from`. Gateways use it to align the steps of all cells.',
-    (value, name) => (value === undefined ? null : parseTime(name, value)),
+    (value, name) => (value === undefined ? null : parseRequestTime(name, value)),
   ),
 };
 

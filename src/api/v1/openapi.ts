@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { type ErrorCode, errorCodes } from '../../common/errors.ts';
 import { version } from '../../common/version.ts';
-import type { Fields, RequestBody, Route, RouteResponse, SchemaName } from './route.ts';
+import type { RouteFields, RequestBody, Route, RouteResponse, SchemaName } from './route.ts';
 import { routes } from './routes.ts';
 import * as schemas from './schemas/index.ts';
 
@@ -100,7 +100,7 @@ function buildOperation(operationId: string, route: Route): object {
 
 const isRequired = (schema: z.ZodType): boolean => !schema.safeParse(undefined).success;
 
-function buildParameters(fields: Fields, location: 'path' | 'query'): object[] {
+function buildParameters(fields: RouteFields, location: 'path' | 'query'): object[] {
   return Object.entries(fields)
     .filter(([, { isUnused }]) => isUnused !== true)
     .map(([name, field]) => {
@@ -158,18 +158,19 @@ function buildErrorResponse(status: number): object {
 }
 
 function convertRequestSchema(schema: z.ZodType): JsonSchema {
-  const converted = z.toJSONSchema(schema, { io: 'input' });
-  delete converted.$schema;
-  return converted;
+  const jsonSchemas = z.toJSONSchema(schema, { io: 'input' });
+  delete jsonSchemas.$schema;
+  return jsonSchemas;
 }
 
 function buildResponseSchemas(): Record<string, JsonSchema> {
   const registry = z.registry<{ id: string }>();
   for (const [name, schema] of Object.entries(schemas)) registry.add(schema, { id: formatComponentName(name) });
-  const converted = z.toJSONSchema(registry, {
+  const jsonSchemas = z.toJSONSchema(registry, {
     uri: (id) => `#/components/schemas/${id}`,
     override: ({ jsonSchema }) => {
-      // Tests reject undeclared fields, but a generated client must accept those of later releases.
+      // The schemas are strict so that tests reject undeclared fields, but a generated client must accept fields that
+      // later releases add.
       if (jsonSchema.additionalProperties === false) delete jsonSchema.additionalProperties;
       // Zod bounds every integer by the safe range, which only adds noise.
       if (jsonSchema.minimum === Number.MIN_SAFE_INTEGER) delete jsonSchema.minimum;
@@ -179,9 +180,9 @@ function buildResponseSchemas(): Record<string, JsonSchema> {
       }
     },
   }).schemas;
-  for (const schema of Object.values(converted)) {
+  for (const schema of Object.values(jsonSchemas)) {
     delete schema.$schema;
     delete schema.$id;
   }
-  return converted;
+  return jsonSchemas;
 }

@@ -14,7 +14,7 @@ import {
   getStringParameter,
 } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
-import { parseTime } from '../query/time-range.ts';
+import { parseRequestTime } from '../query/time-range.ts';
 import {
   enumField,
   consistency,
@@ -240,7 +240,7 @@ export const readRoutes = {
         schema: optionalString.describe(`Use the hour around this time instead of \`from\` and \`to\`. ${timeFormats}`),
         parse: (source, name, nowMs) => {
           const value = getRawParameter(source, name);
-          return value === null ? null : parseTime(name, value, nowMs);
+          return value === null ? null : parseRequestTime(name, value, nowMs);
         },
       },
       ...timeRange,

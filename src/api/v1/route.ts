@@ -12,7 +12,7 @@ import type * as schemas from './schemas/index.ts';
 import type { Json } from './schemas/object.ts';
 
 /** A path or query parameter. */
-export interface Field<Value = unknown> {
+export interface RouteField<Value = unknown> {
   /** The canonical form of the value. For compatibility, `parse` may accept other spellings too. */
   readonly schema: z.ZodType;
   /** Throws `bad-request`. */
@@ -21,9 +21,9 @@ export interface Field<Value = unknown> {
   readonly isUnused?: true;
 }
 
-export type Fields = Readonly<Record<string, Field>>;
-export type Parsed<Declared> = {
-  readonly [Name in keyof Declared]: Declared[Name] extends Field<infer Value> ? Value : never;
+export type RouteFields = Readonly<Record<string, RouteField>>;
+export type ParsedFields<Declared> = {
+  readonly [Name in keyof Declared]: Declared[Name] extends RouteField<infer Value> ? Value : never;
 };
 
 export interface RequestBody<Value = unknown> {
@@ -72,9 +72,9 @@ export interface Route {
   readonly gateway: 'merge' | 'forward' | 'fan-out' | 'local';
   /** Overrides of how the audit log and `--self-traces` treat the route. See `FastifyContextConfig`. */
   readonly audit?: { readonly isAudited?: false; readonly isTraced?: false; readonly readsSpans?: true };
-  readonly params?: Fields;
+  readonly params?: RouteFields;
   /** Error messages list the parameters in this order, so the most useful ones come first. */
-  readonly query?: Fields;
+  readonly query?: RouteFields;
   /** Exempts a GET route from the check for unknown and misspelled query parameters. */
   readonly skipsParameterCheck?: true;
   readonly body?: RequestBody;
@@ -89,10 +89,10 @@ declare module 'fastify' {
   }
 }
 
-export type QueryParameters<Declared extends Route> = Parsed<Declared['query']>;
+export type QueryParameters<Declared extends Route> = ParsedFields<Declared['query']>;
 
 export interface RouteInput<Declared extends Route> {
-  readonly params: Parsed<Declared['params']>;
+  readonly params: ParsedFields<Declared['params']>;
   readonly query: QueryParameters<Declared>;
   readonly body: Declared['body'] extends RequestBody<infer Value> ? Value : undefined;
   /** The time that relative times such as `now-1h` refer to. */
@@ -156,13 +156,13 @@ export function bindRequest<Declared extends Route>(
  * Returns a typed view of `source`. Each parameter is parsed when it is read, and reading an invalid one throws `bad-request`. A
  * parameter that a request does not need, such as `hops` with `addresses=false`, is therefore never rejected.
  */
-export function bindParameters<Declared extends Fields>(
+export function bindParameters<Declared extends RouteFields>(
   fields: Declared,
   source: RawParameters,
   nowMs: number,
-): Parsed<Declared> {
+): ParsedFields<Declared> {
   const view = {};
   for (const [name, { parse }] of Object.entries(fields))
     Object.defineProperty(view, name, { enumerable: true, get: () => parse(source, name, nowMs) });
-  return view as Parsed<Declared>;
+  return view as ParsedFields<Declared>;
 }

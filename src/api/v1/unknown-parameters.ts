@@ -1,6 +1,7 @@
 /**
  * Checks the query parameters of the read routes in /api/v1. An unknown parameter is ignored and listed in a response
- * header, unless it is clearly meant as a real one: ignoring `?query=error` would return every trace as if all had failed.
+ * header, unless it is clearly meant as a real parameter. For example, ignoring `?query=error` would return every
+ * trace, and the client would conclude that all of them had failed.
  */
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
@@ -50,7 +51,7 @@ const normalizeName = (name: string): string => name.toLowerCase().replaceAll(/[
 const minTypoCheckLength = 3;
 const maxListedNames = 16;
 
-/** Applies to all routes that are registered afterwards. */
+/** Adds the parameter check to all routes that are registered afterward. */
 export function checkQueryParameters(server: FastifyInstance): void {
   server.addHook('preHandler', async ({ query, routeOptions }, reply) => {
     const route = routeOptions.config.declaration;
@@ -73,18 +74,22 @@ export function checkQueryParameters(server: FastifyInstance): void {
 }
 
 /** Returns null if the name resembles none of the route's parameters. */
-function suggestCorrection(normalized: string, names: readonly string[]): string | null {
-  const intended =
-    names.find((name) => normalizeName(name) === normalized) ??
-    names.find((name) => aliases[name]?.includes(normalized) === true);
-  if (intended !== undefined) return `write ${intended}`;
+function suggestCorrection(normalizedName: string, names: readonly string[]): string | null {
+  const intendedName =
+    names.find((name) => normalizeName(name) === normalizedName) ??
+    names.find((name) => aliases[name]?.includes(normalizedName) === true);
+  if (intendedName !== undefined) return `write ${intendedName}`;
   const condition =
-    names.includes('q') && Object.hasOwn(queryEquivalents, normalized) ? queryEquivalents[normalized] : undefined;
+    names.includes('q') && Object.hasOwn(queryEquivalents, normalizedName)
+      ? queryEquivalents[normalizedName]
+      : undefined;
   if (condition !== undefined)
     return `write it into the query, as in q=${condition}${condition.endsWith(':') ? '...' : ''}`;
-  const closest =
-    normalized.length < minTypoCheckLength ? undefined : findTypoCorrection(normalized, names.map(normalizeName));
-  return closest === undefined
+  const closestName =
+    normalizedName.length < minTypoCheckLength
+      ? undefined
+      : findTypoCorrection(normalizedName, names.map(normalizeName));
+  return closestName === undefined
     ? null
-    : `write ${names.find((name) => normalizeName(name) === closest)}. It takes ${names.join(', ')}`;
+    : `write ${names.find((name) => normalizeName(name) === closestName)}. It takes ${names.join(', ')}`;
 }

@@ -32,11 +32,11 @@ function toZipkinSpan(span: DecodedSpan): object {
   const { traceId, spanId, parentSpanId, name, kind, resource, events } = span;
   const attributes = new Map(span.attributes);
   const extractFlag = (key: string): boolean => attributes.get(key) === true && attributes.delete(key);
-  const [shared, debug] = [extractFlag('zipkin.shared'), extractFlag('zipkin.debug')];
+  const [isShared, isDebug] = [extractFlag('zipkin.shared'), extractFlag('zipkin.debug')];
   const startUs = Number(span.startTimeUnixNano / nsPerUs);
   const durationUs = Math.round(Number(span.endTimeUnixNano - span.startTimeUnixNano) / Number(nsPerUs));
-  const local = { serviceName: resource.serviceName.toLowerCase(), ...extractEndpoint(attributes, 'local') };
-  const remote = extractEndpoint(attributes, 'remote');
+  const localEndpoint = { serviceName: resource.serviceName.toLowerCase(), ...extractEndpoint(attributes, 'local') };
+  const remoteEndpoint = extractEndpoint(attributes, 'remote');
   const tags = buildTags(span, attributes);
   return {
     traceId: shortenTraceId(traceId),
@@ -47,8 +47,8 @@ function toZipkinSpan(span: DecodedSpan): object {
     // Zipkin does not distinguish 0 from unset.
     timestamp: startUs === 0 ? undefined : startUs,
     duration: durationUs > 0 ? durationUs : undefined,
-    localEndpoint: Object.values(local).every((field) => field === '') ? undefined : local,
-    remoteEndpoint: Object.keys(remote).length === 0 ? undefined : remote,
+    localEndpoint: Object.values(localEndpoint).every((field) => field === '') ? undefined : localEndpoint,
+    remoteEndpoint: Object.keys(remoteEndpoint).length === 0 ? undefined : remoteEndpoint,
     annotations:
       events.length === 0
         ? undefined
@@ -57,13 +57,13 @@ function toZipkinSpan(span: DecodedSpan): object {
             value: formatAnnotation(event),
           })),
     tags: Object.keys(tags).length === 0 ? undefined : tags,
-    debug: debug || undefined,
-    shared: shared || undefined,
+    debug: isDebug || undefined,
+    shared: isShared || undefined,
   };
 }
 
-export const formatAnnotation = ({ name, attributes, droppedAttributesCount: dropped }: DecodedEvent): string =>
-  attributes.length === 0 ? name : `${name}|${formatValueAsJson(new Map(attributes))}|${dropped}`;
+export const formatAnnotation = ({ name, attributes, droppedAttributesCount: droppedCount }: DecodedEvent): string =>
+  attributes.length === 0 ? name : `${name}|${formatValueAsJson(new Map(attributes))}|${droppedCount}`;
 
 function buildTags(
   { resource, scope, kind, status }: DecodedSpan,

@@ -10,7 +10,7 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { anySpanCondition, withSpanPredicate } from '../jaeger/search.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
-import type { Listings } from '../query/listings.ts';
+import type { ListingService } from '../query/listings.ts';
 import { type RawParameters, getPositiveParameter, getStringParameter } from '../query/parameters.ts';
 import { formatAnnotation } from './encode-spans.ts';
 
@@ -29,7 +29,7 @@ const maxClockSkewNs = 60_000n * nsPerMs;
 export async function parseZipkinSearch(
   query: RawParameters,
   nowMs: number,
-  listings: Listings,
+  listings: ListingService,
 ): Promise<ZipkinSearch> {
   const [minUs, maxUs] = [getPositiveParameter(query, 'minDuration'), getPositiveParameter(query, 'maxDuration')];
   if (maxUs !== null && minUs === null) throw badRequest('maxDuration works only together with minDuration: give both');
@@ -41,14 +41,14 @@ export async function parseZipkinSearch(
     ...(minUs === null ? [] : [{ kind: 'duration', compare: '>=', ns: BigInt(minUs) * nsPerUs } as const]),
     ...(maxUs === null ? [] : [{ kind: 'duration', compare: '<=', ns: BigInt(maxUs) * nsPerUs } as const]),
   ];
-  const [service, name, remote] = ['serviceName', 'spanName', 'remoteServiceName'].map((key) =>
+  const [service, name, remoteService] = ['serviceName', 'spanName', 'remoteServiceName'].map((key) =>
     parseNameFilter(query, key),
   );
   const criteria: SpanCondition[] = [
     ...(name == null ? [] : [{ kind: 'operation', test: buildCaseInsensitiveTest(name) } as const]),
-    ...(remote == null
+    ...(remoteService == null
       ? []
-      : [{ kind: 'attribute', key: 'peer.service', test: buildCaseInsensitiveTest(remote) } as const]),
+      : [{ kind: 'attribute', key: 'peer.service', test: buildCaseInsensitiveTest(remoteService) } as const]),
     ...(durationConditions.length === 0 ? [] : [{ kind: 'and', of: durationConditions } as const]),
     ...parseAnnotationQuery(query),
   ];
@@ -97,7 +97,7 @@ function parseNameFilter(query: RawParameters, name: string): string | null {
 }
 
 /** Matches every stored spelling of the service name, because the index is case-sensitive. */
-async function buildServiceCondition(service: string, listings: Listings): Promise<SpanCondition> {
+async function buildServiceCondition(service: string, listings: ListingService): Promise<SpanCondition> {
   const storedNames = (await listings.listServices()).filter((name) => name.toLowerCase() === service);
   return {
     kind: 'or',

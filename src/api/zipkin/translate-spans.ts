@@ -46,7 +46,7 @@ export function* translateZipkinSpans(
   nowMs: number,
 ): Generator<void, TranslatedSpans, void> {
   const spans = isProtobuf ? decodeProtobufSpans(body) : decodeJsonSpans(body);
-  const byService = new Map<string, JsonValue[]>();
+  const spansByService = new Map<string, JsonValue[]>();
   const countsByReason = new Map<SpanRejectionReason, number>();
   let firstMessage: string | null = null;
   let rejectedCount = 0;
@@ -54,8 +54,8 @@ export function* translateZipkinSpans(
     const [reason, message] = validateSpan(span) ?? [];
     if (reason === undefined) {
       const service = getStringField(getObjectField(span as JsonObject, 'localEndpoint'), 'serviceName');
-      const serviceSpans = byService.get(service) ?? [];
-      byService.set(service, serviceSpans);
+      const serviceSpans = spansByService.get(service) ?? [];
+      spansByService.set(service, serviceSpans);
       serviceSpans.push(toOtlpSpan(span as JsonObject, nowMs));
     } else {
       countsByReason.set(reason, (countsByReason.get(reason) ?? 0) + 1);
@@ -64,7 +64,7 @@ export function* translateZipkinSpans(
     }
     yield;
   }
-  const resourceSpans = [...byService].map(([service, serviceSpans]) => ({
+  const resourceSpans = [...spansByService].map(([service, serviceSpans]) => ({
     resource: { attributes: service === '' ? [] : [createStringAttribute('service.name', service)] },
     scopeSpans: [{ spans: serviceSpans }],
   }));
@@ -139,8 +139,8 @@ const isV1Span = (span: unknown): boolean =>
  */
 function validateSpan(span: unknown): readonly [reason: SpanRejectionReason, message: string] | null {
   if (!isObject(span)) return ['trace-id', 'this is not a span: send {"traceId": ..., "id": ...}'];
-  const describeInvalidId = (name: string, digits: number): string =>
-    `${name} must have up to ${digits} hex digits, and not all zeros`;
+  const describeInvalidId = (name: string, digitCount: number): string =>
+    `${name} must have up to ${digitCount} hex digits, and not all zeros`;
   if (parseId(span, 'traceId', 32) === '') return ['trace-id', describeInvalidId('traceId', 32)];
   if (parseId(span, 'id', 16) === '') return ['span-id', describeInvalidId('id', 16)];
   // An all-zero ID means that there is no parent.
@@ -187,8 +187,8 @@ function toOtlpSpan(span: JsonObject, nowMs: number): JsonObject {
 }
 
 /**
- * Zipkin treats a span with an `error` tag as failed, whatever its value. `error=false`, which OpenTelemetry writes, is
- * the exception here.
+ * Zipkin treats a span with an `error` tag as failed, regardless of the tag's value. Quorate makes an exception for
+ * `error=false`, which OpenTelemetry writes.
  */
 function deriveStatus(tags: ReadonlyMap<string, string>): JsonObject {
   const error = tags.get('error');
@@ -227,10 +227,10 @@ function parseAddress(endpoint: JsonObject, name: 'ipv4' | 'ipv6'): string {
 
 const createStringAttribute = (key: string, value: string): JsonObject => ({ key, value: { stringValue: value } });
 
-/** Returns the ID padded to `digits`, or an empty string if it is missing, invalid or all zeros. */
-function parseId(span: JsonObject, name: string, digits: 16 | 32): string {
+/** Returns the ID padded to `digitCount` digits, or an empty string if it is missing, invalid or all zeros. */
+function parseId(span: JsonObject, name: string, digitCount: 16 | 32): string {
   const id = getStringField(span, name).toLowerCase();
-  return /^[\da-f]+$/.test(id) && id.length <= digits && !/^0+$/.test(id) ? id.padStart(digits, '0') : '';
+  return /^[\da-f]+$/.test(id) && id.length <= digitCount && !/^0+$/.test(id) ? id.padStart(digitCount, '0') : '';
 }
 
 /** Converts a Zipkin time or duration from microseconds. Returns 0 if it is invalid or negative. */

@@ -7,7 +7,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setSearchHeaders } from '../query/unpaged-search.ts';
-import { Listings } from '../query/listings.ts';
+import { ListingService } from '../query/listings.ts';
 import {
   type CompatibilityRequest,
   parseTraceId,
@@ -37,13 +37,13 @@ export async function zipkinRoutes(
   { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
-  const createListings = ({ services }: Principal, reply: FastifyReply): Listings =>
-    new Listings(store.getScopedReadApi(services), clock, reply);
+  const createListings = ({ services }: Principal, reply: FastifyReply): ListingService =>
+    new ListingService(store.getScopedReadApi(services), clock, reply);
   /** Lowercases, deduplicates and sorts the names, and drops empty ones. */
   const normalizeNames = (names: readonly string[]): string[] =>
     [...new Set(names.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
   /** Returns the stored service names that equal `service`, ignoring case. */
-  const findStoredNames = async (service: string, listings: Listings): Promise<string[]> =>
+  const findStoredNames = async (service: string, listings: ListingService): Promise<string[]> =>
     (await listings.listServices()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
   server.get('/config.json', { config: { role: 'open' } }, async () => lensSettings);
@@ -99,7 +99,7 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/traces', readRoute, async ({ query, principal }, reply) => {
     const reads = store.getScopedReadApi(principal.services);
-    const search = await parseZipkinSearch(query, clock.nowMs(), new Listings(reads, clock, reply));
+    const search = await parseZipkinSearch(query, clock.nowMs(), new ListingService(reads, clock, reply));
     const result = await findZipkinTraces(reads.searches, search);
     setSearchHeaders(reply, store.id, result);
     return sendTraces(reply, openFoundTraces(reads, result));
@@ -116,7 +116,7 @@ export async function zipkinRoutes(
         separator = ',';
       }
     };
-    for await (const page of trace.pages()) yield* json.toChunks(encodePage(page));
+    for await (const page of trace.readPages()) yield* json.toChunks(encodePage(page));
     yield separator === '[' ? '[]' : ']';
   }
 

@@ -11,14 +11,14 @@ import { parseCellError } from './fan-out.ts';
 export interface CellDirectory {
   readonly all: readonly Pick<Cell, 'name' | 'state' | 'request'>[];
   /** Names of the cells in the state `gone`. */
-  readonly goneNames: readonly string[];
+  readonly goneCellNames: readonly string[];
 }
 
 export interface AdminRequest {
   /** Defaults to GET. */
   readonly method?: 'POST' | 'DELETE';
   readonly path: string;
-  /** Bytes are sent as they are, anything else as JSON. */
+  /** A `Uint8Array` is sent unchanged. Any other value is sent as JSON. */
   readonly body?: object;
   readonly accept?: string;
   readonly signal?: AbortSignal;
@@ -64,7 +64,8 @@ export class AdminCellClient {
       path,
       headers: { ...this.#credentials, accept, ...(body !== undefined && { 'content-type': contentType }) },
       body: body === undefined ? null : isBinary ? body : Buffer.from(JSON.stringify(body)),
-      // A 0.6.0 node ignores `consistency` on these routes, and a follower may lag.
+      // Read from the leader, because a node that runs version 0.6.0 ignores `consistency` on these routes, and a
+      // follower may lag.
       shouldPreferLeader: method === undefined,
       ...(signal !== undefined && { signal }),
     });
@@ -78,15 +79,18 @@ export class AdminCellClient {
   }
 }
 
-/** The cells at the time of one client request. Reloading the cells file does not affect it. */
+/**
+ * Administers the cells that existed when one client request arrived. Reloading the cells file does not affect an
+ * instance.
+ */
 export class CellAdmin {
   readonly cells: readonly AdminCellClient[];
   /** One failure for each cell in the state `gone`. */
   readonly goneFailures: readonly CellFailure[];
 
-  constructor({ all, goneNames }: CellDirectory, credentials: Credentials) {
+  constructor({ all, goneCellNames }: CellDirectory, credentials: Credentials) {
     this.cells = all.map((cell) => new AdminCellClient(cell, credentials));
-    this.goneFailures = goneNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
+    this.goneFailures = goneCellNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
   }
 
   /** Runs `operation` on the cells concurrently, and waits for all of them. */
@@ -156,7 +160,7 @@ function selectErrorCode(codes: readonly ErrorCode[]): ErrorCode {
   );
   if (clientError !== undefined) return clientError;
   if (codes.some((code) => errorCodes[code].retryable)) return 'unavailable';
-  // 404 would claim that no cell has the resource.
+  // Do not return 404, which would mean that no cell has the resource.
   return codes.find((code) => code !== 'not-found') ?? 'conflict';
 }
 

@@ -29,10 +29,10 @@ export class DeletionPlan {
   /** Newest first. */
   readonly #unfinishedDeletions: readonly UnfinishedDeletion[];
 
-  private constructor(holds: readonly FederatedHold[], unfinished: readonly UnfinishedDeletion[]) {
+  private constructor(holds: readonly FederatedHold[], unfinishedDeletions: readonly UnfinishedDeletion[]) {
     this.#holds = holds;
     this.#heldIds = new Set(holds.map(({ traceId }) => traceId));
-    this.#unfinishedDeletions = unfinished;
+    this.#unfinishedDeletions = unfinishedDeletions;
   }
 
   /** Rejects if any cell fails, because that cell could have a hold on any trace. */
@@ -54,7 +54,7 @@ export class DeletionPlan {
    * Summarizes the unfinished deletions for a preview. `matchingTraceIds` are the traces that the condition currently
    * matches.
    */
-  describeUnfinished(matchingTraceIds: ReadonlySet<string>): Pick<DeletionPreview, 'unfinished'> {
+  describeUnfinishedDeletions(matchingTraceIds: ReadonlySet<string>): Pick<DeletionPreview, 'unfinished'> {
     const [latestDeletion] = this.#unfinishedDeletions;
     if (latestDeletion === undefined) return {};
     const traceCount = new Set(this.#unfinishedDeletions.flatMap(({ traceIds }) => traceIds)).size;
@@ -85,18 +85,18 @@ export class DeletionPlan {
    * Returns the request to send to all cells. A request that contains only traces of the newest unfinished deletion
    * resumes that deletion, and is widened to all its traces. Throws `conflict` if a trace is held.
    */
-  resolveRequest(requested: CellDeletionRequest): CellDeletionRequest {
+  resolveRequest(clientRequest: CellDeletionRequest): CellDeletionRequest {
     const [latestDeletion] = this.#unfinishedDeletions;
-    const isEmpty = requested.traceIds.length === 0;
+    const isEmpty = clientRequest.traceIds.length === 0;
     if (isEmpty && latestDeletion === undefined) throw badRequest('the body must be trace IDs of 16 bytes each');
     const request =
-      latestDeletion !== undefined && this.#isResumedBy(requested, latestDeletion)
+      latestDeletion !== undefined && this.#isResumptionRequest(clientRequest, latestDeletion)
         ? {
             traceIds: parseTraceIds(latestDeletion.traceIds),
             spans: latestDeletion.spans,
-            ticket: requested.ticket ?? latestDeletion.ticket,
+            ticket: clientRequest.ticket ?? latestDeletion.ticket,
           }
-        : requested;
+        : clientRequest;
     if (this.#holds.length === 0) return request;
     const traces = toTraceSet(request.traceIds);
     const blockingHolds = this.#holds.filter(({ traceId }) => traces.has(Buffer.from(traceId, 'hex')));
@@ -107,7 +107,7 @@ export class DeletionPlan {
     );
   }
 
-  #isResumedBy({ traceIds }: CellDeletionRequest, deletion: UnfinishedDeletion): boolean {
+  #isResumptionRequest({ traceIds }: CellDeletionRequest, deletion: UnfinishedDeletion): boolean {
     if (traceIds.length === 0) return true;
     // A hold on another trace of that deletion must not block this request.
     if (deletion.traceIds.some((traceId) => this.#heldIds.has(traceId))) return false;

@@ -100,8 +100,8 @@ export class CellFanOut {
     this.#options = options;
     this.#cells = options.cells();
     this.#client = options.client ?? clientStorage.getStore();
-    // Some routes use a stale read to refetch what a search just found on the same node. Through a gateway, a different
-    // node may respond, and it must not lag.
+    // Some routes use a stale read to fetch a trace that a search has just found on the same node. Through a gateway, a
+    // different node may respond, which could lag behind, so use the default consistency for such reads.
     this.#consistency = consistency === 'stale' && !this.#isPartialAllowed ? null : consistency;
   }
 
@@ -138,7 +138,7 @@ export class CellFanOut {
     };
   }
 
-  /** Fetches from all cells, except those for which `getParameters` returns null. Rejects as `fetchOne` does. */
+  /** Fetches from all cells, except those for which `getParameters` returns null. Rejects as `fetchFromCell` does. */
   async fetchAll(
     path: string,
     getParameters: (cell: string) => CellParameters | null,
@@ -147,7 +147,7 @@ export class CellFanOut {
     const responses = await Promise.all(
       this.cellNames.map(async (cell) => {
         const parameters = getParameters(cell);
-        return parameters === null ? null : this.fetchOne(cell, path, parameters, accept);
+        return parameters === null ? null : this.fetchFromCell(cell, path, parameters, accept);
       }),
     );
     return responses.filter((response) => response !== null);
@@ -160,7 +160,7 @@ export class CellFanOut {
   }
 
   /** Like `fetchJson`, but retries without `optionalParameters` on nodes of older versions that reject them. */
-  async fetchJsonWithOptional<Body>(
+  async fetchJsonWithFallback<Body>(
     path: string,
     parameters: CellParameters,
     optionalParameters: CellParameters,
@@ -168,10 +168,10 @@ export class CellFanOut {
     const responses = await Promise.all(
       this.cellNames.map(async (cell) => {
         try {
-          return await this.fetchOne(cell, path, { ...parameters, ...optionalParameters });
+          return await this.fetchFromCell(cell, path, { ...parameters, ...optionalParameters });
         } catch (error) {
           if (!(error instanceof QuorateError) || error.code !== 'bad-request') throw error;
-          return this.fetchOne(cell, path, parameters);
+          return this.fetchFromCell(cell, path, parameters);
         }
       }),
     );
@@ -182,7 +182,7 @@ export class CellFanOut {
    * Sends a request to one cell, and returns the response as a stream. Rejects with the cell's error, or with an
    * arbitrary error if there is no response.
    */
-  async open(
+  async openCellStream(
     cellName: string,
     path: string,
     parameters: CellParameters,
@@ -207,7 +207,7 @@ export class CellFanOut {
    * Fetches from one cell. Returns null on `not-found`, or if the cell is unavailable and partial results are allowed.
    * Otherwise rejects with the cell's error, or with `unavailable` if it does not respond.
    */
-  async fetchOne(
+  async fetchFromCell(
     cellName: string,
     path: string,
     parameters: CellParameters,
@@ -218,7 +218,7 @@ export class CellFanOut {
     if (this.#pendingRequestCount === 0) this.#isReleased = false;
     this.#pendingRequestCount += 1;
     try {
-      const { headers, body } = await this.open(cellName, path, parameters, { accept });
+      const { headers, body } = await this.openCellStream(cellName, path, parameters, { accept });
       if (Number(headers['content-length'] ?? 0) > limits.largeLookupBytes) await this.#acquirePermit(body);
       return { cell: cellName, headers, body: await buffer(body) };
     } catch (thrown) {
@@ -238,7 +238,7 @@ export class CellFanOut {
     }
   }
 
-  /** While this waits, backpressure keeps the rest of `body` on the node. */
+  /** Waits for a permit to read a large response. Meanwhile, backpressure keeps the rest of `body` on the node. */
   async #acquirePermit(body: Readable): Promise<void> {
     const { clock, largeLookupSemaphore } = this.#options;
     this.#permit ??= largeLookupSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);

@@ -21,7 +21,7 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
     for (const change of deduplicateChanges(responses.flatMap((response) => response.changes))) {
       const [affectedQuery, totalQuery] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
       const timeRange = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
-      // Recount across all cells, because the others can have matching spans too.
+      // Recount across all cells, because cells that did not report the change can have matching spans too.
       changes.push({ ...change, ...(await countChange({ affectedQuery, totalQuery, time: timeRange }, reads)) });
     }
     const scannedRanges = responses.flatMap((response) => response.looked ?? []);

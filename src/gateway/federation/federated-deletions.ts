@@ -91,7 +91,7 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
           previousTotals = { spans: 0, matching: 0 };
         }
       }
-      yield { ...createChunk({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinished(foundIds) };
+      yield { ...createChunk({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinishedDeletions(foundIds) };
     },
 
     async deleteTraces(clientRequest, client) {
@@ -102,7 +102,8 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
       // One cell at a time: if one reports a hold that was placed after the check, the remaining cells keep their spans.
       for (const cell of admin.cells) {
         try {
-          for (const catchUp of plan.listCatchUpRequests(cell.name, request)) await deleteInCell(cell, catchUp, clock);
+          for (const catchUpRequest of plan.listCatchUpRequests(cell.name, request))
+            await deleteInCell(cell, catchUpRequest, clock);
           const result = await deleteInCell(cell, request, clock);
           results.push({ ...qualifyWithCell(cell.name, result), gaps: readCellGaps(cell.name, result) });
         } catch (error) {
@@ -185,12 +186,12 @@ function createPartialError(
   failedCell: AdminCellClient,
   error: unknown,
 ): QuorateError {
-  const deletedIn = completedCells.map(({ name }) => name);
+  const completedCellNames = completedCells.map(({ name }) => name);
   const errorSummary =
     completedCells.length === 0
       ? 'no cell has confirmed the deletion'
-      : `the traces were deleted only in ${formatCells(deletedIn)}: resolve the cause, then repeat the same request to complete the deletion`;
-  return createCellsError(errorSummary, [toCellFailure(failedCell, error)], { deletedIn });
+      : `the traces were deleted only in ${formatCells(completedCellNames)}: resolve the cause, then repeat the same request to complete the deletion`;
+  return createCellsError(errorSummary, [toCellFailure(failedCell, error)], { deletedIn: completedCellNames });
 }
 
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>

@@ -171,8 +171,14 @@ const openStream = async (
   subscription: Subscription,
 ): Promise<Readable> => {
   const { path, parameters, signal } = subscription;
-  return (await fanOut.open(cell, path, { ...parameters, after: cursor }, { accept: eventStreamContentType, signal }))
-    .body;
+  return (
+    await fanOut.openCellStream(
+      cell,
+      path,
+      { ...parameters, after: cursor },
+      { accept: eventStreamContentType, signal },
+    )
+  ).body;
 };
 
 /**
@@ -222,7 +228,7 @@ async function pollEvents(
   const pollCell = async (cell: string, timeout: string): Promise<string[]> => {
     const parameters = { ...subscription.parameters, after: cursors.get(cell) ?? '0', timeout };
     const { headers, body } = await fanOut
-      .open(cell, subscription.path, parameters, { signal })
+      .openCellStream(cell, subscription.path, parameters, { signal })
       .catch((error: unknown) => {
         throw translateExpiredError(error, cell, cursors);
       });
@@ -272,7 +278,7 @@ function createTailTransform(
 ): Subscription['transform'] {
   const matcher = new TraceMatcher(ensureRanked(condition), allTime);
   return async (json) => {
-    const { traces, skipped, truncated } = JSON.parse(json) as TailMessage;
+    const { traces, skipped: skippedCount, truncated } = JSON.parse(json) as TailMessage;
     const matches: object[] = [];
     for (const { traceId } of traces) {
       const id = Buffer.from(traceId, 'hex');
@@ -284,8 +290,12 @@ function createTailTransform(
       }
       if (matcher.rank !== null) matches.push(toTraceOverview(matcher.summarize(traceId)));
     }
-    if (matches.length === 0 && skipped === 0 && truncated === undefined) return null;
-    return JSON.stringify({ traces: matches, skipped, ...(truncated === undefined ? {} : { truncated }) });
+    if (matches.length === 0 && skippedCount === 0 && truncated === undefined) return null;
+    return JSON.stringify({
+      traces: matches,
+      skipped: skippedCount,
+      ...(truncated === undefined ? {} : { truncated }),
+    });
   };
 }
 
@@ -294,19 +304,19 @@ async function* mergeStreams<Value>(
   sources: readonly AsyncGenerator<Value, void, void>[],
 ): AsyncGenerator<Value, void, void> {
   const readNext = async (source: AsyncGenerator<Value, void, void>) => ({ source, step: await source.next() });
-  const pending = new Map(sources.map((source) => [source, readNext(source)]));
+  const pendingReads = new Map(sources.map((source) => [source, readNext(source)]));
   try {
-    while (pending.size > 0) {
-      const { source, step: result } = await Promise.race(pending.values());
-      if (result.done === true) pending.delete(source);
+    while (pendingReads.size > 0) {
+      const { source, step: result } = await Promise.race(pendingReads.values());
+      if (result.done === true) pendingReads.delete(source);
       else {
-        pending.set(source, readNext(source));
+        pendingReads.set(source, readNext(source));
         yield result.value;
       }
     }
   } finally {
     // These promises are no longer awaited, so suppress unhandled rejections.
-    for (const promise of pending.values()) promise.catch(() => undefined);
+    for (const promise of pendingReads.values()) promise.catch(() => undefined);
     for (const source of sources) source.return().catch(() => undefined);
   }
 }
@@ -336,12 +346,13 @@ function parseCursors(cursor: string | string[] | undefined, cellNames: readonly
 const formatCursors = (cursors: EventCursors): string => [...cursors].map(([cell, id]) => `${cell}:${id}`).join(',');
 
 /**
- * Rewrites a cell's `expired` error, whose oldest remaining event ID is valid only in that cell, to name a combined ID.
+ * Rewrites a cell's `expired` error so that it names a combined event ID. The oldest remaining event ID in the original
+ * error is valid only in that cell.
  */
 function translateExpiredError(error: unknown, cell: string, cursors: EventCursors): unknown {
   if (!(error instanceof QuorateError) || error.code !== 'expired') return error;
-  const { oldest } = error.details;
-  const combinedCursor = formatCursors(new Map([...cursors, [cell, String(oldest)]]));
+  const { oldest: oldestEventId } = error.details;
+  const combinedCursor = formatCursors(new Map([...cursors, [cell, String(oldestEventId)]]));
   return new QuorateError(
     'expired',
     `some of the events after this id have expired in cell ${cell}: to go on with the oldest event that is left, ask with ?after=${combinedCursor}`,

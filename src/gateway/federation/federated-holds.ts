@@ -57,7 +57,7 @@ export async function placeHold(
     (failure) => hasNoSpans(failure) || listSkippedFiles(failure.error).length > 0,
   );
   const retriedCells = admin.cells.filter(({ name }) => lookupFailures.some(({ cell }) => cell === name));
-  const secondRound = await admin.runOnCells((cell) => holdWithoutSpans(cell, body), retriedCells);
+  const secondRound = await admin.runOnCells((cell) => placeHoldWithoutLookup(cell, body), retriedCells);
   // A cell that has no span of the trace and accepts no exports has nothing to protect.
   const isUnaffected = (name: string): boolean =>
     lookupFailures.some((failure) => failure.cell === name && hasNoSpans(failure)) &&
@@ -72,20 +72,23 @@ export async function placeHold(
   const holds = mergeHolds(results);
   const allFailures = [...remainingFailures, ...admin.goneFailures];
   if (allFailures.length === 0) return { holds };
-  const heldIn = formatCells(results.map(({ cell }) => cell.name));
-  throw createCellsError(`trace ${body.traceId} is held only in ${heldIn}`, allFailures, { holds });
+  const holdingCellsLabel = formatCells(results.map(({ cell }) => cell.name));
+  throw createCellsError(`trace ${body.traceId} is held only in ${holdingCellsLabel}`, allFailures, { holds });
 }
 
-/** A cell without an archive rejects every hold, and reports separately whether it has the trace. */
+/**
+ * Returns true if the failure shows that the cell has no span of the trace. A cell without an archive rejects every
+ * hold, and reports in `isStored` whether it has the trace.
+ */
 const hasNoSpans = ({ error }: CellFailure): boolean =>
   error.code === 'not-found' || error.details['isStored'] === false;
 
-async function holdWithoutSpans(cell: AdminCellClient, body: object): Promise<HoldList> {
+async function placeHoldWithoutLookup(cell: AdminCellClient, body: object): Promise<HoldList> {
   try {
     return await cell.requestJson({ method: 'POST', path: `${path}?allowMissing=true`, body });
   } catch (error) {
-    const isIgnored = error instanceof QuorateError && error.code === 'not-found';
-    throw isIgnored ? createOldVersionError('cannot hold spans that arrive later') : error;
+    const isParameterIgnored = error instanceof QuorateError && error.code === 'not-found';
+    throw isParameterIgnored ? createOldVersionError('cannot hold spans that arrive later') : error;
   }
 }
 
@@ -95,7 +98,7 @@ export async function releaseHold(
   traceId: string,
   ticket: string | null,
 ): Promise<HoldList<FederatedHold>> {
-  // Each cell might have a different single hold, so the ticket is resolved against all of them.
+  // Resolve the ticket against the holds of all cells, because different cells might each have a different single hold.
   const lists = await admin.runOnAllOrThrow('no hold was released', fetchHolds);
   const holds = mergeHolds(lists).filter((hold) => hold.traceId === traceId);
   if (holds.length === 0 && admin.goneFailures.length > 0)
@@ -111,8 +114,8 @@ export async function releaseHold(
   );
   const allFailures = [...failures, ...admin.goneFailures];
   if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== releasedHold) };
-  const releasedIn = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));
-  throw createCellsError(`the hold was released in ${releasedIn}, and may remain in others`, allFailures);
+  const releasingCellsLabel = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));
+  throw createCellsError(`the hold was released in ${releasingCellsLabel}, and may remain in others`, allFailures);
 }
 
 function selectHold(holds: readonly FederatedHold[], traceId: string, ticket: string | null): FederatedHold {

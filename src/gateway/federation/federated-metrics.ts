@@ -52,8 +52,16 @@ export async function federatedMetricRoutes(
         const searchedToNs = mergeProgress(responses.map((response) => response.searchedToNs));
         const wholeFromNs = mergeProgress(responses.map((response) => response.wholeFromNs));
         const isSample = responses.some((response) => response.isSample);
-        const repeated = responses.reduce((sum, response) => sum + (response.repeated ?? 0), 0);
-        return { ...fanOut.freshness, series, searchedToNs, wholeFromNs, isByMinute, isSample, repeated };
+        const resentSpanCount = responses.reduce((sum, response) => sum + (response.repeated ?? 0), 0);
+        return {
+          ...fanOut.freshness,
+          series,
+          searchedToNs,
+          wholeFromNs,
+          isByMinute,
+          isSample,
+          repeated: resentSpanCount,
+        };
       });
     };
   };

@@ -37,7 +37,7 @@ export async function createCheckpoint(admin: CellAdmin): Promise<FederatedCheck
   );
   const checkpoint = results.map(({ value }) => value.checkpoint).join('\n');
   const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.goneFailures];
-  // The lines of the other cells are valid, and an auditor should not lose them.
+  // Include the lines of the cells that responded in the error, because they are valid and useful to an auditor.
   if (allFailures.length > 0) throw createCellsError('the checkpoint is incomplete', allFailures, { checkpoint });
   if (results.length === 0)
     throw new QuorateError(
@@ -59,19 +59,19 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
       `no cell stores a span of trace ${traceId}: check the trace ID; the trace may also have expired`,
     );
   const proofs = results.flatMap(({ value }) => value.proof ?? []);
-  const cells = results.map(({ cell, value: { unproven, provableFromMs } }) => ({
+  const cells = results.map(({ cell, value: { unproven: unprovenSpanCount, provableFromMs } }) => ({
     cell: cell.name,
-    unproven,
+    unproven: unprovenSpanCount,
     provableFromMs,
   }));
   const skippedFiles = results.flatMap(({ cell, value }) => addCellToFaults(cell.name, value.skippedFiles ?? []));
-  const cellsWithUnprovenSpans = cells.filter(({ unproven }) => unproven > 0);
+  const cellsWithUnprovenSpans = cells.filter(({ unproven: unprovenSpanCount }) => unprovenSpanCount > 0);
   const provableTimesMs = (cellsWithUnprovenSpans.length > 0 ? cellsWithUnprovenSpans : cells).map(
     ({ provableFromMs }) => provableFromMs,
   );
   return {
     proof: proofs.length === 0 ? null : proofs.join(''),
-    unproven: cellsWithUnprovenSpans.reduce((sum, { unproven }) => sum + unproven, 0),
+    unproven: cellsWithUnprovenSpans.reduce((sum, { unproven: unprovenSpanCount }) => sum + unprovenSpanCount, 0),
     provableFromMs: provableTimesMs.every((time) => time !== null) ? Math.max(...provableTimesMs) : null,
     ...(skippedFiles.length > 0 && { skippedFiles }),
     cells,

@@ -15,7 +15,7 @@ import type { Consistency } from '../../service/consistency.ts';
 import { createLargeLookupSemaphore, type PageCursor } from '../../service/lookup.ts';
 import type { ReadOptions, TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 import { type ReadTarget, CellFanOut } from './fan-out.ts';
-import { FederatedSearches, type FederatedSearchOptions } from './federated-searches.ts';
+import { FederatedSearchService, type FederatedSearchOptions } from './federated-searches.ts';
 import { createFederatedStatistics } from './federated-statistics.ts';
 import { type PageCursors, readTracePage } from './trace-pages.ts';
 
@@ -40,7 +40,7 @@ export function createFederationOptions(
 }
 
 export class FederatedReads implements TraceReadApi {
-  readonly searches: FederatedSearches;
+  readonly searches: FederatedSearchService;
   readonly statistics: TraceReadApi['statistics'];
   readonly #options: FederationOptions;
   readonly #visibility: Visibility;
@@ -49,7 +49,7 @@ export class FederatedReads implements TraceReadApi {
     this.#options = options;
     const visibility = Visibility.forServices(services);
     this.#visibility = visibility;
-    this.searches = new FederatedSearches(options, visibility);
+    this.searches = new FederatedSearchService(options, visibility);
     this.statistics = createFederatedStatistics({ ...options, visibility }, this.searches);
   }
 
@@ -57,18 +57,18 @@ export class FederatedReads implements TraceReadApi {
   async read(
     traceId: Uint8Array,
     consistency: Consistency | null,
-    { after = null }: ReadOptions = {},
+    { after: cursor = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const fanOut = new CellFanOut({ ...this.#options, cells: this.#options.getLookupTargets }, consistency);
     const release = (): void => fanOut.release();
     try {
-      const { slices, next, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(after));
+      const { slices, next: nextCursors, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(cursor));
       const trace = await this.#options.executor.run(mergeTrace(slices, traceId, this.#visibility.allowsScope));
-      const isUnknown = trace.length === 0 && after === null && next.size === 0;
+      const isUnknown = trace.length === 0 && cursor === null && nextCursors.size === 0;
       return {
         ...fanOut.freshness,
         trace: isUnknown ? null : trace,
-        next: next.size === 0 ? null : encodePageCursors(next, (after?.index ?? 0) + 1),
+        next: nextCursors.size === 0 ? null : encodePageCursors(nextCursors, (cursor?.index ?? 0) + 1),
         base: asIndex(0),
         ...gaps,
         release,
@@ -84,15 +84,15 @@ export class FederatedReads implements TraceReadApi {
  * Packs the cells' cursors into a node's `PageCursor`: `origin`, which would identify the node's log, holds the
  * cursors, and `index` holds the page number.
  */
-const encodePageCursors = (next: PageCursors, pageNumber: number): PageCursor => ({
-  origin: Buffer.from(JSON.stringify([...next])).toString('base64url'),
+const encodePageCursors = (nextCursors: PageCursors, pageNumber: number): PageCursor => ({
+  origin: Buffer.from(JSON.stringify([...nextCursors])).toString('base64url'),
   index: asIndex(pageNumber),
 });
 
-function decodePageCursors(after: PageCursor | null): PageCursors | null {
-  if (after === null) return null;
+function decodePageCursors(cursor: PageCursor | null): PageCursors | null {
+  if (cursor === null) return null;
   try {
-    return new Map(JSON.parse(Buffer.from(after.origin ?? '', 'base64url').toString()) as [string, string][]);
+    return new Map(JSON.parse(Buffer.from(cursor.origin ?? '', 'base64url').toString()) as [string, string][]);
   } catch {
     throw badRequest('after is not the start of a page: take it from the Link header of the page before');
   }

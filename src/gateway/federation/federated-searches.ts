@@ -89,7 +89,7 @@ export interface FederatedSearchOptions extends FanOutOptions {
   readonly searchSemaphore: Semaphore;
 }
 
-export class FederatedSearches implements NodeSearches {
+export class FederatedSearchService implements NodeSearches {
   readonly #options: FederatedSearchOptions;
   readonly #visibility: Visibility;
 
@@ -120,7 +120,7 @@ export class FederatedSearches implements NodeSearches {
     const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
       Promise.all(
         fanOut.cellNames.map((cell) =>
-          fanOut.fetchOne(cell, '/api/v1/traces/archived', parameters).catch((error: unknown) => {
+          fanOut.fetchFromCell(cell, '/api/v1/traces/archived', parameters).catch((error: unknown) => {
             if (!isArchiveUnsupported(error)) throw error;
             return null;
           }),
@@ -179,7 +179,8 @@ export class FederatedSearches implements NodeSearches {
     const { clock, searchSemaphore } = this.#options;
     const fanOut = new CellFanOut(this.#options, consistency);
     const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
-    // Each trace costs a request to every cell, so a node's time budget would often yield an empty sample.
+    // Raise the time budget. Each trace costs a request to every cell, so the budget that suffices on a node would
+    // often yield an empty sample.
     const budgetMs = Math.max(workMs, limits.searchStreamMs);
     try {
       const results = await run(
@@ -272,7 +273,7 @@ async function* findCandidatesInCell(
 ): AsyncGenerator<TraceIdPage, void, void> {
   const { fromNs, toNs } = time;
   const parameters = {
-    q: formatQuery({ traces: { kind: 'some', spans: toExpressible(spans) }, lastMs: null }),
+    q: formatQuery({ traces: { kind: 'some', spans: toExpressibleCondition(spans) }, lastMs: null }),
     // Nodes reject an empty time range.
     from: formatNsParameter(fromNs),
     to: formatNsParameter(fromNs < toNs ? toNs : fromNs + 1n),
@@ -289,8 +290,8 @@ async function* findCandidatesInCell(
       skippedFiles = [],
     }: CellPage = JSON.parse(response.body.toString()) as CellPage;
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
-    const applied = asIndex(Number(response.headers['quorate-applied-index']));
-    if (!state.snapshot.has(cell)) state.snapshot.set(cell, applied);
+    const appliedIndex = asIndex(Number(response.headers['quorate-applied-index']));
+    if (!state.snapshot.has(cell)) state.snapshot.set(cell, appliedIndex);
     state.hasExpired ||= expired === true;
     for (const fault of addCellToFaults(cell, skippedFiles)) state.skippedFiles.set(fault.name, fault);
     for (const { traceId, archived } of traces) if (archived === true) state.archivedTraceIds?.add(traceId);
@@ -314,7 +315,7 @@ async function fetchPage(
   { archivedTraceIds }: SearchState,
 ): Promise<CellResponse | null> {
   const fetchWith = (extraParameters: CellParameters): Promise<CellResponse | null> =>
-    fanOut.fetchOne(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
+    fanOut.fetchFromCell(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
   if (archivedTraceIds === null) return fetchWith({});
   return fetchWith({ archive: 'true' }).catch((error: unknown) => {
     if (!isArchiveUnsupported(error)) throw error;
@@ -328,13 +329,13 @@ const isArchiveUnsupported = (error: unknown): boolean => error instanceof Quora
  * Weakens a condition to one that the query language can express. Every span that meets the original also meets the
  * result.
  */
-function toExpressible(condition: SpanCondition): SpanCondition {
+function toExpressibleCondition(condition: SpanCondition): SpanCondition {
   switch (condition.kind) {
     case 'and':
     case 'or':
-      return { kind: condition.kind, operands: condition.operands.map(toExpressible) };
+      return { kind: condition.kind, operands: condition.operands.map(toExpressibleCondition) };
     case 'checked':
-      return toExpressible(condition.operands);
+      return toExpressibleCondition(condition.operands);
     case 'not':
       return isExpressible(condition.operands) ? condition : everySpan;
     default:

@@ -36,9 +36,12 @@ import type { Consistency, AggregationResult } from '../../service/consistency.t
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { CellFanOut, type FanOutOptions, getClientCacheKey, type CellParameters } from './fan-out.ts';
-import type { FederatedSearches } from './federated-searches.ts';
+import type { FederatedSearchService } from './federated-searches.ts';
 
-/** Up to this many spans, complete traces are read, so that the service map includes calls that cross cells. */
+/**
+ * Maximum number of spans for which complete traces are read, so that the service map includes the calls that cross
+ * cells.
+ */
 const maxExactMapSpans = 5_000;
 const maxExactMapTraces = 500;
 
@@ -46,7 +49,7 @@ type NodeStatistics = TraceReadApi['statistics'];
 
 export function createFederatedStatistics(
   options: FanOutOptions & { readonly calleeResolver: CalleeResolver; readonly visibility: Visibility },
-  searches: FederatedSearches,
+  searches: FederatedSearchService,
 ): NodeStatistics {
   const runAggregation = <Result extends object>(
     consistency: Consistency | null,
@@ -140,7 +143,7 @@ export function createFederatedStatistics(
     time: TimeRangeNs,
   ): Promise<SampledCallGraph> {
     const range = { from: formatNs(time.fromNs), to: formatNs(time.toNs) };
-    const responses = await fanOut.fetchJsonWithOptional<SampledCallGraph>('/api/v1/map', range, {
+    const responses = await fanOut.fetchJsonWithFallback<SampledCallGraph>('/api/v1/map', range, {
       addresses: 'false',
     });
     const { firstMs } = mergeCallGraphs(responses, 1);
@@ -217,7 +220,7 @@ const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): CellParameters => ({
 });
 
 /**
- * Queries all cells with identical steps and an identical time range, to the nanosecond. See `fetchJsonWithOptional`
+ * Queries all cells with identical steps and an identical time range, to the nanosecond. See `fetchJsonWithFallback`
  * for `optionalParameters`.
  */
 function fetchForSteps<Body>(
@@ -230,10 +233,10 @@ function fetchForSteps<Body>(
   const from = formatNs(time.fromNs);
   const stepParameters = { ...parameters, from, to: formatNs(time.toNs), step: stepMs };
   if (createStepsWithin(time, stepMs).fromMs === fromMs)
-    return fanOut.fetchJsonWithOptional(path, stepParameters, optionalParameters);
+    return fanOut.fetchJsonWithFallback(path, stepParameters, optionalParameters);
   const stepsFrom = formatMsAsNs(fromMs);
   // Nodes before version 0.4.0 do not support `stepsFrom`, and count the whole first step.
-  return fanOut.fetchJsonWithOptional(
+  return fanOut.fetchJsonWithFallback(
     path,
     { ...stepParameters, from: stepsFrom },
     { ...optionalParameters, from, stepsFrom },

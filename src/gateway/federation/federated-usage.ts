@@ -29,11 +29,11 @@ export async function computeFederatedUsage(
     withSearchView,
   }: { readonly options: FanOutOptions; readonly withSearchView: TraceReadApi['searches']['withSearchView'] },
 ): Promise<AgentUsage & Freshness> {
-  const { calls, steps, by } = usageQuery;
+  const { calls, steps, by: groupKey } = usageQuery;
   const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };
   const parameters = {
     q: formatQuery({ traces, lastMs: null }),
-    by,
+    by: groupKey,
     from: formatNsParameter(steps.time.fromNs),
     to: formatNsParameter(steps.time.toNs),
     step: steps.stepMs,
@@ -43,7 +43,7 @@ export async function computeFederatedUsage(
     // Releases before 0.7.0 reject this parameter, and count no totals.
     const optionalParameters = fanOut.cellNames.length > 1 ? { deferTotals: 'true' } : {};
     return {
-      responses: await fanOut.fetchJsonWithOptional<UsageResponse>('/api/v1/usage', parameters, optionalParameters),
+      responses: await fanOut.fetchJsonWithFallback<UsageResponse>('/api/v1/usage', parameters, optionalParameters),
       freshness: fanOut.freshness,
     };
   });
@@ -72,9 +72,9 @@ async function countTotals(
     const spans = await executor.run(await readTraceSpans(view, Buffer.from(traceId, 'hex'), blockCache));
     await executor.run(counter.add(traceId, spans));
   };
-  let start = 0;
-  for (; start < traceIds.length && clock.monotonicMs() < deadlineMs; start += traceConcurrency)
-    await Promise.all(traceIds.slice(start, start + traceConcurrency).map(countTrace));
-  if (start < traceIds.length) accumulator.markIncomplete();
+  let offset = 0;
+  for (; offset < traceIds.length && clock.monotonicMs() < deadlineMs; offset += traceConcurrency)
+    await Promise.all(traceIds.slice(offset, offset + traceConcurrency).map(countTrace));
+  if (offset < traceIds.length) accumulator.markIncomplete();
   return {};
 }

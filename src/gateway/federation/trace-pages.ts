@@ -19,26 +19,26 @@ interface TracePage {
   readonly expired: boolean;
   /** Whether a cell's archive may have more of the trace, but could not be read. */
   readonly lacksArchive: boolean;
-  /** Present if `lacksArchive` is caused by the faults of these files alone. */
+  /** The faulty archive files. Present only if they are the sole reason why `lacksArchive` is true. */
   readonly skippedFiles?: readonly FileFault[];
 }
 
 /**
- * Reads the next page from each cell. `cursors` is null for the first page. `asOf` has the last visible log index of
- * each cell.
+ * Reads the next page from each cell. `cursors` is null for the first page. `snapshotIndexes` has the last visible log
+ * index of each cell.
  */
 export async function readTracePage(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   cursors: PageCursors | null,
-  asOf: ReadonlyMap<string, LogIndex> = new Map(),
+  snapshotIndexes: ReadonlyMap<string, LogIndex> = new Map(),
 ): Promise<TracePage> {
   const path = `/api/v1/traces/${Buffer.from(traceId).toString('hex')}`;
   const faults: FileFault[] = [];
   const fetchPage = async (cell: string): Promise<CellResponse | null> => {
-    const parameters = { after: cursors?.get(cell) ?? null, asOf: asOf.get(cell) ?? null };
+    const parameters = { after: cursors?.get(cell) ?? null, asOf: snapshotIndexes.get(cell) ?? null };
     try {
-      const response = await fanOut.fetchOne(cell, path, parameters, 'application/x-protobuf');
+      const response = await fanOut.fetchFromCell(cell, path, parameters, 'application/x-protobuf');
       faults.push(...addCellToFaults(cell, parseSkippedHeader(response?.headers['quorate-skipped-files']?.toString())));
       return response;
     } catch (error) {
@@ -89,14 +89,14 @@ export function addCellToFaults(target: string, faults: readonly FileFault[]): r
 export async function readAllPages(
   fanOut: CellFanOut,
   traceId: Uint8Array,
-  asOf: ReadonlyMap<string, LogIndex>,
+  snapshotIndexes: ReadonlyMap<string, LogIndex>,
   isArchiveRequired = false,
 ): Promise<{ readonly slices: readonly Uint8Array[]; readonly skippedFiles: readonly FileFault[] }> {
   const slices: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   try {
     for (let cursors: PageCursors | null = null; cursors === null || cursors.size > 0;) {
-      const page: TracePage = await readTracePage(fanOut, traceId, cursors, asOf);
+      const page: TracePage = await readTracePage(fanOut, traceId, cursors, snapshotIndexes);
       if (isArchiveRequired && page.lacksArchive && page.skippedFiles === undefined)
         throw new QuorateError('unavailable', 'the archive of a cell does not answer: retry later');
       slices.push(...page.slices);

@@ -36,7 +36,7 @@ export function* findUnfinishedDeletions(
     .flatMap(({ parts }) => groupCompleteDeletions(parts))
     .toSorted((a, b) => (b[0]?.atMs ?? 0) - (a[0]?.atMs ?? 0));
   const listedTraceIds = new Set<string>();
-  const unfinished: UnfinishedDeletion[] = [];
+  const unfinishedDeletions: UnfinishedDeletion[] = [];
   for (const parts of deletions) {
     const missingByCell = new Map<string, string[]>();
     for (const { traceIds } of parts) {
@@ -57,9 +57,9 @@ export function* findUnfinishedDeletions(
     const [firstPart] = parts;
     if (firstPart === undefined || missingByCell.size === 0) continue;
     const traceIds = parts.flatMap((part) => formatTraceIds(part.traceIds));
-    unfinished.push({ traceIds, spans: firstPart.spans, ticket: firstPart.ticket, missingByCell });
+    unfinishedDeletions.push({ traceIds, spans: firstPart.spans, ticket: firstPart.ticket, missingByCell });
   }
-  return unfinished;
+  return unfinishedDeletions;
 }
 
 const formatTraceId = (bytes: Uint8Array, offset: number): string =>

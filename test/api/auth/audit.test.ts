@@ -200,7 +200,7 @@ test('aggregates a flood of rejections into a bounded number of lines with count
   const audit = new AuditLog({ clock, logger: { info: (fields) => void lines.push(fields as AuditLine) } });
   const rejectRequest = (address: string): void =>
     expect(() =>
-      audit.guard(
+      audit.runAuthorization(
         () => ({ address, request: 'GET /' }),
         () => {
           throw new QuorateError('forbidden', 'no', { client: 'ada' });

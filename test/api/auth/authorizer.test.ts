@@ -11,7 +11,7 @@ import type { UserResolver, User } from '../../../src/api/auth/users.ts';
 import { browserRoutes } from '../../../src/api/auth/sign-in/browser-routes.ts';
 import { deviceRoutes } from '../../../src/api/auth/sign-in/device-routes.ts';
 import { serveResourceMetadata } from '../../../src/api/auth/sign-in/resource-metadata.ts';
-import { SignIn } from '../../../src/api/auth/sign-in/sign-in.ts';
+import { SignInService } from '../../../src/api/auth/sign-in/sign-in.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { createGrpcServer, type GrpcServer, methodRoles } from '../../../src/api/otlp/grpc-server.ts';
 import { createServer } from '../../../src/api/node-routes.ts';
@@ -62,7 +62,7 @@ beforeAll(async () => {
     corsOrigins: [pageOrigin],
     signInRoutes: async (server: FastifyInstance) => {
       const evaluateAccess = (user: User) => ({ sessionUser: user, roles: [], denialReason: null });
-      const signInOptions = { audit, clock, logger, signIn: new SignIn({ clock, logger }), evaluateAccess };
+      const signInOptions = { audit, clock, logger, signIn: new SignInService({ clock, logger }), evaluateAccess };
       await browserRoutes(server, signInOptions);
       await deviceRoutes(server, signInOptions);
       serveResourceMetadata(server, signInOptions.signIn);

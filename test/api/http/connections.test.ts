@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os';
 import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { describe, expect, test } from 'vitest';
-import { limitConnections, type Connections } from '../../../src/api/http/connections.ts';
+import { limitConnections, type ConnectionManager } from '../../../src/api/http/connections.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { readChunks } from '../../../src/api/otlp/request-body.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
@@ -19,7 +19,7 @@ async function collectChunks(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Ar
 /** Starts a server with one request whose body never completes. */
 async function startWithStalledRequest(): Promise<{
   server: FastifyInstance;
-  connections: Connections;
+  connections: ConnectionManager;
   reading: Promise<unknown>;
 }> {
   const server = Fastify({ forceCloseConnections: 'idle' });

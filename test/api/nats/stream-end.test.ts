@@ -5,7 +5,7 @@
 import type { JetStreamManager } from '@nats-io/jetstream';
 import { expect, test } from 'vitest';
 import { otherClustersHeader, SubjectReader } from '../../../src/api/nats/stream-end.ts';
-import { TurnScheduler, turnMs } from '../../../src/api/nats/turn-scheduler.ts';
+import { TurnScheduler, turnDurationMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -115,7 +115,7 @@ test.each<[string, readonly Message[], { readonly position: number; readonly oth
 ])('waits for its turn after an event from %s', async (_, messages, expected) => {
   const { clock, findEnd } = setUp(messages);
   expect(await findEnd()).toBeNull();
-  clock.advance(turnMs - 1);
+  clock.advance(turnDurationMs - 1);
   expect(await findEnd()).toBeNull();
   clock.advance(1);
   expect(await findEnd()).toMatchObject(expected);
@@ -144,13 +144,13 @@ test('finds its own events among those of a 0.3.0 cluster after the stream is re
     Array.from({ length: 9 }, (_, index) => ({ id: `${otherEpoch}-${index}` })),
   );
   await findEnd();
-  clock.advance(turnMs * 4);
+  clock.advance(turnDurationMs * 4);
   expect(await findEnd()).toMatchObject({ position: initialIndex });
   scheduler.recordPublish();
   recreateStream([]);
   expect(await findEnd()).toMatchObject({ position: initialIndex, sequence: 0 });
   recreateStream([{ id: `${ownEpoch}-20` }, { id: `${otherEpoch}-10` }]);
   await findEnd();
-  clock.advance(turnMs * 4);
+  clock.advance(turnDurationMs * 4);
   expect(await findEnd()).toMatchObject({ position: 20 });
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { pauseMs, type ForeignEvent, TurnScheduler, turnMs } from '../../../src/api/nats/turn-scheduler.ts';
+import { pauseMs, type ForeignEvent, TurnScheduler, turnDurationMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -27,7 +27,7 @@ function setUp() {
 test('a busy cluster delays this one by one turn each time, and the warning is logged once', () => {
   const { scheduler, warnings, secondsUntilTurn } = setUp();
   for (let turn = 0; turn < 3; turn += 1) {
-    expect(secondsUntilTurn()).toBe(turnMs / 1_000);
+    expect(secondsUntilTurn()).toBe(turnDurationMs / 1_000);
     scheduler.recordPublish();
   }
   expect(warnings).toEqual([
@@ -38,7 +38,7 @@ test('a busy cluster delays this one by one turn each time, and the warning is l
 test('waits for a doubling period of silence from version 0.3.0, which republishes its whole log after each foreign event', () => {
   const { clock, scheduler, secondsUntilTurn } = setUp();
   expect(secondsUntilTurn({ isLegacy: true })).toBeNull();
-  for (const silenceMs of [turnMs, 2 * turnMs, 4 * turnMs]) {
+  for (const silenceMs of [turnDurationMs, 2 * turnDurationMs, 4 * turnDurationMs]) {
     const event = { sequence: silenceMs, cluster: 'c1', isLegacy: true, isAncestor: false };
     expect(scheduler.isOurTurn(event)).toBe(false);
     clock.advance(silenceMs - 1);
@@ -60,7 +60,7 @@ test('warns about the cluster that this one was restored from only if it is stil
 test('requires a gap after each turn of continuous publishing, but not if there are natural gaps', () => {
   const { clock, scheduler } = setUp();
   const millisecondsUntilGap = (intervalMs: number): number | null => {
-    for (let ms = 0; ms < 4 * turnMs; ms += intervalMs) {
+    for (let ms = 0; ms < 4 * turnDurationMs; ms += intervalMs) {
       scheduler.recordPublish();
       if (scheduler.shouldPause) return ms;
       clock.advance(intervalMs);
@@ -68,7 +68,7 @@ test('requires a gap after each turn of continuous publishing, but not if there 
     return null;
   };
   for (let turn = 0; turn < 2; turn += 1) {
-    expect(millisecondsUntilGap(10)).toBe(turnMs);
+    expect(millisecondsUntilGap(10)).toBe(turnDurationMs);
     clock.advance(pauseMs);
   }
   expect(millisecondsUntilGap(pauseMs)).toBeNull();

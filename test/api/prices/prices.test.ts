@@ -3,7 +3,7 @@
  * unknown.
  */
 import { expect, test } from 'vitest';
-import { Prices } from '../../../src/api/prices/prices.ts';
+import { FilePriceList } from '../../../src/api/prices/prices.ts';
 import type { BilledTokens } from '../../../src/otlp/agents/call.ts';
 import type { BilledCall } from '../../../src/otlp/agents/model-calls.ts';
 
@@ -48,7 +48,7 @@ const file = {
     ],
   },
 };
-const prices = new Prices();
+const prices = new FilePriceList();
 prices.load(JSON.stringify(file));
 
 const computeCost = (

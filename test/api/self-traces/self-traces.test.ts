@@ -12,7 +12,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { traceLeaderChanges } from '../../../src/api/self-traces/leader-spans.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { getTraceLogFields } from '../../../src/api/self-traces/request-span.ts';
-import { SelfTraces } from '../../../src/api/self-traces/self-traces.ts';
+import { SelfTracer } from '../../../src/api/self-traces/self-traces.ts';
 import { createSpanSender } from '../../../src/api/self-traces/span-sender.ts';
 import type { ClusterAdmin } from '../../../src/replication/cluster-admin.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -80,7 +80,7 @@ test('records only slow exports, at most ten per second, and writes them in one 
     written.push(walkExportSync(request, limits).spanCount);
     throw new Error('there is no majority');
   };
-  const traces = new SelfTraces({ clock, metrics: new ServerMetrics(), id: asNodeId('n1'), write });
+  const traces = new SelfTracer({ clock, metrics: new ServerMetrics(), id: asNodeId('n1'), write });
   const recordExport = (durationMs: number): void =>
     traces.traceExport({}, { name: 'POST /v1/traces', durationMs, attributes: {}, failed: false });
   recordExport(limits.slowExportMs - 1);
@@ -135,7 +135,7 @@ test('a new leader records a span for the leaderless interval, but only for its 
     },
   } as unknown as ClusterAdmin;
   const spans: object[] = [];
-  traceLeaderChanges({ id: n1, clock, cluster, traces: { add: (span) => void spans.push(span) } });
+  traceLeaderChanges({ id: n1, clock, cluster, traces: { recordSpan: (span) => void spans.push(span) } });
   for (; nowMs < 40_000; nowMs += 1_000) for (const fire of timers.splice(0)) fire();
   expect(spans).toMatchObject([
     {
@@ -164,7 +164,7 @@ test('sends spans to an external receiver, marked so that the receiver does not 
     monotonicMs: () => 0,
     after: (_, fire) => (timers.push(fire), () => undefined),
   };
-  const traces = new SelfTraces({
+  const traces = new SelfTracer({
     clock,
     metrics: new ServerMetrics(),
     id: asNodeId('n1'),

@@ -26,7 +26,7 @@ function connect(responses: Readonly<Record<string, JsonResponse | 'gone'>>): Ce
           }),
         },
   );
-  return new CellAdmin({ all, goneNames: Object.keys(responses).filter((name) => responses[name] === 'gone') }, {});
+  return new CellAdmin({ all, goneCellNames: Object.keys(responses).filter((name) => responses[name] === 'gone') }, {});
 }
 
 const prove = (responses: Parameters<typeof connect>[0]): Promise<unknown> =>

@@ -17,11 +17,11 @@ import { sendMessagePage } from './message-page.ts';
 import { createUserFromTokens } from './token-response.ts';
 import { describeProviderError } from './provider-errors.ts';
 import { toDate } from './sealer.ts';
-import type { SignIn, SignInContext, SignInOptions } from './sign-in.ts';
+import type { SignInService, SignInContext, SignInOptions } from './sign-in.ts';
 
 export interface SignInRoutesOptions extends SignInOptions {
   readonly audit: Pick<AuditLog, 'logSignIn' | 'logRejection'>;
-  readonly signIn: SignIn;
+  readonly signIn: SignInService;
   readonly evaluateAccess: (user: User) => AccessDecision;
 }
 
@@ -31,10 +31,10 @@ const signInTimeoutMs = 10 * 60_000;
  * Multiplier of the rate limit for callbacks. Many users can share an address, but each callback costs a request to the
  * issuer.
  */
-const callbacksPerSignIn = 10;
+const callbackRateLimitFactor = 10;
 /**
- * Sign-ins in progress share this many cookies. With a cookie each, abandoned ones would add up until the browser's
- * requests exceeded the header limit of a proxy.
+ * Number of cookies that the sign-ins in progress share. With one cookie per sign-in, abandoned sign-ins would
+ * accumulate until the browser's requests exceeded the header limit of a proxy.
  */
 const cookieSlotCount = 6;
 /** A longer return URL is dropped, because it would not fit in the cookie. */
@@ -53,7 +53,7 @@ interface PendingSignIn {
 
 export async function browserRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
   const { audit, clock, evaluateAccess, logger, signIn } = options;
-  const rateLimiter = new RateLimiter(clock, limits.signInsPerMinuteMax * callbacksPerSignIn);
+  const rateLimiter = new RateLimiter(clock, limits.signInsPerMinuteMax * callbackRateLimitFactor);
 
   server.get<{ Querystring: { to?: unknown; other?: unknown } }>(
     '/sign-in',
@@ -74,7 +74,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
           code_challenge: await client.calculatePKCECodeChallenge(verifier),
           ...(query.other === undefined ? {} : { prompt: getAccountSwitchPrompt(configuration) }),
         });
-        const sealed = await context.sealer.seal('sign-in', clock.nowMs() + signInTimeoutMs, {
+        const sealedState = await context.sealer.seal('sign-in', clock.nowMs() + signInTimeoutMs, {
           verifier,
           nonce,
           to: returnUrl,
@@ -82,7 +82,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
         } satisfies PendingSignIn);
         const cookie = {
           name: getStateCookieName(context, state),
-          value: sealed,
+          value: sealedState,
           maxAgeSeconds: signInTimeoutMs / 1_000,
           sameSite: 'Lax',
         } as const;
@@ -99,8 +99,8 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     const context = requireSignInContext(signIn);
     const state = String(request.query.state);
     const name = getStateCookieName(context, state);
-    const pending = await readPendingSignIn(request, name, context);
-    if (pending === null || (pending.state ?? state) !== state)
+    const pendingSignIn = await readPendingSignIn(request, name, context);
+    if (pendingSignIn === null || (pendingSignIn.state ?? state) !== state)
       return sendMessagePage(reply, {
         status: 400,
         title: 'Not signed in',
@@ -114,8 +114,8 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
       const configuration = await context.issuer.getConfiguration();
       const callbackUrl = new URL(`${context.url}/sign-in/callback${request.url.slice(request.url.indexOf('?'))}`);
       const tokens = await client.authorizationCodeGrant(configuration, callbackUrl, {
-        pkceCodeVerifier: pending.verifier,
-        expectedNonce: pending.nonce,
+        pkceCodeVerifier: pendingSignIn.verifier,
+        expectedNonce: pendingSignIn.nonce,
         expectedState: state,
         idTokenExpected: true,
       });
@@ -127,7 +127,10 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
           status: 403,
           title: 'No role',
           message: `You are signed in as ${user.name}, and may do nothing here: ${denialReason}.`,
-          link: { href: `${buildSignInUrl(context, pending.to)}&other=true`, label: 'Try again with another account' },
+          link: {
+            href: `${buildSignInUrl(context, pendingSignIn.to)}&other=true`,
+            label: 'Try again with another account',
+          },
         });
       }
       const session = {
@@ -143,9 +146,11 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
           `${user.name} is in too many groups of the file of --auth: name fewer there`,
         );
       audit.logSignIn('in', user, request);
-      return await reply.headers({ 'set-cookie': setCookie, 'cache-control': 'no-store' }).redirect(pending.to, 303);
+      return await reply
+        .headers({ 'set-cookie': setCookie, 'cache-control': 'no-store' })
+        .redirect(pendingSignIn.to, 303);
     } catch (error) {
-      return sendFailure(reply, error, context, pending.to);
+      return sendFailure(reply, error, context, pendingSignIn.to);
     }
   });
 
@@ -216,17 +221,17 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
   }
 }
 
-export function requireSignInContext({ context }: SignIn): SignInContext {
+export function requireSignInContext({ context }: SignInService): SignInContext {
   if (context !== null) return context;
   throw new QuorateError('no-such-path', 'nobody can sign in here: the file of --oidc has no "clientId"');
 }
 
-/** The name depends on the state, because several tabs may sign in at the same time. */
+/** The cookie name depends on the OAuth state, because several tabs may sign in at the same time. */
 const getStateCookieName = ({ url }: SignInContext, state: string): string =>
   `${getCookieNames(url).signIn}-${state.replaceAll(/[^\w-]/g, '').slice(0, 12)}`;
 
 /**
- * Returns the prefix of the state, which selects the cookie. Prefers a free slot, at random so that parallel tabs
+ * Returns the prefix of the OAuth state, which selects the cookie. It picks a random free slot, so that parallel tabs
  * rarely collide.
  */
 function chooseSlot(headers: IncomingHttpHeaders, context: SignInContext): string {
@@ -256,9 +261,9 @@ const formatExpiry = ({ expiresAtMs }: User): string => toDate(expiresAtMs).toIS
 /** Restricts the return URL to the web UI, to prevent an open redirect. */
 function sanitizeReturnUrl(requestedUrl: unknown, url: string): string {
   const homeUrl = `${url}/ui/`;
-  const resolved =
+  const resolvedUrl =
     typeof requestedUrl === 'string' && URL.canParse(requestedUrl, homeUrl)
       ? new URL(requestedUrl, homeUrl).href
       : homeUrl;
-  return resolved.startsWith(homeUrl) && resolved.length <= maxReturnUrlLength ? resolved : homeUrl;
+  return resolvedUrl.startsWith(homeUrl) && resolvedUrl.length <= maxReturnUrlLength ? resolvedUrl : homeUrl;
 }

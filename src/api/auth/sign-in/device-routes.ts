@@ -31,7 +31,7 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     const configuration = await context.issuer.getConfiguration();
     if (configuration.serverMetadata().device_authorization_endpoint === undefined)
       throw new QuorateError('conflict', 'the identity provider has no device authorization: switch it on there');
-    // A client that enforces PKCE in Keycloak needs it in this flow too. Other providers ignore the parameters.
+    // If a Keycloak client enforces PKCE, the device flow must use PKCE too. Other providers ignore the parameters.
     const verifier = client.randomPKCECodeVerifier();
     const pkce = { code_challenge: await client.calculatePKCECodeChallenge(verifier), code_challenge_method: 'S256' };
     const grant = await client
@@ -64,7 +64,7 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     if (grant === null) throw badRequest('nobody began to sign in with this, or the time is over: begin again');
     const pollController = new AbortController();
     const pollKey = String(device);
-    // Allow one poll per device code, because each one sends a request to the issuer every few seconds.
+    // Allow one poll per device code, because each poll sends a request to the issuer every few seconds.
     activePolls.get(pollKey)?.abort();
     activePolls.set(pollKey, pollController);
     reply.raw.once('close', () => {

@@ -40,7 +40,7 @@ const keysMaxAgeMs = 5 * 60_000;
 /** Minimum interval between key refreshes, because anyone can send a token with an unknown key ID. */
 const keyRefreshCooldownMs = 10_000;
 /** Delay before retrying a failed discovery. */
-const discoveryRetryMs = 5_000;
+const discoveryRetryDelayMs = 5_000;
 const requestTimeoutSeconds = 10;
 /** Allows for clock skew between machines. */
 const clockToleranceSeconds = 30;
@@ -57,7 +57,7 @@ export class Issuer {
   readonly #options: IssuerOptions;
   readonly #fetch: typeof fetch;
   #discovery: Promise<Discovery> | null = null;
-  #failedAtMs = Number.NEGATIVE_INFINITY;
+  #discoveryFailedAtMs = Number.NEGATIVE_INFINITY;
   /** When the keys were last fetched successfully. */
   #keysLoadedAtMs = Number.NEGATIVE_INFINITY;
   /** The last key refresh, whether or not it succeeded. */
@@ -149,7 +149,7 @@ export class Issuer {
   #getDiscovery(): Promise<Discovery> {
     const { clock, logger } = this.#options;
     if (this.#discovery !== null) return this.#discovery;
-    if (clock.monotonicMs() - this.#failedAtMs < discoveryRetryMs)
+    if (clock.monotonicMs() - this.#discoveryFailedAtMs < discoveryRetryDelayMs)
       return Promise.reject(this.#createUnavailableError(this.#lastError));
     // Concurrent callers share one discovery request.
     this.#discovery = this.#discover().then(
@@ -158,13 +158,14 @@ export class Issuer {
         this.#lastError = '';
         const { configuration } = discovery;
         const hasSignOutPage = configuration.serverMetadata().end_session_endpoint !== undefined;
-        // A post-logout redirect would have to be registered with the issuer. Its own logout page always works.
+        // Use the issuer's own logout page, which always works. A post-logout redirect would have to be registered with
+        // the issuer.
         this.signOutUrl = hasSignOutPage ? client.buildEndSessionUrl(configuration).href : null;
         return discovery;
       },
       (error: unknown) => {
         this.#discovery = null;
-        this.#failedAtMs = clock.monotonicMs();
+        this.#discoveryFailedAtMs = clock.monotonicMs();
         const reason = describeProviderError(error);
         if (reason !== this.#lastError)
           logger.warn(
@@ -209,7 +210,10 @@ export class Issuer {
     return { configuration, keys };
   }
 
-  /** Refreshes aging keys in the background. A request waits for the refresh only after a long idle period. */
+  /**
+   * Refreshes aging keys in the background. A request waits for the refresh only if the previous refresh is older than
+   * `keysMaxAgeMs`.
+   */
   async #refreshStaleKeys(keys: RemoteJWKSet): Promise<void> {
     const nowMs = this.#options.clock.monotonicMs();
     const sinceRefreshMs = nowMs - this.#lastRefresh.endMs;
@@ -261,14 +265,14 @@ export class Issuer {
     return new QuorateError(
       'unavailable',
       `the identity provider ${this.config.issuer} is unavailable or misconfigured (${reason}): try again later`,
-      { retryAfterSeconds: discoveryRetryMs / 1_000 },
+      { retryAfterSeconds: discoveryRetryDelayMs / 1_000 },
     );
   }
 }
 
 /**
- * Describes a token that is not an access token, and returns null otherwise. An ID token identifies a user to another
- * application, but does not authorize it to act for that user.
+ * Returns a description of the token if it is not an access token, and null otherwise. An ID token identifies a user to
+ * another application, but does not authorize that application to act for the user.
  */
 function describeNonAccessToken(
   claims: JWTPayload,
@@ -295,10 +299,10 @@ function describeTokenError(error: errors.JOSEError, { audience }: IssuerConfig)
 }
 
 /** Sends the secret in the request body, unless the setting or the provider's metadata requires HTTP Basic. */
-function createClientAuth(secret: string, configured: SignInConfig['clientAuth']): client.ClientAuth {
+function createClientAuth(secret: string, configuredMethod: SignInConfig['clientAuth']): client.ClientAuth {
   return (metadata, ...request) => {
     const acceptsPost = metadata.token_endpoint_auth_methods_supported?.includes('client_secret_post') ?? true;
-    const usesBasic = configured === null ? !acceptsPost : configured === 'client_secret_basic';
+    const usesBasic = configuredMethod === null ? !acceptsPost : configuredMethod === 'client_secret_basic';
     (usesBasic ? client.ClientSecretBasic : client.ClientSecretPost)(secret)(metadata, ...request);
   };
 }
@@ -328,7 +332,9 @@ function withBasicAuthRetry(baseFetch: typeof fetch): typeof fetch {
   };
 }
 
-/** Zitadel sends roles as the keys of an object. */
+/**
+ * Returns the group names in a claim, which may be a list or an object: Zitadel sends roles as the keys of an object.
+ */
 function listGroups(claim: unknown): string[] | null {
   const isMap = typeof claim === 'object' && claim !== null && !Array.isArray(claim);
   return isMap

@@ -6,7 +6,10 @@ import type { Clock } from '../../../platform/clock.ts';
 
 /** Maximum number of clients that are counted separately. All further clients share one counter. */
 const maxClients = 10_000;
-/** One address may use the limit of this many clients, because all clients behind a proxy share its address. */
+/**
+ * The limit for one address, as a multiple of the limit for one client. All clients behind a proxy share the proxy's
+ * address.
+ */
 const clientsPerAddress = 20;
 
 export class RateLimiter {
@@ -28,15 +31,15 @@ export class RateLimiter {
       this.#counts.clear();
       this.#windowStartMs = nowMs;
     }
-    const address = this.#getCounterKey(String(socket.remoteAddress));
-    const addressCount = this.#counts.get(address) ?? 0;
-    // A proxy appends its client's address to this header. A client that forges it is still bound by the limit of its
-    // own address.
-    const forwarded = String(headers['x-forwarded-for'] ?? '').replace(/^.*,/s, '');
-    const client = this.#getCounterKey(`${address} for ${forwarded.trim()}`);
-    const clientCount = this.#counts.get(client) ?? 0;
+    const addressKey = this.#getCounterKey(String(socket.remoteAddress));
+    const addressCount = this.#counts.get(addressKey) ?? 0;
+    // A proxy appends its client's address to this header. A client that forges the header is still bound by the limit
+    // for its own address.
+    const forwardedAddress = String(headers['x-forwarded-for'] ?? '').replace(/^.*,/s, '');
+    const clientKey = this.#getCounterKey(`${addressKey} for ${forwardedAddress.trim()}`);
+    const clientCount = this.#counts.get(clientKey) ?? 0;
     if (clientCount < this.#maxPerMinute && addressCount < this.#maxPerMinute * clientsPerAddress) {
-      this.#counts.set(client, clientCount + 1).set(address, addressCount + 1);
+      this.#counts.set(clientKey, clientCount + 1).set(addressKey, addressCount + 1);
       return;
     }
     throw new QuorateError('overloaded', 'too many people sign in from this address: try again in a minute', {

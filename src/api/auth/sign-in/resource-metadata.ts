@@ -1,12 +1,12 @@
 /** OAuth protected resource metadata (RFC 9728), from which MCP clients learn where to obtain an access token. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import type { SignIn } from './sign-in.ts';
+import type { SignInService } from './sign-in.ts';
 
 const wellKnownPath = '/.well-known/oauth-protected-resource';
 const mcpPaths = ['/mcp', '/tempo/api/mcp'];
 
 /** `server` must be the root instance, so that the hook also applies to the MCP routes. */
-export function serveResourceMetadata(server: FastifyInstance, signIn: SignIn): void {
+export function serveResourceMetadata(server: FastifyInstance, signIn: SignInService): void {
   const getBaseUrl = ({ protocol, host }: FastifyRequest): string => signIn.context?.url ?? `${protocol}://${host}`;
 
   for (const path of ['', ...mcpPaths])

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { EncryptJWT, jwtDecrypt, type JWTPayload } from 'jose';
 
-/** The purpose of a sealed value. Opening it for another purpose fails. */
+/** The purpose of a sealed value. A value that was sealed for one purpose cannot be opened for another. */
 type Purpose = 'session' | 'sign-in' | 'device';
 
 // oxlint-disable-next-line no-restricted-globals -- Converts a timestamp without reading the clock.

@@ -5,7 +5,7 @@ import { WatchedFile, type WatchedFileOptions } from '../../watched-file.ts';
 import { browserRoutes } from './browser-routes.ts';
 import { deviceRoutes } from './device-routes.ts';
 import { serveResourceMetadata } from './resource-metadata.ts';
-import { SignIn } from './sign-in.ts';
+import { SignInService } from './sign-in.ts';
 import type { SignInPlugin } from './sign-in-plugin.ts';
 
 export interface SignInSetup {
@@ -22,7 +22,7 @@ export async function openSignIn(
   path: string,
   options: Omit<WatchedFileOptions, 'flag' | 'load' | 'hasChanged'>,
 ): Promise<SignInSetup> {
-  const signIn = new SignIn(options);
+  const signIn = new SignInService(options);
   const callbacks: { onChange: () => void } = { onChange: () => undefined };
   const load = (content: string): void => {
     signIn.load(content);

@@ -34,12 +34,12 @@ const maxQuotedIssuerLength = 200;
 /** File contents by path. */
 type Secrets = Map<string, string>;
 
-export class SignIn implements UserResolver {
+export class SignInService implements UserResolver {
   readonly #options: SignInOptions;
   #issuers: ReadonlyMap<string, Issuer> = new Map();
   /**
-   * The same issuers, keyed by their serialized settings. An unchanged issuer is reused on reload, because it may not
-   * be able to fetch its keys again.
+   * The same issuers, keyed by their serialized settings. An unchanged issuer is reused on reload, because a new
+   * instance would have to fetch the keys again, and the provider may be down.
    */
   #issuersBySettings: ReadonlyMap<string, Issuer> = new Map();
   /** The secret files that `load` has read. */
@@ -56,8 +56,8 @@ export class SignIn implements UserResolver {
     const file = parseOidcFile(content);
     const { signIn } = file;
     const secrets: Secrets = new Map();
-    const bySettings = new Map(file.issuers.map((_, index) => this.#getOrCreateIssuer(file, index, secrets)));
-    const issuers = [...bySettings.values()];
+    const issuersBySettings = new Map(file.issuers.map((_, index) => this.#getOrCreateIssuer(file, index, secrets)));
+    const issuers = [...issuersBySettings.values()];
     const [firstIssuer] = issuers;
     const key = signIn === null ? '' : readSecret(signIn.keyFile, 'keyFile', secrets);
     if (signIn !== null && key.length < minKeyLength)
@@ -67,7 +67,7 @@ export class SignIn implements UserResolver {
     this.context =
       signIn === null || firstIssuer === undefined ? null : { ...signIn, issuer: firstIssuer, sealer: new Sealer(key) };
     this.#issuers = new Map(issuers.map((issuer) => [issuer.config.issuer, issuer]));
-    this.#issuersBySettings = bySettings;
+    this.#issuersBySettings = issuersBySettings;
     this.#secrets = secrets;
     // Start discovery now, so that configuration errors are logged early and the keys are cached before any outage of
     // the issuer.
@@ -76,9 +76,9 @@ export class SignIn implements UserResolver {
 
   /** Returns true if a secret file has changed or is unreadable. In the latter case, `load` reports the error. */
   async hasChanged(): Promise<boolean> {
-    const changes = [...this.#secrets].map(async ([path, previous]) => {
-      const current = await readFile(path).catch(() => null);
-      return current === null || decodeTextFile(current).trim() !== previous;
+    const changes = [...this.#secrets].map(async ([path, previousContent]) => {
+      const currentContent = await readFile(path).catch(() => null);
+      return currentContent === null || decodeTextFile(currentContent).trim() !== previousContent;
     });
     return (await Promise.all(changes)).includes(true);
   }
@@ -147,11 +147,11 @@ export class SignIn implements UserResolver {
     const config = issuers[index] as OidcFile['issuers'][number];
     const { caFile, tokenFile } = config;
     const isFirst = index === 0;
-    const secretFile = isFirst ? (signIn?.clientSecretFile ?? null) : null;
+    const secretPath = isFirst ? (signIn?.clientSecretFile ?? null) : null;
     // Read the token on every use, because Kubernetes rotates service account tokens every hour.
     const readToken = (): string | null => (tokenFile === null ? null : readSecret(tokenFile, 'tokenFile'));
     readToken();
-    const clientSecret = secretFile === null ? null : readSecret(secretFile, 'clientSecretFile', secrets);
+    const clientSecret = secretPath === null ? null : readSecret(secretPath, 'clientSecretFile', secrets);
     const ca = caFile === null ? null : readSecret(caFile, 'caFile', secrets);
     const settings = JSON.stringify([
       config,
