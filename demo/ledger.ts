@@ -73,7 +73,7 @@ export class Ledger {
     const traceCount = remaining.length;
     const lookUp = async (): Promise<void> => {
       for (let trace = remaining.pop(); trace !== undefined; trace = remaining.pop()) {
-        const returnedIds = await client.spanIds(trace.order.traceId, consistency);
+        const returnedIds = await client.fetchSpanIds(trace.order.traceId, consistency);
         const distinctIds = new Set(returnedIds);
         const sentIds = new Set(trace.order.spanIds);
         missing.push(...trace.acked.difference(distinctIds));

@@ -71,7 +71,7 @@ await runDemo(async (prepare) => {
   const healedMs = performance.now();
   links.heal();
   await eventually('all spans to be copied', async () => {
-    const statuses = await Promise.all(clients.map((client) => client.cluster()));
+    const statuses = await Promise.all(clients.map((client) => client.fetchClusterView()));
     return statuses.every((view) => view?.members.every(({ uncopied }) => uncopied?.blocks === 0));
   });
   printStep(
@@ -87,7 +87,7 @@ await runDemo(async (prepare) => {
 
   const { shop, ledger, flush } = createShop(clients);
   const ordering = placeOrders(shop, ledger, 2);
-  const switched = await n2.admin('POST', '/api/v1/cluster/mode', { mode: 'cp' });
+  const switched = await n2.sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: 'cp' });
   if (switched.status !== 200) throw new Error(`The mode was not switched: ${JSON.stringify(switched.json)}`);
   printStep(
     'quorate cluster mode',
@@ -95,7 +95,7 @@ await runDemo(async (prepare) => {
   );
   await ordering;
   await flush();
-  await eventually('every node to follow', async () => (await n1.cluster())?.unsettled.length === 0);
+  await eventually('every node to follow', async () => (await n1.fetchClusterView())?.unsettled.length === 0);
   for (const client of clients) discrepancies += reportVerification(client.id, await ledger.verify(client), ledger);
   for (const client of clients) client.close();
   return discrepancies;

@@ -37,7 +37,7 @@ export class LiveBank {
     this.name = `${seed}`;
     this.cluster = cluster;
     this.faults = hasFaults ? listHiddenFaults(round.truth) : [];
-    this.#traces = round.traces(Infinity);
+    this.#traces = round.generateTraces(Infinity);
     this.#clockOffsetMs = Date.now() - backfillMinutes * minuteMs - roundStartMs;
   }
 

@@ -140,7 +140,7 @@ async function runProbes(
       100,
       async () => (await client.export(createSmallExport(random, { spans: 1 }).body)).outcome === 'ok',
     ),
-    probe('lookup', 100, async () => (await client.spanIds(probeTrace.traceId)).length === 1),
+    probe('lookup', 100, async () => (await client.fetchSpanIds(probeTrace.traceId)).length === 1),
     probe('statistics of all spans', 5_000, queryServices),
   ]);
   return { meanwhile: probes, memoryMiB: peakMemoryMiB };
@@ -151,12 +151,12 @@ async function verifyDeletion(
   targetedIds: readonly string[],
   unrelatedIds: readonly string[],
 ): Promise<void> {
-  const { json } = await client.admin('POST', '/api/v1/deletions/found', { where: userFilter });
+  const { json } = await client.sendAdminRequest('POST', '/api/v1/deletions/found', { where: userFilter });
   if ((json as DeletionPreview).traces !== 0) throw new Error(`${client.id} still finds ${JSON.stringify(json)}`);
   for (const id of targetedIds)
-    if ((await client.spanIds(id)).length > 0) throw new Error(`${client.id} shows trace ${id}`);
+    if ((await client.fetchSpanIds(id)).length > 0) throw new Error(`${client.id} shows trace ${id}`);
   for (const id of unrelatedIds)
-    if ((await client.spanIds(id)).length !== 1) throw new Error(`${client.id} lacks ${id}`);
+    if ((await client.fetchSpanIds(id)).length !== 1) throw new Error(`${client.id} lacks ${id}`);
 }
 
 export function renderDeletion({

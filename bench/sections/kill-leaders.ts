@@ -126,7 +126,7 @@ async function measureOneFailover(
   let electedTerm = term;
   const watchElection = async (client: QuorateClient): Promise<void> => {
     while (Number.isNaN(electedMs) && getElapsedMs() < timeoutMs) {
-      const status = await client.cluster();
+      const status = await client.fetchClusterView();
       if (status !== undefined && Number.isNaN(noticedMs) && (status.term > term || status.leader === undefined))
         noticedMs = getElapsedMs();
       if (status !== undefined && status.role === 'leader' && status.term > term && Number.isNaN(electedMs)) {
@@ -168,7 +168,7 @@ class AckLedger {
     const lookUpRemaining = async (): Promise<void> => {
       for (const [traceId, spanIds] of remaining) {
         const returnedIds = await eventually(`${client.id} to answer`, async () =>
-          client.spanIds(traceId).catch(() => undefined),
+          client.fetchSpanIds(traceId).catch(() => undefined),
         );
         const stored = new Set(returnedIds);
         missing.push(...spanIds.filter((id) => !stored.has(id)).map((id) => `${traceId}/${id}`));

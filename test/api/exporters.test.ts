@@ -19,16 +19,16 @@ afterAll(async () => node.stop());
 const createSender = (kind: (typeof senderKinds)[number]): SdkSender =>
   new SdkSender({ kind, http: node.url, grpc: node.grpcAddress });
 
-async function expectStored({ acked }: SdkSender): Promise<void> {
+async function expectStored({ ackedSpanIds }: SdkSender): Promise<void> {
   const client = new QuorateClient({ id: 'n1', url: node.url });
-  for (const [traceId, spanIds] of acked) expect(new Set(await client.spanIds(traceId))).toEqual(spanIds);
+  for (const [traceId, spanIds] of ackedSpanIds) expect(new Set(await client.fetchSpanIds(traceId))).toEqual(spanIds);
   client.close();
 }
 
 test.each(senderKinds)('%s: stores an exported batch', async (kind) => {
   const sender = createSender(kind);
   expect(await sender.exportBatch()).toBe('success');
-  expect([...sender.acked.values()].map(({ size }) => size)).toEqual([10]);
+  expect([...sender.ackedSpanIds.values()].map(({ size }) => size)).toEqual([10]);
   await expectStored(sender);
   await sender.stop();
 });

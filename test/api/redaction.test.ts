@@ -91,8 +91,8 @@ async function storeAndSearch(
   // Each export has 11 card numbers: 1 in the resource, 2 in the scope and 8 in the span.
   expect(await node.readMetric('quorate_redactions_total{what="cards"}')).toBe(rules === null ? 0 : 4 * 11);
   await node.stopAndKeepData();
-  const storedSecrets = await findStoredKeywords(node.data, secrets);
-  rmSync(node.data, { recursive: true });
+  const storedSecrets = await findStoredKeywords(node.dataDir, secrets);
+  rmSync(node.dataDir, { recursive: true });
   return { storedSecrets, traceJson };
 }
 

@@ -17,7 +17,7 @@ export const shopOrigin = 'https://shop.example';
 
 export class TestNode {
   readonly node: RunningNode;
-  readonly data: string;
+  readonly dataDir: string;
   readonly #leakDetector: LeakDetector;
   readonly #scheme: 'http' | 'https';
 
@@ -25,7 +25,7 @@ export class TestNode {
     this.#scheme = scheme;
     this.#leakDetector = leakDetector;
     this.node = node;
-    this.data = directory;
+    this.dataDir = directory;
   }
 
   /** Starts the node and resolves when it is ready. Pass `directory` to restart on existing data. */
@@ -130,7 +130,7 @@ export class TestNode {
   /** Stops the node and deletes its data directory. */
   async stop(): Promise<void> {
     await this.stopAndKeepData();
-    rmSync(this.data, { recursive: true, force: true });
+    rmSync(this.dataDir, { recursive: true, force: true });
   }
 }
 

@@ -78,7 +78,7 @@ test('archives each span exactly once, even if leaders crash', async () => {
 
 test('nothing expires while the object store is down; afterward the archive catches up, and a restarted node lists all files', async () => {
   const worker = new MemoryWorker();
-  worker.fault = 'the bucket does not answer';
+  worker.failureMessage = 'the bucket does not answer';
   const retention = { ageMs: 6_000, bytes: null };
   const cluster = new ArchivingCluster(worker, {
     retention,
@@ -95,7 +95,7 @@ test('nothing expires while the object store is down; afterward the archive catc
     cluster.leader?.logLines.filter((line) => line.startsWith('warn: the archive cannot be written')),
   ).toHaveLength(1);
 
-  worker.fault = null;
+  worker.failureMessage = null;
   await cluster.runFor(40_000);
   expect(cluster.spans).toHaveLength(20);
   expect(getTrimmedIndex()).toBeGreaterThan(15);
@@ -292,7 +292,7 @@ test('a lagging archive reports its throughput, and when the disk will be full',
   // The writer archives at least one span per second.
   expect(getStatus()?.spansPerHour).toBeGreaterThan(2_000);
 
-  worker.fault = 'the bucket does not answer';
+  worker.failureMessage = 'the bucket does not answer';
   await cluster.writeFor(10, 10);
   for (const { skew } of cluster.nodes) skew.offsetMs = 1_200_000;
   await cluster.runFor(5_000);
@@ -323,9 +323,9 @@ test('followers write files for a lagging archive, and a late or incorrect write
   await cluster.writeFor(2, 1);
   await cluster.runFor(2 * everyMs);
   const fallBehind = async (firstTrace: number): Promise<void> => {
-    worker.fault = 'the bucket does not answer';
+    worker.failureMessage = 'the bucket does not answer';
     await cluster.writeFor(25, firstTrace);
-    worker.fault = null;
+    worker.failureMessage = null;
     writerIds.length = 0;
   };
 
@@ -400,14 +400,14 @@ test('purges a deleted trace from all files, including one that a former leader 
   expect(cluster.spans).toHaveLength(11);
 
   // While the object store is down, the purge progress reports the failure.
-  worker.fault = 'the bucket does not answer';
+  worker.failureMessage = 'the bucket does not answer';
   await deleteTraces(3, 4);
   await cluster.runUntil(
     () =>
       cluster.leader?.runningStore.archive.getPurgeProgress(node.runningStore.deletions.all[1]?.index ?? asIndex(0))
         ?.failure != null,
   );
-  worker.fault = null;
+  worker.failureMessage = null;
   await cluster.runUntil(() => getProgress()?.sinceMs != null);
   expect(cluster.spans).toHaveLength(9);
 });

@@ -23,41 +23,41 @@ export interface FileRange {
   readonly firstMs: number;
   readonly lastMs: number;
   /** Encoded `TracesData` messages. */
-  readonly stored: readonly Uint8Array[];
+  readonly messages: readonly Uint8Array[];
 }
 
 const getStartNs = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
 
 export class FakeArchive implements ArchiveReader, ReadableArchive {
-  readonly all: readonly ArchivedFile[];
+  readonly archivedFiles: readonly ArchivedFile[];
   readonly reader = this;
   /** The file names of each read or search request, separated by spaces. */
   readonly requests: string[] = [];
   isDown = false;
   /** The names of files that fail verification. */
-  readonly corrupt = new Set<string>();
+  readonly corruptFileNames = new Set<string>();
   readonly #ranges: ReadonlyMap<string, FileRange & { readonly spans: readonly NaiveSpan[] }>;
 
   constructor(ranges: readonly FileRange[]) {
     const decodedRanges = ranges.map((range) => ({
       ...range,
-      spans: range.stored.flatMap((message) => parseNaiveSpans(tracesToJson(message))),
+      spans: range.messages.flatMap((message) => parseNaiveSpans(tracesToJson(message))),
     }));
     const nonEmptyRanges = decodedRanges.filter(({ spans }) => spans.length > 0);
     this.#ranges = new Map(nonEmptyRanges.map((range) => [String(range.first), range]));
-    this.all = nonEmptyRanges.map(({ first, last, firstMs, lastMs, spans, stored }) => {
+    this.archivedFiles = nonEmptyRanges.map(({ first, last, firstMs, lastMs, spans, messages }) => {
       const startTimesNs = spans.map(getStartNs).toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0));
       return {
         ...{ name: String(first), first: asIndex(first), last: asIndex(last), firstMs, lastMs, spans: spans.length },
         earliestNanos: String(startTimesNs[0]),
         latestNanos: String(startTimesNs.at(-1)),
-        bytes: stored.reduce((sum, { length }) => sum + length, 0),
+        bytes: messages.reduce((sum, { length }) => sum + length, 0),
         ...{ filterBytes: 0, sha256: '', filterSha256: '', cleanTo: asIndex(0) },
       };
     });
   }
 
-  readonly files = async (): Promise<readonly ArchivedFile[]> => this.all;
+  readonly files = async (): Promise<readonly ArchivedFile[]> => this.archivedFiles;
 
   readonly readLeaves = async (): Promise<null> => null;
 
@@ -68,7 +68,7 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
   watch(): void {}
 
   #getFaults({ name }: ArchivedFile): readonly FileFault[] {
-    return this.corrupt.has(name) ? [{ name: toSpansKey(name), problem: 'corrupt', reason: '' }] : [];
+    return this.corruptFileNames.has(name) ? [{ name: toSpansKey(name), problem: 'corrupt', reason: '' }] : [];
   }
 
   /** Each file has one row group. */
@@ -82,7 +82,7 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
     this.#recordRequest(locations.map(({ file }) => file));
     const faults = locations.flatMap(({ file }) => this.#getFaults(file));
     if (faults.length > 0) throw new ArchiveFileError(faults.slice(0, 1));
-    return locations.flatMap(({ file }) => this.#ranges.get(file.name)?.stored ?? []);
+    return locations.flatMap(({ file }) => this.#ranges.get(file.name)?.messages ?? []);
   }
 
   async findCandidates({ files, where, limit }: CandidateQuery): Promise<CandidateResult> {
@@ -91,7 +91,7 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
       parseMicros(text),
     );
     const newestStartByTrace = new Map<string, bigint>();
-    for (const { name } of files.filter((file) => !this.corrupt.has(file.name)))
+    for (const { name } of files.filter((file) => !this.corruptFileNames.has(file.name)))
       for (const span of this.#ranges.get(name)?.spans ?? []) {
         const startMicros = getStartNs(span) / 1_000n;
         if (

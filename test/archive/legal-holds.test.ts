@@ -159,7 +159,7 @@ test('rejects a skip or stop that would lose spans of a held trace', async () =>
   await cluster.write(cluster.nodes[0], [1]);
   await cluster.runFor(2 * everyMs + 2_000);
   expect(await cluster.hold(1, 'case 12')).toBeNull();
-  worker.fault = 'the bucket does not answer';
+  worker.failureMessage = 'the bucket does not answer';
   const abandon = async (what: 'skip' | 'stop'): Promise<string | null> => {
     const { archive } = cluster.follower.runningStore;
     const expected = asIndex(archive.status?.archivedTo ?? 0);

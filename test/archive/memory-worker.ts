@@ -21,9 +21,9 @@ export class MemoryWorker implements ArchiveWorker {
   /** The adjacent entries that the writer of each file read, by file name. */
   readonly adjacentEntries = new Map<string, readonly Entry[]>();
   /** If set, writes, purges and copies fail with this message. */
-  fault: string | null = null;
+  failureMessage: string | null = null;
   /** The number of writes, including repeats. */
-  writes = 0;
+  writeCount = 0;
   /** Awaited during each write and purge, to simulate latency. */
   delay = (): Promise<void> => Promise.resolve();
   readonly #store = createMemoryStore({
@@ -42,8 +42,8 @@ export class MemoryWorker implements ArchiveWorker {
     blocks,
     adjacentBlocks,
   }: WriteTask): Promise<readonly ArchivedFile[]> {
-    if (this.fault !== null) throw new Error(this.fault);
-    this.writes += 1;
+    if (this.failureMessage !== null) throw new Error(this.failureMessage);
+    this.writeCount += 1;
     await this.delay();
     const entries: Entry[] = [];
     for await (const batch of blocks(first)) entries.push(...batch);
@@ -72,7 +72,7 @@ export class MemoryWorker implements ArchiveWorker {
   }
 
   async purge({ file, traceIds, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
-    if (this.fault !== null) throw new Error(this.fault);
+    if (this.failureMessage !== null) throw new Error(this.failureMessage);
     await this.delay();
     const originalEntries = this.files.get(file.name) ?? [];
     const entries = originalEntries.map((entry) => ({
@@ -92,7 +92,7 @@ export class MemoryWorker implements ArchiveWorker {
   }
 
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]> {
-    if (this.fault !== null) return Promise.reject(new Error(this.fault));
+    if (this.failureMessage !== null) return Promise.reject(new Error(this.failureMessage));
     const entries = this.files.get(file.name) ?? [];
     return Promise.resolve(
       traceIds.flatMap((traceId) => {

@@ -26,7 +26,7 @@ afterAll(() => tearDown(browser, node));
 test("navigates from an agent's trace to its conversation, and on to all its turns", async () => {
   const turns = new ConversationGenerator('openinference', new SeededRandom(1), {
     startMs: Date.now() - 300_000,
-  }).allTurns();
+  }).generateAllTurns();
   for (const { body } of turns) await exportJson(body);
   const page = await browser.open(`${node.url}/ui/trace/${turns[2]?.traceId}`);
   await page.getByRole('button', { name: 'Read what was said' }).click();

@@ -23,7 +23,9 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
 
   const random = new SeededRandom(5);
   for (const form of sdkFormatNames)
-    for (const { body } of new ConversationGenerator(form, random, { startMs: Date.now() - 600_000 }).allTurns()) {
+    for (const { body } of new ConversationGenerator(form, random, {
+      startMs: Date.now() - 600_000,
+    }).generateAllTurns()) {
       const headers = { 'content-type': 'application/json' };
       const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
       expect(exported.status).toBe(200);

@@ -11,7 +11,7 @@ import { invalidTraceIdMessage } from '../../src/otlp/trace-id.ts';
 import { encodeSpansAsExport } from '../otlp/bytes.ts';
 import { deepTest, sampleCases } from '../support/depth.ts';
 import { bytesField, fixed64Field } from '../support/protobuf-writer.ts';
-import { checkoutLauncher, run } from './run-quorate.ts';
+import { checkoutLauncher, runCli } from './run-quorate.ts';
 
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 
@@ -85,7 +85,7 @@ function createPage(
 describe('quorate trace get', () => {
   it('prints a tree, without colors if stdout is not a terminal', async () => {
     const { url, requests } = await startMockNode(createPage([1]));
-    const { code, stdout, stderr } = await run(['trace', 'get', traceId.toUpperCase(), '--url', url]);
+    const { code, stdout, stderr } = await runCli(['trace', 'get', traceId.toUpperCase(), '--url', url]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toContain('unknown service  GET /1');
     expect(stdout).not.toContain('\u001B');
@@ -98,7 +98,7 @@ describe('quorate trace get', () => {
   it('prints OTLP JSON, and reads every flag from the environment', async () => {
     const { url, requests } = await startMockNode(createPage([1]));
     const environment = { QUORATE_URL: url, QUORATE_FORMAT: 'json', QUORATE_CONSISTENCY: 'stale' };
-    const { code, stdout } = await run(['trace', 'get', traceId], environment);
+    const { code, stdout } = await runCli(['trace', 'get', traceId], environment);
     expect({ code, stdout }).toEqual({ code: 0, stdout: `${JSON.stringify(createJsonTrace(1))}\n` });
     expect(requests[0]?.url).toContain('consistency=stale');
   });
@@ -110,7 +110,7 @@ describe('quorate trace get', () => {
       createPage([], `${path}9`),
       createPage([1, 2]),
     );
-    const { code, stdout } = await run(['trace', 'get', traceId, '--url', url, '--format', 'json']);
+    const { code, stdout } = await runCli(['trace', 'get', traceId, '--url', url, '--format', 'json']);
     expect({ code, stdout }).toEqual({ code: 0, stdout: `${JSON.stringify(createJsonTrace(1, 2, 3))}\n` });
     expect(requests.map((request) => request.url).slice(1)).toEqual([`${path}7`, `${path}9`]);
   });
@@ -130,14 +130,14 @@ describe('quorate trace get', () => {
     ];
     const message = 'A part of this trace has expired. These are the spans that are left.\n';
     const json = await startMockNode(...responses);
-    expect(await run(['trace', 'get', traceId, '--url', json.url, '--json'])).toEqual({
+    expect(await runCli(['trace', 'get', traceId, '--url', json.url, '--json'])).toEqual({
       code: 0,
       stdout: `${JSON.stringify(createJsonTrace(1, 2, 3))}\n`,
       stderr: message,
     });
     server?.close();
     const tree = await startMockNode(...responses);
-    const { code, stdout, stderr } = await run(['trace', 'get', traceId, '--url', tree.url]);
+    const { code, stdout, stderr } = await runCli(['trace', 'get', traceId, '--url', tree.url]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toContain('GET /3');
     expect(stdout.endsWith(`\n\n${message}`)).toBe(true);
@@ -145,7 +145,7 @@ describe('quorate trace get', () => {
 
   deepTest('reports a trace as not found if all of its spans have expired', async () => {
     const { url } = await startMockNode(createPage([], undefined, 'expired'));
-    const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
+    const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.\n`,
@@ -156,7 +156,7 @@ describe('quorate trace get', () => {
     const body = { error: { code: 'damaged', message: 'entry 9 of the log is damaged: ask another node' } };
     const next = `/api/v1/traces/${traceId}?after=7`;
     const { url } = await startMockNode(createPage([1], next), { status: 503, body, headers: { 'retry-after': '1' } });
-    expect(await run(['trace', 'get', traceId, '--url', url, '--format', 'json'])).toEqual({
+    expect(await runCli(['trace', 'get', traceId, '--url', url, '--format', 'json'])).toEqual({
       code: 1,
       stdout: '',
       stderr: `The node at ${url} cannot answer now (503: entry 9 of the log is damaged: ask another node). Try again in 1 s.\n`,
@@ -171,7 +171,7 @@ describe('quorate trace get', () => {
     ]),
   )('fails if the node %s', async (_, next, partial: string = 'page') => {
     const { url } = await startMockNode(createPage([1], next, partial));
-    const { code, stdout, stderr } = await run(['trace', 'get', traceId, '--url', url]);
+    const { code, stdout, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
     expect(stderr).toMatch(
       /^The node at http\S+ sent page \d of the trace, but did not say where the next page is\. Ask another node [^\n]+\n$/,
@@ -180,7 +180,7 @@ describe('quorate trace get', () => {
 
   deepTest('reports a trace as not found if all pages are empty', async () => {
     const { url } = await startMockNode(createPage([], `/api/v1/traces/${traceId}?after=7`), createPage([]));
-    const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
+    const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.\n`,
@@ -192,7 +192,7 @@ describe('quorate trace get', () => {
       status: 404,
       body: { error: { code: 'not-found', message: 'no such trace' } },
     });
-    expect(await run(['trace', 'get', traceId, '--url', url])).toEqual({
+    expect(await runCli(['trace', 'get', traceId, '--url', url])).toEqual({
       code: 1,
       stdout: '',
       stderr: `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.\n`,
@@ -202,7 +202,7 @@ describe('quorate trace get', () => {
   it('reports a lost quorum, with the retry delay', async () => {
     const body = { error: { code: 'unavailable', message: 'No majority of the cluster answers.' } };
     const { url } = await startMockNode({ status: 503, body, headers: { 'retry-after': '2' } });
-    expect(await run(['trace', 'get', traceId, '--url', url])).toEqual({
+    expect(await runCli(['trace', 'get', traceId, '--url', url])).toEqual({
       code: 1,
       stdout: '',
       stderr: `The node at ${url} cannot answer now (503: No majority of the cluster answers). Try again in 2 s.\n`,
@@ -211,7 +211,7 @@ describe('quorate trace get', () => {
 
   deepTest('reports a server that is not a Quorate node', async () => {
     const { url } = await startMockNode({ status: 200, body: '<html>' });
-    const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
+    const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: `The server at ${url} is not a Quorate node: it did not answer with a trace. Give --url the HTTP address of a Quorate node.\n`,
@@ -221,7 +221,7 @@ describe('quorate trace get', () => {
   it('reports a refused connection', async () => {
     const { url } = await startMockNode(createPage([1]));
     await new Promise((resolve) => server?.close(resolve));
-    const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
+    const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: `No node answers at ${url} (connection refused). Start that node, or ask another one with --url URL.\n`,
@@ -229,7 +229,7 @@ describe('quorate trace get', () => {
   });
 
   it('rejects an invalid trace ID without sending a request', async () => {
-    const { code, stderr } = await run(['trace', 'get', 'xyz']);
+    const { code, stderr } = await runCli(['trace', 'get', 'xyz']);
     expect({ code, stderr }).toEqual({ code: 1, stderr: `"xyz" ${invalidTraceIdMessage}.\n` });
   });
 });
@@ -290,7 +290,7 @@ describe('quorate cluster status', () => {
     const uncopied = { blocks: 3, spans: 24, bytes: 812_000, ageMs: 112 };
     const members = [n1, { ...n2, uncopied }, n3];
     const { url } = await startMockNode({ status: 200, body: { ...status, mode: 'ap', members } });
-    const { stdout } = await run(['cluster', 'status', '--url', url]);
+    const { stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(stdout).toContain('\nonly on n2 so far: 0.8 MB, oldest 112 ms\n');
     expect(stdout).toContain(
       '\nn3 may have spans that the others lack: they come in by themselves once it is connected\n',
@@ -310,7 +310,7 @@ describe('quorate cluster status', () => {
       status: 200,
       body: { ...status, ...health, formatLevel: 1, members },
     });
-    const { code, stdout } = await run(['cluster', 'status', '--url', url]);
+    const { code, stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(code).toBe(0);
     expect(requests[0]?.url).toBe('/api/v1/cluster');
     expect(`\n${stdout}`).toBe(`
@@ -353,7 +353,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     };
     const body = { ...status, ...health, term: 99_999, commitIndex: 1e7, members };
     const { url } = await startMockNode({ status: 200, body });
-    const { stdout } = await run(['cluster', 'status', '--url', url]);
+    const { stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(Math.max(...stdout.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100);
     expect(stdout).toContain('learner for n3, 100 %');
   });
@@ -366,7 +366,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const members = [n1, { ...n2, http: otherNode.url }];
     const renderStatus = async (body: object): Promise<string> => {
       const { url } = await startMockNode({ status: 200, body: { ...status, members, ...body } });
-      const { stdout } = await run(['cluster', 'status', '--url', url]);
+      const { stdout } = await runCli(['cluster', 'status', '--url', url]);
       server?.close();
       return stdout;
     };
@@ -393,7 +393,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const otherNode = await startMockNode({ status: 200, body: { ...status, id: 'n2', disk, members: [] } });
     const members = [n1, { ...n2, http: otherNode.url }];
     const { url } = await startMockNode({ status: 200, body: { ...status, members } });
-    const { stdout } = await run(['cluster', 'status', '--url', url]);
+    const { stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(stdout).toMatch(/^n2 +http:\S+ +4 +- +- +7 MiB 10 %/m);
   });
 
@@ -401,7 +401,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const body: object = { ...status };
     const { url } = await startMockNode({ status: 200, body });
     Object.assign(body, { members: [n1, { ...n2, http: url }] });
-    const { code, stdout } = await run(['cluster', 'status', '--url', url]);
+    const { code, stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(code).toBe(1);
     expect(stdout).toContain(`\n\nn2 cannot be asked: ${url} is answered by n1. Start n2 with --advertise HOST`);
     expect(stdout).toMatch(/^n2 +http:\S+ +-/m);
@@ -412,7 +412,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const members = [n1, learner, { ...learner, id: 'n4', replaces: 'n3' }, { ...n3, voter: false }];
     const body = { ...status, joint: true, members, applicants: [{ id: 'n9', peer: 'h9:4319' }] };
     const { url } = await startMockNode({ status: 200, body });
-    const { stdout } = await run(['cluster', 'status', '--url', url]);
+    const { stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(stdout).toContain('as n1 sees it; the members are being changed\n');
     expect(stdout).toMatch(/^n2 +follower +recovering +learner, 7 % +h2:4319/m);
     expect(stdout).toMatch(/^n4 +follower +recovering +learner for n3, 7 % +h2:4319/m);
@@ -433,7 +433,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
         ],
       },
     });
-    const { code, stdout } = await run(['cluster', 'status', '--url', url]);
+    const { code, stdout } = await runCli(['cluster', 'status', '--url', url]);
     // The leader is unreachable, so the follower's status is printed instead.
     expect([code, requests.length]).toEqual([0, 1]);
     expect(stdout).toMatch(/^n2 +follower +recovering +yes +h2:4319 +9 +- +-$/m);
@@ -442,7 +442,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
   it('without a leader, reports why the node is not ready and exits with 1', async () => {
     const body = { ...status, leader: null, waiting: 'no leader', members: [n1] };
     const { url } = await startMockNode({ status: 200, body });
-    const { code, stdout } = await run(['cluster', 'status', '--url', url]);
+    const { code, stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(code).toBe(1);
     expect(stdout).toContain('no leader, term 4, commit 123, as n1 sees it; n1 is not ready: no leader');
   });
@@ -454,12 +454,12 @@ describe('quorate ready', () => {
       { status: 503, body: { ready: false, waiting: 'no leader' } },
       { status: 200, body: { ready: true, waiting: null } },
     );
-    expect(await run(['ready', '--url', url])).toEqual({
+    expect(await runCli(['ready', '--url', url])).toEqual({
       code: 1,
       stdout: '',
       stderr: `The node at ${url} cannot answer now (503: no leader). Try again later.\n`,
     });
-    expect(await run(['ready', '--url', url])).toEqual({
+    expect(await runCli(['ready', '--url', url])).toEqual({
       code: 0,
       stdout: `The node at ${url} is ready.\n`,
       stderr: '',
@@ -480,7 +480,7 @@ describe('quorate cluster mode', () => {
       createStatusResponse(2),
       createStatusResponse(2),
     );
-    const { code, stdout } = await run(['cluster', 'mode', 'cp', '--url', url]);
+    const { code, stdout } = await runCli(['cluster', 'mode', 'cp', '--url', url]);
     expect({ code, stdout }).toEqual({
       code: 0,
       stdout:
@@ -502,7 +502,7 @@ describe('quorate cluster mode', () => {
       { ...member, id: 'n4', voter: false, modeEpoch: 0 },
     ];
     const { url } = await startMockNode(createStatusResponse(2, { members, unsettled: ['n3'] }));
-    const { stdout } = await run(['cluster', 'mode', 'cp', '--url', url]);
+    const { stdout } = await runCli(['cluster', 'mode', 'cp', '--url', url]);
     expect(stdout.split('\n').slice(1)).toEqual([
       'n3 cannot be reached, and will follow once connected again.',
       '--mode of n1 names the other mode. It has no effect any more: correct it there.',
@@ -511,7 +511,7 @@ describe('quorate cluster mode', () => {
   });
 
   deepTest('rejects an unknown mode', async () => {
-    const { code, stderr } = await run(['cluster', 'mode', 'eventual']);
+    const { code, stderr } = await runCli(['cluster', 'mode', 'eventual']);
     expect({ code, stderr }).toEqual({ code: 1, stderr: '"eventual" is not a mode. Use cp or ap.\n' });
   });
 });
@@ -529,7 +529,7 @@ describe('quorate cluster ok-to-stop', () => {
       notYet,
       createResponse(true, 'the other nodes go on without it'),
     );
-    const { code, stdout } = await run(['cluster', 'ok-to-stop', '--url', url]);
+    const { code, stdout } = await runCli(['cluster', 'ok-to-stop', '--url', url]);
     expect({ code, stdout }).toEqual({
       code: 0,
       stdout: 'n2 waits: n3 must be ready first\nn2 may stop within the next 60 s: the other nodes go on without it\n',
@@ -539,7 +539,7 @@ describe('quorate cluster ok-to-stop', () => {
 
   it('exits with 1 when --wait has elapsed', async () => {
     const { url } = await startMockNode(notYet);
-    const { code, stderr } = await run(['cluster', 'ok-to-stop', '--wait', '1s', '--url', url]);
+    const { code, stderr } = await runCli(['cluster', 'ok-to-stop', '--wait', '1s', '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr:
@@ -549,7 +549,7 @@ describe('quorate cluster ok-to-stop', () => {
 
   deepTest('--all lists the nodes that were notified', async () => {
     const { url, bodies } = await startMockNode({ status: 200, body: { nodes: ['n1', 'n2'], forMs: 60_000 } });
-    const { code, stdout } = await run(['cluster', 'ok-to-stop', '--all', '--url', url]);
+    const { code, stdout } = await runCli(['cluster', 'ok-to-stop', '--all', '--url', url]);
     expect({ code, stdout, bodies }).toEqual({
       code: 0,
       stdout: 'All nodes may stop within the next 60 s. Told: n1, n2\n',
@@ -566,7 +566,7 @@ describe('quorate cluster transfer', () => {
     [[], '{}'],
   ])('%j: sends the request to the --url node, and prints the new leader', async (args, expectedBody) => {
     const { url, requests, bodies } = await startMockNode(transferred);
-    const { code, stdout, stderr } = await run(['cluster', 'transfer', '--url', url, ...args]);
+    const { code, stdout, stderr } = await runCli(['cluster', 'transfer', '--url', url, ...args]);
     expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: 'n2 is the leader now (term 5)\n', stderr: '' });
     expect([requests[0]?.method, requests[0]?.url, requests[0]?.headers['content-type']]).toEqual([
       'POST',
@@ -578,21 +578,21 @@ describe('quorate cluster transfer', () => {
 
   deepTest('fails if a different node was elected', async () => {
     const { url } = await startMockNode(transferred);
-    const { code, stdout, stderr } = await run(['cluster', 'transfer', '--url', url, '--to', 'n3']);
+    const { code, stdout, stderr } = await runCli(['cluster', 'transfer', '--url', url, '--to', 'n3']);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
     expect(stderr).toBe('n3 did not become the leader; n2 is the leader now (term 5). Run the command again.\n');
   });
 
   deepTest('shows a plain-text error, such as the one from the gRPC port', async () => {
     const { url } = await startMockNode({ status: 400, body: 'this port takes gRPC' });
-    const { stderr } = await run(['cluster', 'transfer', '--url', url]);
+    const { stderr } = await runCli(['cluster', 'transfer', '--url', url]);
     expect(stderr).toBe(`The node at ${url} refused this (400): this port takes gRPC.\n`);
   });
 
   it('prints a rejection as a single line', async () => {
     const body = { error: { code: 'conflict', message: 'n2 is the leader already' } };
     const { url } = await startMockNode({ status: 409, body });
-    const { code, stderr } = await run(['cluster', 'transfer', '--url', url, '--to', 'n2']);
+    const { code, stderr } = await runCli(['cluster', 'transfer', '--url', url, '--to', 'n2']);
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr: `The node at ${url} refused this (409): n2 is the leader already.\n`,
@@ -609,7 +609,7 @@ describe('quorate cluster add, replace and remove', () => {
       { status: 200, body: { members: [{ id: 'n4', uncopied }] } },
       { status: 200, body: changed },
     );
-    const { stdout } = await run(['cluster', 'remove', '--force', 'n4', '--url', url]);
+    const { stdout } = await runCli(['cluster', 'remove', '--force', 'n4', '--url', url]);
     expect(stdout).toMatch(
       /^only on n4 so far: 0\.8 MB, oldest 112 ms, 24 spans\. Keep its --data: .*\nn4 was removed/,
     );
@@ -628,7 +628,7 @@ describe('quorate cluster add, replace and remove', () => {
     [['remove', 'n4'], 'DELETE', '/api/v1/cluster/members/n4', [], 'n4 was removed'],
   ])('%j sends the change, and prints the new membership', async (args, method, path, expectedBody, summary) => {
     const { url, requests, bodies } = await startMockNode({ status: 200, body: changed });
-    const { code, stdout, stderr } = await run(['cluster', ...args, '--url', url]);
+    const { code, stdout, stderr } = await runCli(['cluster', ...args, '--url', url]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toBe(`${summary}; voters: n1, n2, n3, catching up: n4\n`);
     expect([requests[0]?.method, requests[0]?.url, bodies]).toEqual([method, path, expectedBody]);
@@ -637,14 +637,14 @@ describe('quorate cluster add, replace and remove', () => {
   it('prints a rejection as a single line', async () => {
     const body = { error: { code: 'conflict', message: 'n4 is no member' } };
     const { url } = await startMockNode({ status: 409, body });
-    const { code, stderr } = await run(['cluster', 'remove', 'n4', '--url', url]);
+    const { code, stderr } = await runCli(['cluster', 'remove', 'n4', '--url', url]);
     expect({ code, stderr }).toEqual({ code: 1, stderr: `The node at ${url} refused this (409): n4 is no member.\n` });
   });
 });
 
 describe('a usage error prints one message and exits with 1, or with 78 if a node cannot start', () => {
   it('an unknown environment variable only causes a warning', async () => {
-    const { code, stderr } = await run(['start', '--data', 'x'], { QUORATE_IDD: 'n1' });
+    const { code, stderr } = await runCli(['start', '--data', 'x'], { QUORATE_IDD: 'n1' });
     const warning = 'Warning: QUORATE_IDD is not a setting and has no effect. Did you mean QUORATE_ID?';
     expect({ code, stderr }).toEqual({
       code: 78,
@@ -688,13 +688,16 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
       ],
     ]),
   )('rejects %j', async (args, message) => {
-    const { code, stdout, stderr } = await run(args);
+    const { code, stdout, stderr } = await runCli(args);
     expect({ code, stdout }).toEqual({ code: args[0] === 'start' ? 78 : 1, stdout: '' });
     expect(stderr).toMatch(message);
   });
 
   deepTest('a gateway without members also exits with 78', async () => {
-    expect(await run(['gateway'])).toMatchObject({ code: 78, stderr: expect.stringMatching(/^--members is missing/) });
+    expect(await runCli(['gateway'])).toMatchObject({
+      code: 78,
+      stderr: expect.stringMatching(/^--members is missing/),
+    });
   });
 
   it('the launcher works from any directory and through a symlink', async () => {
@@ -712,7 +715,7 @@ describe('malloc settings', () => {
   const getChildSettings = async (environment: Record<string, string>): Promise<string | undefined> => {
     const script = `console.log(${JSON.stringify(settings)}.map((name) => process.env[name]).join(' '))`;
     const options = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(script)}` };
-    return (await run(['--version'], { ...options, ...environment })).stdout.split('\n')[0];
+    return (await runCli(['--version'], { ...options, ...environment })).stdout.split('\n')[0];
   };
 
   it('default to one arena and mmap for large allocations, and can be overridden', async () => {

@@ -13,7 +13,7 @@ export interface CliResult {
   readonly stderr: string;
 }
 
-export function run(args: readonly string[], environment: Record<string, string> = {}): Promise<CliResult> {
+export function runCli(args: readonly string[], environment: Record<string, string> = {}): Promise<CliResult> {
   const env = { ...createCleanEnvironment(), ...environment };
   return new Promise((resolve) => {
     execFile(quorateExecutable, args, { env }, (error, stdout, stderr) => {

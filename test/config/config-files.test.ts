@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { deepTest } from '../support/depth.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { allocateNodePorts } from '../../cluster/local-ports.ts';
@@ -18,7 +18,7 @@ async function startWith(flag: (typeof flags)[number], content: Uint8Array | nul
   const [ports] = await allocateNodePorts(1);
   const listening = ['--http', `127.0.0.1:${ports?.http}`, '--grpc', `127.0.0.1:${ports?.grpc}`];
   const node = ['start', '--id', 'n1', '--data', join(directory, 'data'), '--cluster', `n1=127.0.0.1:${ports?.peer}`];
-  const { code, stderr } = await run([
+  const { code, stderr } = await runCli([
     ...(flag === 'cells' ? ['gateway'] : node),
     ...listening,
     `--${flag}`,

@@ -11,7 +11,7 @@ import { GrpcClient } from '../support/grpc-client.ts';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 import { BootstrapProcess } from '../system/bootstrap-process.ts';
 import { ContainerCluster } from './container-cluster.ts';
 import { buildImage, buildPrometheusImage, buildReleaseImage } from './images.ts';
@@ -110,8 +110,8 @@ describe.skipIf(!canRun)('containers', () => {
     };
     const switchMode = async (mode: string): Promise<void> => {
       await eventually(`mode ${mode}`, async () => {
-        await cluster.client('n1').admin('POST', '/api/v1/cluster/mode', { mode });
-        const views = await Promise.all(cluster.clients.map(async (client) => client.cluster()));
+        await cluster.client('n1').sendAdminRequest('POST', '/api/v1/cluster/mode', { mode });
+        const views = await Promise.all(cluster.clients.map(async (client) => client.fetchClusterView()));
         return views.every((view) => view?.mode === mode);
       });
     };
@@ -130,12 +130,12 @@ describe.skipIf(!canRun)('containers', () => {
     await switchMode('cp');
     for (const client of cluster.clients)
       for (const { traceId, spanIds } of sent)
-        expect((await client.spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
+        expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
   });
 
   test('two members rejoin with new IP addresses', async () => {
     const cluster = await start();
-    const traffic = new Traffic(cluster, 3);
+    const traffic = new TrafficGenerator(cluster, 3);
     traffic.start();
     await traffic.waitForAcks(50);
     const getAddress = (id: string): string => cluster.getAddress(id);
@@ -188,13 +188,13 @@ describe.skipIf(!canRun)('containers', () => {
     for (const index of acked) {
       const { traceId, spanId } = workload.ids(index, 0);
       const id = cluster.ids[index % 3] ?? '';
-      expect(await cluster.client(id).spanIds(traceId)).toContain(spanId.toString('hex'));
+      expect(await cluster.client(id).fetchSpanIds(traceId)).toContain(spanId.toString('hex'));
     }
   });
 
   test('a rolling upgrade from 0.2.0 under load loses nothing', async () => {
     const cluster = await start(buildReleaseImage('0.2.0'));
-    const traffic = new Traffic(cluster, 5);
+    const traffic = new TrafficGenerator(cluster, 5);
     traffic.start();
     for (const id of cluster.ids) {
       await traffic.waitForAcks(50);
@@ -204,7 +204,7 @@ describe.skipIf(!canRun)('containers', () => {
     await traffic.waitForAcks(50);
     const { acked } = await traffic.finish();
     expect(acked).toBeGreaterThan(200);
-    expect(await cluster.client('n1').cluster()).toMatchObject({ formatLevel: supportedFormatLevels.newest });
+    expect(await cluster.client('n1').fetchClusterView()).toMatchObject({ formatLevel: supportedFormatLevels.newest });
   });
 
   test('cluster/bootstrap --docker starts three nodes behind a gateway, and Prometheus scrapes them', async () => {
@@ -222,7 +222,7 @@ describe.skipIf(!canRun)('containers', () => {
     await eventually('the gateway to accept spans', async () => (await gateway.export(body)).outcome === 'ok', {
       timeoutMs: 120_000,
     });
-    expect((await gateway.spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
+    expect((await gateway.fetchSpanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
     gateway.close();
     const healthy = ['ps', '--quiet', '--filter', 'name=cluster_', '--filter', 'health=healthy'];
     await eventually(

@@ -15,7 +15,7 @@ function createAck(traceId: string, spanIds: readonly string[], ackedMs: number)
 }
 /** Creates a client that returns exactly these span IDs, by trace ID. */
 function createFakeClient(stored: Readonly<Record<string, readonly string[]>>): QuorateClient {
-  return { spanIds: async (traceId: string) => stored[traceId] ?? [] } as unknown as QuorateClient;
+  return { fetchSpanIds: async (traceId: string) => stored[traceId] ?? [] } as unknown as QuorateClient;
 }
 const createOrder = (traceId: string, ...spanIds: string[]): Order => ({ traceId, spanIds, failed: false });
 

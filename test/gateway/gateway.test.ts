@@ -297,7 +297,7 @@ test('each client of a batch receives its own response, and every stored span is
       expect([outcome, detail]).toEqual(
         hasIdAttribute ? ['unknown', expect.stringContaining('attributes')] : ['ok', '200 '],
       );
-      expect((await client.spanIds(traceId)).toSorted()).toEqual(hasIdAttribute ? [] : spanIds.toSorted());
+      expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual(hasIdAttribute ? [] : spanIds.toSorted());
     }
     client.close();
   };

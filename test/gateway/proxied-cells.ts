@@ -22,7 +22,7 @@ export type FaultInjector = (
   request: IncomingMessage,
 ) => Promise<JsonResponse | 'drop' | null> | JsonResponse | 'drop' | null;
 
-export async function call(url: string, method: string, path: string, body?: object): Promise<JsonResponse> {
+export async function requestJson(url: string, method: string, path: string, body?: object): Promise<JsonResponse> {
   const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
   const response = await fetch(url + path, { method, ...content });
   return { status: response.status, body: (await response.json()) as JsonResponse['body'] };
@@ -75,10 +75,10 @@ export class ProxiedCell {
    * Sends a request directly to the node, bypassing the gateway and the proxy. `storeTrace` and `hasTrace` do the same.
    */
   requestJson(method: string, path: string, body?: object): Promise<JsonResponse> {
-    return call(this.node.url, method, path, body);
+    return requestJson(this.node.url, method, path, body);
   }
 
-  async store(traceId: string, attributes: Readonly<Record<string, string>> = {}): Promise<void> {
+  async storeTrace(traceId: string, attributes: Readonly<Record<string, string>> = {}): Promise<void> {
     expect((await this.requestJson('POST', '/v1/traces', createExport([traceId], attributes))).status).toBe(200);
   }
 

@@ -11,7 +11,7 @@ import { bytesField, messageField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { createCell, FakeMember } from './fake-members.ts';
 import type { TestGateway } from './test-gateway.ts';
-import { call, createExport, createTraceId, ProxiedCells } from './proxied-cells.ts';
+import { requestJson, createExport, createTraceId, ProxiedCells } from './proxied-cells.ts';
 
 const byService = [
   { service: 'payment', days: 400 },
@@ -80,9 +80,9 @@ test('each trace stays in one writable cell, whichever protocol and gateway its 
     expect(new Set(await locate(traceIds)), name).toEqual(new Set(['a', 'b']));
   }
   const otherGateway = await setup.startGateway({ b: 'write', a: 'write' });
-  expect((await call(otherGateway.url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
+  expect((await requestJson(otherGateway.url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
   expect(new Set(await locate(traceIds))).toEqual(new Set(['a', 'b']));
-  const lookup = await call(gateway.url, 'GET', `/api/v1/traces/${traceIds[0]}`);
+  const lookup = await requestJson(gateway.url, 'GET', `/api/v1/traces/${traceIds[0]}`);
   expect(JSON.stringify(lookup.body).match(/"spanId"/g)).toHaveLength(Object.keys(protocols).length + 1);
   expect(await fetchMetric(gateway.url, 'quorate_gateway_trace_routing')).toBe(1);
 });
@@ -90,10 +90,10 @@ test('each trace stays in one writable cell, whichever protocol and gateway its 
 test('the spans of a cell that is down fail over, and the metric counts them', async () => {
   const traceIds = Array.from({ length: 24 }, createTraceId);
   setup.cells.b.fault = () => 'drop';
-  expect((await call(gateway.url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
+  expect((await requestJson(gateway.url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
   expect(new Set(await locate(traceIds))).toEqual(new Set(['a']));
   setup.cells.b.fault = null;
-  await call(gateway.url, 'POST', '/v1/traces', createExport(traceIds));
+  await requestJson(gateway.url, 'POST', '/v1/traces', createExport(traceIds));
   const split = (await locate(traceIds)).filter((cells) => cells === 'ab');
   expect(split).not.toEqual([]);
   expect(await fetchMetric(gateway.url, 'quorate_gateway_failover_spans_total{cell="b"}')).toBe(split.length);
@@ -106,7 +106,7 @@ test('without per-service rules in a writable cell, a whole export goes to one c
     async () => (await fetchMetric(url, 'quorate_gateway_trace_routing')) === 0,
   );
   const traceIds = Array.from({ length: 24 }, createTraceId);
-  expect((await call(url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
+  expect((await requestJson(url, 'POST', '/v1/traces', createExport(traceIds))).status).toBe(200);
   expect(new Set(await locate(traceIds)).size).toBe(1);
 });
 

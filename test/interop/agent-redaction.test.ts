@@ -60,7 +60,7 @@ test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsentContent = [] }, {
     const otlpUrl = await startTee([plain, redacting]);
     const environment = { ...createAppEnvironment({ service: sdk, modelUrl: model.url, otlpUrl }), HOME: home, ...env };
     await run(program, args, { cwd, env: environment });
-    expect(model.rejected).toEqual([]);
+    expect(model.rejectedRequests).toEqual([]);
 
     const usage = await readUsage(redacting);
     expect(usage).toEqual(await readUsage(plain));
@@ -73,6 +73,6 @@ test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsentContent = [] }, {
   const sent = Object.entries(markers).flatMap(([kind, word]) =>
     unsentContent.includes(kind as ContentKind) ? [] : [word],
   );
-  expect(await findStoredKeywords(plain.data, Object.values(markers))).toEqual(sent);
-  expect(await findStoredKeywords(redacting.data, [markerPrefix, ...Object.values(markers)])).toEqual([]);
+  expect(await findStoredKeywords(plain.dataDir, Object.values(markers))).toEqual(sent);
+  expect(await findStoredKeywords(redacting.dataDir, [markerPrefix, ...Object.values(markers)])).toEqual([]);
 });

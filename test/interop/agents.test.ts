@@ -33,7 +33,7 @@ test.for(agentApps)('$sdk', async ({ sdk, prepare }, { skip }) => {
     cwd,
     env: createAppEnvironment({ service: sdk, modelUrl: model.url, otlpUrl: node.url }),
   });
-  expect(model.rejected).toEqual([]);
+  expect(model.rejectedRequests).toEqual([]);
 
   const q = encodeURIComponent(`service:"${sdk}"`);
   const { traces = [] } = await fetchJson(`/api/v1/traces?q=${q}`);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
-import { type CliResult, run } from '../cli/run-quorate.ts';
+import { type CliResult, runCli } from '../cli/run-quorate.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { type SmallExport, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -24,7 +24,7 @@ test('rejects a manually rewritten 0.5.0 file after the upgrade, and serves it o
   const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s', QUORATE_DUCKDB: duckdb };
   const cluster = await startTestCluster({ nodes: 1, program, settings });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
-  const quorate = (...args: string[]): Promise<CliResult> => run([...args, '--url', client.url]);
+  const quorate = (...args: string[]): Promise<CliResult> => runCli([...args, '--url', client.url]);
   const fetchStatus = async (): Promise<{ formatLevel: number; archive: { spans: number; archivedTo: number } }> =>
     (await fetch(`${client.url}/api/v1/cluster`)).json() as ReturnType<typeof fetchStatus>;
   const lookUp = (trace: SmallExport): Promise<Response> => fetch(`${client.url}/api/v1/traces/${trace.traceId}`);

@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
-import { type CliResult, run as runQuorate } from '../cli/run-quorate.ts';
+import { type CliResult, runCli as runQuorate } from '../cli/run-quorate.ts';
 import { startArchivedNode } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';

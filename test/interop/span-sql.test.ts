@@ -46,7 +46,7 @@ test.for(['bundled', 'installed'])(
     try {
       for (let seed = 0; seed < seeds; seed += 1) {
         const random = new SeededRandom(seed);
-        const log = new RandomLog(random, { entries: 20, includesEdgeCases: seed % 2 === 0 });
+        const log = new RandomLog(random, { entryCount: 20, includesEdgeCases: seed % 2 === 0 });
         const file = join(directory, `${seed}.parquet`);
         const blocks = async function* (): AsyncGenerator<Uint8Array> {
           for (const { kind, payload } of log.entries) if (kind === 'block') yield payload;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
-import { createCleanEnvironment, quorateExecutable, run } from '../cli/run-quorate.ts';
+import { createCleanEnvironment, quorateExecutable, runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -109,5 +109,5 @@ test('`quorate login` signs in with the device flow', async ({ skip }) => {
   await visitor.request(`${issuer}/device/confirm?action=allowed`);
   await closed;
   expect([output, await errors]).toEqual([expect.stringContaining(email), '']);
-  expect(await run(['cluster', 'status', '--url', url], state)).toMatchObject({ code: 0 });
+  expect(await runCli(['cluster', 'status', '--url', url], state)).toMatchObject({ code: 0 });
 });

@@ -11,7 +11,7 @@ const { root } = protobuf.parse(referenceSchema);
 const structureRoot = protobuf.parse(referenceSchema.replaceAll(/\bstring (?=\w+ = )/g, 'bytes ')).root;
 
 /** Returns whether protobufjs can decode the bytes as the given message. Strings need not be valid UTF-8. */
-export function referenceAccepts(message: string, bytes: Uint8Array): boolean {
+export function canReferenceDecode(message: string, bytes: Uint8Array): boolean {
   try {
     structureRoot.lookupType(message).decode(bytes);
     return true;

@@ -11,7 +11,7 @@ import { describe, expect, test } from 'vitest';
 import { WireError } from '../../src/otlp/wire.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
 import { listAcceptedSpans, toHex, walkTestExport } from './bytes.ts';
-import { encodeReference, exportArbitrary, referenceAccepts, decodeReference } from './reference.ts';
+import { encodeReference, exportArbitrary, canReferenceDecode, decodeReference } from './reference.ts';
 
 interface ReferenceSpan {
   readonly traceId: string;
@@ -106,7 +106,7 @@ describe('corrupted requests', () => {
       fc.property(exportBytes, fc.array(mutation, { minLength: 1, maxLength: 3 }), (request, mutations) => {
         const corrupted = mutations.reduce(mutate, request);
         const rejection = getRejection(corrupted);
-        const isAcceptedByReference = referenceAccepts('TracesData', corrupted);
+        const isAcceptedByReference = canReferenceDecode('TracesData', corrupted);
         if (rejection === null) seen.accepted += 1;
         else if (stricterErrors.test(rejection)) seen.stricter += 1;
         else seen.rejected += 1;

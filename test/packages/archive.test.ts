@@ -104,7 +104,7 @@ test.skipIf(!canEmulate)('the arm64 tarball accepts an export and serves a looku
   await eventually('an acknowledged export', async () => (await client.export(body)).outcome === 'ok', {
     timeoutMs: 180_000,
   });
-  expect((await client.spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
+  expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
   node.kill('SIGTERM');
   expect(await exited).toEqual([0, null]);
 });

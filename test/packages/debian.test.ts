@@ -7,7 +7,7 @@ import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
 import { DebianMachine } from './debian-machine.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 import { distDir, runSmokeTest, createTempDirectory } from './packages.ts';
 
 const ids = ['n1', 'n2', 'n3'];
@@ -83,12 +83,12 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   // The package has no conffiles, because dpkg would prompt about them and block unattended upgrades.
   expect(await run("dpkg-query --show --showformat='${Conffiles}' quorate")).toBe('');
   // Upgrade the leader. The upgrade must wait until the cluster can tolerate its restart.
-  const traffic = new Traffic({ ids, clients }, 7);
+  const traffic = new TrafficGenerator({ ids, clients }, 7);
   traffic.start();
   onTestFinished(async () => traffic.stop());
   // This returns 409 if n1 is already the leader.
-  await clients[0]?.admin('POST', '/api/v1/cluster/leader', { to: 'n1' });
-  await eventually('n1 to lead', async () => (await clients[0]?.cluster())?.leader === 'n1');
+  await clients[0]?.sendAdminRequest('POST', '/api/v1/cluster/leader', { to: 'n1' });
+  await eventually('n1 to lead', async () => (await clients[0]?.fetchClusterView())?.leader === 'n1');
   await traffic.waitForAcks(100);
   await run('systemctl stop quorate@n3');
   const before = await run('systemctl show --property=MainPID quorate');

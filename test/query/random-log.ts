@@ -26,7 +26,7 @@ const longName = 'GET /'.padEnd(140, 'long/');
 const operations = ['GET /cart', 'GET /orders', 'POST /orders', longName];
 
 export interface RandomLogOptions {
-  readonly entries: number;
+  readonly entryCount: number;
   /** Includes spans that start long after they were stored, and exports in any valid wire encoding. */
   readonly includesEdgeCases: boolean;
 }
@@ -43,11 +43,11 @@ export class RandomLog {
   readonly #spansByEntry: Uint8Array[] = [];
   #nowMs = logStartMs;
 
-  constructor(random: SeededRandom, { entries, includesEdgeCases }: RandomLogOptions) {
+  constructor(random: SeededRandom, { entryCount, includesEdgeCases }: RandomLogOptions) {
     this.#random = random;
     this.#includesEdgeCases = includesEdgeCases;
     this.#traceIds = Array.from({ length: 1 + random.below(20) }, () => random.bytes(16));
-    while (this.entries.length < entries) this.#append();
+    while (this.entries.length < entryCount) this.#append();
   }
 
   /** Returns the spans of the entries in (afterIndex, throughIndex], as TracesData. */

@@ -50,7 +50,7 @@ export interface StoredWindows {
 
 export interface StoredWindowsOptions {
   readonly seed: number;
-  readonly blocks: number;
+  readonly blockCount: number;
   readonly blocksPerWindow: number;
   readonly spansPerBlock?: number;
   readonly startMs: number;
@@ -61,12 +61,12 @@ export interface StoredWindowsOptions {
 }
 
 export function createStoredWindows(options: StoredWindowsOptions): StoredWindows {
-  const { seed, blocks, blocksPerWindow, spansPerBlock = 60, startMs, maxIntervalMs, maxLatenessMs = 1 } = options;
+  const { seed, blockCount, blocksPerWindow, spansPerBlock = 60, startMs, maxIntervalMs, maxLatenessMs = 1 } = options;
   const random = new SeededRandom(seed);
   const entries: Entry[] = [];
   const exports: StoredExport[] = [];
   let timeMs = startMs;
-  for (let blockIndex = 0; blockIndex < blocks; blockIndex += 1) {
+  for (let blockIndex = 0; blockIndex < blockCount; blockIndex += 1) {
     timeMs += random.below(maxIntervalMs);
     const spansStartMs = timeMs - random.below(maxLatenessMs);
     const request = new OtlpWorkload({
@@ -80,7 +80,7 @@ export function createStoredWindows(options: StoredWindowsOptions): StoredWindow
     exports.push({ timeMs, spans: parseNaiveSpans(tracesToJson(request)) });
   }
   const windows: RollupWindow[] = [];
-  for (let blockIndex = 0; blockIndex < blocks; blockIndex += blocksPerWindow) {
+  for (let blockIndex = 0; blockIndex < blockCount; blockIndex += blocksPerWindow) {
     const end = blockIndex + blocksPerWindow;
     const spans = exports.slice(blockIndex, end).flatMap((stored) => stored.spans);
     windows.unshift(createWindow(entries.slice(blockIndex, end), spans));

@@ -21,7 +21,7 @@ function splitIntoFiles(log: RandomLog, random: SeededRandom): FileRange[] {
   for (let first = 1; first <= log.entries.length;) {
     const last = Math.min(log.entries.length, first + random.below(6));
     const [firstMs, lastMs] = [first, last].map((index) => log.entries[index - 1]?.timeMs ?? 0) as [number, number];
-    files.push({ first, last, firstMs, lastMs, stored: log.getStoredSpans(first - 1, last) });
+    files.push({ first, last, firstMs, lastMs, messages: log.getStoredSpans(first - 1, last) });
     first = last + 1;
   }
   return files;
@@ -32,7 +32,7 @@ test('returns the same traces in the same order as a full scan, across pages', a
   await fc.assert(
     fc.asyncProperty(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
-      const log = new RandomLog(random, { entries: 2 + random.below(20), includesEdgeCases: random.below(2) === 0 });
+      const log = new RandomLog(random, { entryCount: 2 + random.below(20), includesEdgeCases: random.below(2) === 0 });
       const archive = new FakeArchive(splitIntoFiles(log, random));
       const stored = log.getTraces(0, log.entries.length);
       if (stored.length === 0) return;
@@ -46,7 +46,7 @@ test('returns the same traces in the same order as a full scan, across pages', a
         );
         const expected = naiveSearch(visible.flat(), { traces });
         const finder = createArchiveFinder(
-          { files: archive.all, reader: archive, skipped: new Map() },
+          { files: archive.archivedFiles, reader: archive, skipped: new Map() },
           new AbortController().signal,
           1 + random.below(8),
         );

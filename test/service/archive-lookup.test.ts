@@ -139,7 +139,7 @@ test('reads the archive for entries that the index no longer covers', async () =
 });
 
 test('reports spans that expired before archiving started as expired', async () => {
-  archive = new FakeArchive([{ first: 10, last: 19, firstMs: 1, lastMs: 1, stored: [encodeSpan('two')] }]);
+  archive = new FakeArchive([{ first: 10, last: 19, firstMs: 1, lastMs: 1, messages: [encodeSpan('two')] }]);
   expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4, 12] })).toMatchObject({ expired: true });
   expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [12] })).toMatchObject({ expired: false });
 });
@@ -155,7 +155,7 @@ test('while the archive is down, marks a trace as partial, and fails instead of 
 });
 
 test('marks a trace as partial only if an unindexed file could contain more of it', async () => {
-  const [first, ...others] = archive.all as readonly [ArchivedFile, ...ArchivedFile[]];
+  const [first, ...others] = archive.archivedFiles as readonly [ArchivedFile, ...ArchivedFile[]];
   const locateInFiles = archive.locateTrace.bind(archive);
   archive.locateTrace = async (id) => {
     throw new UnindexedFilesError(new Error('the disk is full'), await locateInFiles(id, [first]), others);
@@ -220,7 +220,7 @@ test('does not count invisible spans toward the page size, or report them as arc
 });
 
 test('skips and reports a corrupt file, and fails if the trace could only be in that file', async () => {
-  archive.corrupt.add('10');
+  archive.corruptFileNames.add('10');
   const partial = await lookUp({ trace: null });
   expect(listSpanNames(partial)).toEqual(['one', 'three']);
   expect(partial).toMatchObject({ lacksArchive: true, skippedFiles: [{ name: 'spans/10.parquet' }] });
@@ -231,7 +231,7 @@ test('skips and reports a corrupt file, and fails if the trace could only be in 
 });
 
 test('reports an unindexed file even if a filter has a false positive for another file', async () => {
-  const [first, second] = archive.all as readonly [ArchivedFile, ArchivedFile];
+  const [first, second] = archive.archivedFiles as readonly [ArchivedFile, ArchivedFile];
   const fileProblem = { name: 'spans/10.parquet', problem: 'cold', reason: '' } as const;
   const error = new UnindexedFilesError(new ArchiveFileError([fileProblem]), [{ file: first, groups: [0] }], [second]);
   archive.locateTrace = () => Promise.reject(error);
@@ -242,7 +242,10 @@ test('reports an unindexed file even if a filter has a false positive for anothe
 });
 
 test('masks the ID of a held trace in file names for a restricted client', async () => {
-  const file = { ...archive.all[0], name: `keep=hold/date=2026-12-17/687f40c2-1-2-${'a'.repeat(32)}` } as ArchivedFile;
+  const file = {
+    ...archive.archivedFiles[0],
+    name: `keep=hold/date=2026-12-17/687f40c2-1-2-${'a'.repeat(32)}`,
+  } as ArchivedFile;
   const cause = new ArchiveFileError([{ name: `spans/${file.name}.parquet`, problem: 'missing', reason: '' }]);
   archive.locateTrace = () => Promise.reject(new UnindexedFilesError(cause, [], [file]));
   const services = new Set(['cart']);
@@ -255,8 +258,8 @@ test('masks the ID of a held trace in file names for a restricted client', async
 });
 
 test('does not report a file that is rewritten during a lookup as corrupt', async () => {
-  archive.corrupt.add('10');
-  const fileListings = [archive.all, archive.all.filter(({ name }) => name !== '10')];
+  archive.corruptFileNames.add('10');
+  const fileListings = [archive.archivedFiles, archive.archivedFiles.filter(({ name }) => name !== '10')];
   Object.assign(archive, { files: async () => fileListings.shift() });
   await expect(lookUp({ trace: null })).rejects.toMatchObject({ code: 'unavailable', details: {} });
 });

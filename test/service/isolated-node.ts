@@ -48,8 +48,8 @@ class IsolatedTransport implements Transport {
 export class IsolatedNode {
   readonly machine = new SimulatedMachine(1);
   readonly transport = new IsolatedTransport();
-  readonly committed: Entry[] = [];
-  readonly consumers = [createTestConsumer((entry) => this.committed.push(entry))];
+  readonly committedEntries: Entry[] = [];
+  readonly consumers = [createTestConsumer((entry) => this.committedEntries.push(entry))];
   failure: Error | null = null;
 
   /** Writes the hard state and the log that an earlier run would have left. */

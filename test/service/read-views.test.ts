@@ -7,7 +7,7 @@ import { FilteredLog } from '../../src/replication/filtered-log.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { ReadContext } from '../../src/service/consistency.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
-import { type RollupCounts, IndexedNode, nowMs, sumRollups } from '../store/index/indexed-node.ts';
+import { type RollupCountsByKey, IndexedNode, nowMs, sumRollups } from '../store/index/indexed-node.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -36,7 +36,7 @@ interface Logs {
   readonly local?: { readonly node: IndexedNode; readonly getReplicatedIndex: () => LogIndex };
 }
 
-async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<RollupCounts> {
+async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<RollupCountsByKey> {
   const { indexer, log, machine } = raft;
   const readSource =
     local === undefined
@@ -86,7 +86,7 @@ const createRange = (fromMs: number, toMs: number): TimeRangeNs => ({
   fromNs: BigInt(fromMs) * 1_000_000n,
   toNs: BigInt(toMs) * 1_000_000n,
 });
-const sumSpans = (counts: RollupCounts): number =>
+const sumSpans = (counts: RollupCountsByKey): number =>
   Object.values(counts)
     .flatMap(({ buckets }) => Object.values(buckets))
     .reduce((sum, count) => sum + count, 0);

@@ -8,14 +8,14 @@ import type { RollupLabels, Rollup } from '../../src/store/blocks/rollups.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
 import { computeReferenceRollups } from '../store/blocks/reference-rollups.ts';
-import { type RollupCounts, sumReferenceRows, sumRollups } from '../store/index/indexed-node.ts';
+import { type RollupCountsByKey, sumReferenceRollups, sumRollups } from '../store/index/indexed-node.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
 
 const allTraces = { kind: 'some', spans: { kind: 'and', operands: [] } } as const;
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 const minuteSteps = { ...createStepsBetween(epochMs, epochMs + minuteMs, minuteMs), time: allTime };
-const exportOptions = { nowMs: epochMs, services: 3, versionCount: 2, operations: 4, addresses: 6 };
+const exportOptions = { nowMs: epochMs, serviceCount: 3, versionCount: 2, operationCount: 4, addressCount: 6 };
 
 /** A cluster, together with the exports that were sent to it. */
 class RecordingCluster {
@@ -42,7 +42,7 @@ class RecordingCluster {
   }
 
   /** Returns all rollups of a node, or null while it reports that some spans have not been counted yet. */
-  async readCounts({ runningStore }: ClusterNode): Promise<RollupCounts | null> {
+  async readCounts({ runningStore }: ClusterNode): Promise<RollupCountsByKey | null> {
     const [labels, rows]: [(RollupLabels | null)[], Rollup[]] = [[], []];
     const addRollup = (seriesLabels: RollupLabels | null, { minute, longestUs, buckets, counts }: Rollup): boolean =>
       rows.push({ minute, longestUs, buckets, counts, series: labels.push(seriesLabels) - 1 }) > 0;
@@ -58,8 +58,8 @@ class RecordingCluster {
     return summarisedFrom === null ? sumRollups([{ labels, rows }]) : null;
   }
 
-  get expectedCounts(): RollupCounts {
-    return sumReferenceRows(computeReferenceRollups(this.exports).values());
+  get expectedCounts(): RollupCountsByKey {
+    return sumReferenceRollups(computeReferenceRollups(this.exports).values());
   }
 
   /** Returns the node's results for a fixed set of aggregations, as JSON. */
@@ -80,7 +80,7 @@ class RecordingCluster {
   }
 }
 
-const sumSpans = (counts: RollupCounts | null): number =>
+const sumSpans = (counts: RollupCountsByKey | null): number =>
   Object.values(counts ?? {})
     .flatMap(({ buckets }) => Object.values(buckets))
     .reduce((sum, count) => sum + count, 0);

@@ -41,7 +41,7 @@ describe('startup', () => {
     const store = await node.open(['n1', 'n2', 'n3']);
     await node.runFor(1_000);
     expect(store.cluster.replicaStatus).toMatchObject({ lostTail: promised, last: 3, commit: 0, applied: 0 });
-    expect(node.committed).toEqual([]);
+    expect(node.committedEntries).toEqual([]);
   });
 
   test('applies an intact log up to the stored commit index, without a leader', async () => {
@@ -65,7 +65,7 @@ describe('startup', () => {
     node.consumers.push({ ...createTestConsumer((entry) => laterIndexes.push(entry.index)), applied: asIndex(2) });
     await node.open(['n1', 'n2', 'n3']);
     await node.runFor(100);
-    expect(node.committed.map((entry) => entry.index)).toEqual([1, 2, 3]);
+    expect(node.committedEntries.map((entry) => entry.index)).toEqual([1, 2, 3]);
     expect(laterIndexes).toEqual([3]);
   });
 

@@ -30,8 +30,8 @@ export function makeTraceId(trace: number): Uint8Array {
 export function encodeTestExport(spans: readonly TestSpan[]): Uint8Array {
   const groups: TestSpan[][] = [];
   for (const span of spans) {
-    const last = groups.at(-1);
-    if (last?.[0]?.resource === span.resource && last[0].scope === span.scope) last.push(span);
+    const lastGroup = groups.at(-1);
+    if (lastGroup?.[0]?.resource === span.resource && lastGroup[0].scope === span.scope) lastGroup.push(span);
     else groups.push([span]);
   }
   return Buffer.concat(
@@ -40,7 +40,7 @@ export function encodeTestExport(spans: readonly TestSpan[]): Uint8Array {
 }
 
 function encodeScopeSpans(group: readonly TestSpan[]): Buffer {
-  const encoded = group.map((span) =>
+  const encodedSpans = group.map((span) =>
     messageField(2, [
       bytesField(1, makeTraceId(span.trace)),
       bytesField(2, Buffer.from('spanspan')),
@@ -49,7 +49,7 @@ function encodeScopeSpans(group: readonly TestSpan[]): Buffer {
       fixed64Field(8, BigInt(span.endNs)),
     ]),
   );
-  return messageField(2, [...encoded, bytesField(3, group[0]?.scope ?? '')]);
+  return messageField(2, [...encodedSpans, bytesField(3, group[0]?.scope ?? '')]);
 }
 
 /** Decodes a `TracesData` message whose spans were written by `encodeTestExport`. */
@@ -116,8 +116,8 @@ const getValues = (fields: readonly Field[], number: number): Buffer[] =>
   fields.filter((field) => field.number === number).map(({ value }) => value);
 
 function getSingleValue(fields: readonly Field[], number: number): Buffer {
-  const [value, ...others] = getValues(fields, number);
-  if (value === undefined || others.length > 0) throw new Error(`field ${number} must be there once`);
+  const [value, ...otherValues] = getValues(fields, number);
+  if (value === undefined || otherValues.length > 0) throw new Error(`field ${number} must be there once`);
   return value;
 }
 

@@ -28,7 +28,7 @@ test('repairs a corrupt entry from another node', async () => {
   for (const message of bitFlip.messages) await victim.waitForLine(message);
   await victim.waitUntilReady();
 
-  for (const { traceId, spanIds } of written) expect(await cluster.client('n3').spanIds(traceId)).toEqual(spanIds);
+  for (const { traceId, spanIds } of written) expect(await cluster.client('n3').fetchSpanIds(traceId)).toEqual(spanIds);
   expect(execFileSync(quorate, ['verify', '--url', victim.http], { encoding: 'utf8' })).toMatch(
     /^3 nodes at entry \d+: equal\./,
   );

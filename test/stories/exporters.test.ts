@@ -23,12 +23,14 @@ test('stock HTTP and gRPC exporters see no errors when the leader is killed', as
   await Promise.all(senders.map(async (sender) => sender.stop()));
   await cluster.startAll();
 
-  const exported = senders.flatMap(({ acked }) => [...acked]);
+  const exported = senders.flatMap(({ ackedSpanIds }) => [...ackedSpanIds]);
   expect(exported.length).toBeGreaterThan(0);
   const expectAllStored = async (client: QuorateClient): Promise<void> => {
     for (const [traceId, spanIds] of exported)
-      expect((await client.spanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
+      expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
   };
   await Promise.all(cluster.clients.map(expectAllStored));
-  expect(senders.map(({ kind, failures }) => [kind, failures])).toEqual(senderKinds.map((kind) => [kind, 0]));
+  expect(senders.map(({ kind, failedBatchCount }) => [kind, failedBatchCount])).toEqual(
+    senderKinds.map((kind) => [kind, 0]),
+  );
 });

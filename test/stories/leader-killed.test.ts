@@ -4,11 +4,11 @@
  */
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test('both survivors resume acknowledging after the leader is killed, and the history is linearizable', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 1);
+  const traffic = new TrafficGenerator(cluster, 1);
   traffic.start();
   await traffic.waitForAcks(100);
   const leader = await cluster.leader();

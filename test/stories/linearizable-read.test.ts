@@ -16,7 +16,7 @@ test('every node immediately returns spans that any node has acknowledged', asyn
       const { body, spanIds } = createSmallExport(random, { spans: 1, traceId });
       expect(await writer.export(body)).toMatchObject({ outcome: 'ok' });
       acked.push(...spanIds);
-      const results = await Promise.all(cluster.clients.map(async (reader) => reader.spanIds(traceId)));
+      const results = await Promise.all(cluster.clients.map(async (reader) => reader.fetchSpanIds(traceId)));
       for (const spans of results) expect(spans.toSorted()).toEqual(acked.toSorted());
     }
   }

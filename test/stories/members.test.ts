@@ -3,11 +3,11 @@ import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
 import { changeMembers, membersPath } from '../support/membership.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test('the cluster keeps all spans when a member is added and the leader is removed', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 4);
+  const traffic = new TrafficGenerator(cluster, 4);
   traffic.start();
   await traffic.waitForAcks(100);
 
@@ -20,7 +20,7 @@ test('the cluster keeps all spans when a member is added and the leader is remov
   const leader = await cluster.leader();
   await changeMembers(cluster.clientsExcept(leader.id)[0] ?? added, 'DELETE', `${membersPath}/${leader.id}`);
   await eventually(`${leader.id} to leave the cluster`, async () => !(await cluster.node(leader.id).isReady()));
-  expect(await cluster.retire(leader.id)).toBe('exit code 0');
+  expect(await cluster.retireNode(leader.id)).toBe('exit code 0');
   expect((await cluster.leader()).term).toBeGreaterThan(leader.term);
   await traffic.waitForAcks(20);
   await traffic.finish();

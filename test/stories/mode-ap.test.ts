@@ -25,7 +25,7 @@ test('a lone survivor serves writes and reads across its own crash, and its span
     (typeof exports)[0],
   ];
   expect(await n3.export(beforeKills.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
-  await eventually('a copy on n1', async () => (await n1.spanIds(beforeKills.traceId, 'stale')).length === 2);
+  await eventually('a copy on n1', async () => (await n1.fetchSpanIds(beforeKills.traceId, 'stale')).length === 2);
 
   for (const { id } of [n1, n2]) await cluster.node(id).kill('SIGKILL');
   expect(await n3.export(whileAlone.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
@@ -33,7 +33,7 @@ test('a lone survivor serves writes and reads across its own crash, and its span
   await cluster.node('n3').start();
   expect(await n3.export(afterRestart.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
   for (const { traceId, spanIds } of [beforeKills, whileAlone, afterRestart])
-    expect(new Set(await n3.spanIds(traceId, 'stale'))).toEqual(new Set(spanIds));
+    expect(new Set(await n3.fetchSpanIds(traceId, 'stale'))).toEqual(new Set(spanIds));
 
   // Keep n3 down, and recover its unreplicated spans from its disk with `quorate export`.
   await cluster.node('n3').kill('SIGKILL');
@@ -46,11 +46,11 @@ test('a lone survivor serves writes and reads across its own crash, and its span
     /^The cluster is in mode cp now: .*\n.*n3 cannot be reached/,
   );
   expect(await n2.export(inCpMode.body)).toMatchObject({ outcome: 'ok', mode: 'cp' });
-  for (const { traceId, spanIds } of exports) expect(new Set(await n2.spanIds(traceId))).toEqual(new Set(spanIds));
+  for (const { traceId, spanIds } of exports) expect(new Set(await n2.fetchSpanIds(traceId))).toEqual(new Set(spanIds));
 
   // When n3 rejoins, it replicates the same spans again. Each must be returned only once.
   await cluster.node('n3').start();
   for (const client of cluster.clients)
     for (const { traceId, spanIds } of exports)
-      expect((await client.spanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
+      expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
 });

@@ -19,7 +19,9 @@ test('without a quorum, writes and linearizable reads return 503 in time and sta
   const survivor = random.pick(cluster.clientsExcept(leader));
   // These nodes have the real deadlines, so a request may time out on a busy machine.
   await eventually('an ack', async () => (await survivor.export(acked.body)).outcome === 'ok');
-  expect(await eventually('a lookup', () => survivor.spanIds(acked.traceId).catch(() => undefined))).toHaveLength(2);
+  expect(await eventually('a lookup', () => survivor.fetchSpanIds(acked.traceId).catch(() => undefined))).toHaveLength(
+    2,
+  );
   const killed = cluster.clientsExcept(survivor.id);
   await Promise.all(killed.map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
 
@@ -44,7 +46,7 @@ test('without a quorum, writes and linearizable reads return 503 in time and sta
   expect(JSON.parse(read.body.toString('utf8'))).toMatchObject({
     error: { code: expect.any(String), message: expect.any(String) },
   });
-  expect(new Set(await survivor.spanIds(acked.traceId, 'stale', hangTimeoutMs))).toEqual(new Set(acked.spanIds));
+  expect(new Set(await survivor.fetchSpanIds(acked.traceId, 'stale', hangTimeoutMs))).toEqual(new Set(acked.spanIds));
   expect(await survivor.isReady()).toBe(false);
 
   const restarted = random.pick(killed);
@@ -54,6 +56,6 @@ test('without a quorum, writes and linearizable reads return 503 in time and sta
     return response.outcome === 'ok' && response;
   });
   expect(written.outcome).toBe('ok');
-  const spanIds = await eventually('a lookup', () => restarted.spanIds(acked.traceId).catch(() => undefined));
+  const spanIds = await eventually('a lookup', () => restarted.fetchSpanIds(acked.traceId).catch(() => undefined));
   expect(new Set(spanIds)).toEqual(new Set([...acked.spanIds, ...rejected.spanIds]));
 });

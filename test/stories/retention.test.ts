@@ -35,7 +35,7 @@ test('every node reclaims the space of expired spans and keeps the newest', asyn
   });
   const last = await write(1_000);
   for (const client of cluster.clients) {
-    expect((await client.spanIds(last.traceId)).toSorted()).toEqual(last.spanIds.toSorted());
+    expect((await client.fetchSpanIds(last.traceId)).toSorted()).toEqual(last.spanIds.toSorted());
     expect((await client.lookUp(first.traceId)).spanIds).toEqual([]);
   }
 });

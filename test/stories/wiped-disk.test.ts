@@ -2,11 +2,11 @@
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test('a node with a wiped disk rejoins with all spans, after which another node may fail', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 3);
+  const traffic = new TrafficGenerator(cluster, 3);
   traffic.start();
   await traffic.waitForAcks(100);
   const [wiped, other] = cluster.clientsExcept((await cluster.leader()).id).map(({ id }) => cluster.node(id));

@@ -38,8 +38,8 @@ export async function startArchivedNode(
   };
   await eventually('the archive has the traces', isArchived);
   await node.stopAndKeepData();
-  await trimLog(node.data, archivedIndex);
-  return { node: await TestNode.start({ archive }, node.data), traceIds };
+  await trimLog(node.dataDir, archivedIndex);
+  return { node: await TestNode.start({ archive }, node.dataDir), traceIds };
 }
 
 /** Writes a script that imitates DuckDB and returns `traceIds` for every query. */

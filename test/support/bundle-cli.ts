@@ -1,6 +1,7 @@
 /**
- * Global setup of the `unit` project: bundles the `quorate` command into a temporary directory. The CLI tests start it over a hundred
- * times, and from the sources about half of each start goes into loading modules. The stories and the deep tier run the sources.
+ * Global setup of the `unit` project: bundles the `quorate` command into a temporary directory. The CLI tests start the
+ * command over a hundred times, and without a bundle, about half of each start is spent loading modules. The tests in
+ * test/stories and the deep tier run the unbundled sources.
  */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,7 +20,7 @@ declare module 'vitest' {
 const root = join(import.meta.dirname, '../..');
 
 /** Keeps `import.meta` pointing at the source file, so that the bundle finds workers and assets in the checkout. */
-const sourceLocations: Plugin = {
+const sourceLocationsPlugin: Plugin = {
   name: 'source-locations',
   transform: {
     filter: { code: 'import.meta.' },
@@ -31,7 +32,8 @@ const sourceLocations: Plugin = {
 };
 
 /**
- * By source file, the constant that limits the wait for a node or for optional output. A busy machine would exceed it.
+ * The name of the timeout constant to extend in each source file. These constants limit the wait for a node or for
+ * optional output, and a busy machine would exceed them.
  */
 const timeoutConstants: Readonly<Record<string, string>> = {
   [join(root, 'src/cli/commands/trace/trace-search.ts')]: 'histogramTimeoutMs',
@@ -39,7 +41,7 @@ const timeoutConstants: Readonly<Record<string, string>> = {
   [join(root, 'src/cli/commands/trace/trace-get.ts')]: 'baselineTimeoutMs',
 };
 
-const extendedTimeouts: Plugin = {
+const extendedTimeoutsPlugin: Plugin = {
   name: 'extended-timeouts',
   transform: {
     filter: { id: Object.keys(timeoutConstants) },
@@ -56,7 +58,7 @@ async function writeBundle(directory: string): Promise<void> {
     cwd: root,
     input: { quorate: 'src/cli/quorate.ts' },
     platform: 'node',
-    plugins: [sourceLocations, extendedTimeouts],
+    plugins: [sourceLocationsPlugin, extendedTimeoutsPlugin],
     // These libraries load native code or worker scripts from their own directories.
     external: ['level', 'classic-level', 'msgpackr', 'pino', 'pino-pretty', 'ws'],
     logLevel: 'warn',
@@ -66,11 +68,11 @@ async function writeBundle(directory: string): Promise<void> {
 }
 
 export async function setup(project: TestProject): Promise<() => void> {
-  // The layout of a package, which bin/quorate recognizes.
+  // The directory has the layout of an installed package, which bin/quorate recognizes.
   const directory = mkdtempSync(join(tmpdir(), 'quorate-cli-'));
   for (const folder of ['bin', 'lib']) mkdirSync(join(directory, folder));
   cpSync(join(root, 'package.json'), join(directory, 'package.json'));
-  // The compile cache is keyed by path, so a shared one would grow with every run.
+  // The compile cache is keyed by path, so a shared cache would grow with every run.
   const launcher = readFileSync(join(root, 'bin/quorate'), 'utf8').replace(
     '\n',
     `\nexport NODE_COMPILE_CACHE='${join(directory, 'cache')}'\n`,

@@ -15,10 +15,10 @@ const currentValidity = { from: hoursFromNow(-48), to: hoursFromNow(24) };
 export const expiredValidity = { from: hoursFromNow(-48), to: hoursFromNow(-24) };
 
 export class TestAuthority {
-  readonly #pair: KeyPair;
+  readonly #keyPair: KeyPair;
 
-  private constructor(pair: KeyPair) {
-    this.#pair = pair;
+  private constructor(keyPair: KeyPair) {
+    this.#keyPair = keyPair;
   }
 
   static async create(): Promise<TestAuthority> {
@@ -27,13 +27,13 @@ export class TestAuthority {
 
   /** The CA certificate, in PEM format. */
   get certificate(): string {
-    return this.#pair.certificate;
+    return this.#keyPair.certificate;
   }
 
   /** Issues a certificate for node `id` on the loopback interface. `request` overrides the defaults. */
   issueNodeCertificate(id: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
     const names = [id, 'localhost', '127.0.0.1', '::1'];
-    return issueCertificate(this.#pair, {
+    return issueCertificate(this.#keyPair, {
       names,
       purposes: ['server', 'client'],
       validity: currentValidity,

@@ -13,7 +13,7 @@ import { hangTimeoutMs } from './timeouts.ts';
 const plantLoader = join(import.meta.dirname, 'plant.ts');
 const deadlineLoader = new URL('extended-deadlines.ts', import.meta.url);
 
-export type Settings = Readonly<Record<`QUORATE_${string}`, string>>;
+export type NodeEnvironment = Readonly<Record<`QUORATE_${string}`, string>>;
 
 export interface TestClusterOptions extends Pick<LocalClusterOptions, 'mapPeerAddress' | 'wrapper'> {
   readonly nodes?: number;
@@ -23,10 +23,13 @@ export interface TestClusterOptions extends Pick<LocalClusterOptions, 'mapPeerAd
   readonly plant?: Plant;
   /** Greatly extends the timeouts of nodes and clients. For tests that expect every request to succeed. */
   readonly extendDeadlines?: boolean;
-  /** The executable to start instead of this checkout. PROGRAM sets it for all tests, in order to test a package. */
+  /**
+   * The executable to start instead of this checkout. The PROGRAM environment variable sets the default, so that all
+   * tests can run against a package.
+   */
   readonly program?: string;
   /** Additional environment variables for each node, for example `{ QUORATE_RETENTION: '10s' }`. */
-  readonly settings?: Settings | ((id: string) => Settings);
+  readonly settings?: NodeEnvironment | ((id: string) => NodeEnvironment);
 }
 
 export class TestCluster {
@@ -131,9 +134,9 @@ export class TestCluster {
     return this.clients.filter((client) => !ids.includes(client.id));
   }
 
-  /** Waits until all of `among` agree on a leader, and returns it. */
-  async leader(among: readonly QuorateClient[] = this.clients): Promise<{ id: string; term: number }> {
-    return waitForLeader(among);
+  /** Waits until the nodes of all `clients` agree on a leader, and returns it. */
+  async leader(clients: readonly QuorateClient[] = this.clients): Promise<{ id: string; term: number }> {
+    return waitForLeader(clients);
   }
 
   /** Starts a new node, which waits to be added to the cluster. */
@@ -147,7 +150,7 @@ export class TestCluster {
   }
 
   /** Stops a node that has left the cluster and discards its client. Returns its exit status. */
-  async retire(id: string): Promise<string> {
+  async retireNode(id: string): Promise<string> {
     const client = this.client(id);
     this.#clients.delete(id);
     const exitStatus = await this.node(id).stop();

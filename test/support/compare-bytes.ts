@@ -1,4 +1,7 @@
-/** Makes `toEqual` compare byte arrays natively. Vitest iterates over their elements, which is slow for large ones. */
+/**
+ * Makes `toEqual` compare byte arrays natively. By default, Vitest iterates over their elements, which is slow for
+ * large arrays.
+ */
 import { expect } from 'vitest';
 
 expect.addEqualityTesters([

@@ -21,10 +21,11 @@ export interface Exchange {
     readonly body?: string;
     readonly bodyFile?: string;
   };
+  /** The recorded response. */
   readonly answer: RecordedResponse;
   readonly anyOrder?: boolean;
   readonly stores?: string;
-  /** The response with the other storage backend, if it differed. */
+  /** The response with Jaeger's Badger or in-memory storage backend, if it differed from `answer`. */
   readonly badger?: RecordedResponse;
   readonly memory?: RecordedResponse;
 }
@@ -89,10 +90,10 @@ export const normalizeTies = (ids: readonly string[]): string[] => {
 
 /** Flattens OTLP JSON into normalized spans, each with its resource and scope. Drops the warnings that Jaeger adds. */
 export function flattenOtlpSpans(resourceSpans: readonly JsonMap[]): Json {
-  const dropWarnings = (holder: Json | undefined): Json => {
-    const { attributes = [], ...rest } = (holder ?? {}) as JsonMap;
-    const remaining = (attributes as readonly JsonMap[]).filter(({ key }) => key !== '@jaeger@warnings');
-    return { ...rest, attributes: remaining };
+  const dropWarnings = (attributeOwner: Json | undefined): Json => {
+    const { attributes = [], ...rest } = (attributeOwner ?? {}) as JsonMap;
+    const remainingAttributes = (attributes as readonly JsonMap[]).filter(({ key }) => key !== '@jaeger@warnings');
+    return { ...rest, attributes: remainingAttributes };
   };
   return normalizeJson(
     resourceSpans.flatMap(({ resource, scopeSpans }) =>

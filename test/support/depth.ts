@@ -1,12 +1,15 @@
 /**
- * The deep tier. In `make test`, a test with many inputs tries only a few, and the slowest tests do not run. `make test-deep` runs
- * every test file that imports this module again, in full (test/tooling/deep-files.ts). For one file: `DEEP=1 npx vitest FILE`.
+ * Helpers for the deep test tier. In `make test`, a test with many inputs tries only a few, and the slowest tests do
+ * not run. `make test-deep` reruns every test file that imports this module, with all inputs (see
+ * test/tooling/deep-files.ts). To run one file that way, use `DEEP=1 npx vitest FILE`.
  */
 import { test, type TestFunction } from 'vitest';
 
 export const isDeep = process.env['DEEP'] === '1';
 
-/** A test of the deep tier. The quick tier does not register it, so it is not reported as skipped. */
+/**
+ * Registers a test in the deep tier only. In the quick tier, the test does not exist, so it is not reported as skipped.
+ */
 export function deepTest(name: string, run: TestFunction): void {
   if (isDeep) test(name, run);
 }

@@ -1,7 +1,7 @@
 /**
  * Adapts a history for `checkHistory` when the cluster has time-based retention. A read may omit a span only if:
  *
- * - the span was ingested more than `ageMs` before the read ended, and
+ * - the span was ingested more than `retentionMs` before the read ended, and
  * - the response reports that part of the trace has expired, or that the trace is unknown.
  *
  * Such spans are added back to the read, so `checkHistory` treats every other missing span as a violation. A span was
@@ -10,14 +10,14 @@
  */
 import type { History, ReadOperation } from './history.ts';
 
-export function restoreExpiredSpans(history: History, ageMs: number): History {
-  if (!Number.isFinite(ageMs)) return history;
+export function restoreExpiredSpans(history: History, retentionMs: number): History {
+  if (!Number.isFinite(retentionMs)) return history;
   const ingestTimesMs = findIngestTimes(history);
   return history.map((operation) => {
     if (operation.kind === 'add' || !mayOmitExpired(operation)) return operation;
-    const returned = new Set(operation.elements);
+    const returnedElements = new Set(operation.elements);
     const expired = [...(ingestTimesMs.get(operation.trace) ?? [])].filter(
-      ([element, ingestMs]) => !returned.has(element) && operation.endMs - ingestMs > ageMs,
+      ([element, ingestMs]) => !returnedElements.has(element) && operation.endMs - ingestMs > retentionMs,
     );
     return { ...operation, elements: [...operation.elements, ...expired.map(([element]) => element)] };
   });
@@ -37,21 +37,22 @@ export const countPartlyExpiredReads = (history: History): number =>
  * ingested.
  */
 function findIngestTimes(history: History): Map<string, Map<string, number>> {
-  const seen = new Set(history.flatMap((operation) => (operation.kind === 'read' ? operation.elements : [])));
-  const traces = new Map<string, Map<string, number>>();
-  const acked = new Set<string>();
+  const readElements = new Set(history.flatMap((operation) => (operation.kind === 'read' ? operation.elements : [])));
+  const ingestTimesByTrace = new Map<string, Map<string, number>>();
+  const ackedElements = new Set<string>();
   for (const operation of history) {
     if (operation.kind === 'read') continue;
     const { element, outcome, startMs, trace } = operation;
-    if (outcome === 'fail' || (outcome === 'unknown' && (acked.has(element) || !seen.has(element)))) continue;
-    const spans = traces.get(trace) ?? new Map<string, number>();
-    traces.set(trace, spans);
-    const previousMs = spans.get(element);
+    if (outcome === 'fail' || (outcome === 'unknown' && (ackedElements.has(element) || !readElements.has(element))))
+      continue;
+    const ingestTimesBySpan = ingestTimesByTrace.get(trace) ?? new Map<string, number>();
+    ingestTimesByTrace.set(trace, ingestTimesBySpan);
+    const previousMs = ingestTimesBySpan.get(element);
     const shouldReplace =
       previousMs === undefined ||
-      (outcome === 'ok' ? !acked.has(element) || startMs > previousMs : startMs < previousMs);
-    if (shouldReplace) spans.set(element, startMs);
-    if (outcome === 'ok') acked.add(element);
+      (outcome === 'ok' ? !ackedElements.has(element) || startMs > previousMs : startMs < previousMs);
+    if (shouldReplace) ingestTimesBySpan.set(element, startMs);
+    if (outcome === 'ok') ackedElements.add(element);
   }
-  return traces;
+  return ingestTimesByTrace;
 }

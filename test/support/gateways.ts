@@ -1,6 +1,6 @@
 /**
- * Gateway processes in front of a cluster, with a TCP load balancer. Like a cloud load balancer, it passes each
- * connection to a gateway that accepts it.
+ * Gateway processes in front of a cluster, with a TCP load balancer. Like a cloud load balancer, it forwards each
+ * connection to the next gateway that accepts the connection.
  */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
@@ -12,7 +12,7 @@ import { LeakDetector } from './secrets.ts';
 
 const host = '127.0.0.1';
 
-export class TestGateways {
+export class GatewayFleet {
   readonly gateways: readonly LocalGateway[];
   readonly clients: readonly QuorateClient[];
   readonly #crashes: string[];
@@ -29,7 +29,7 @@ export class TestGateways {
   /**
    * Starts `count` gateways, and resolves when each has reached a member. `backendFlags` names the members or cells.
    */
-  static async start(count: number, backendFlags: readonly string[]): Promise<TestGateways> {
+  static async start(count: number, backendFlags: readonly string[]): Promise<GatewayFleet> {
     const leakDetector = new LeakDetector();
     const crashes: string[] = [];
     const gateways: LocalGateway[] = [];
@@ -46,9 +46,9 @@ export class TestGateways {
             void crashes.push(`${id} ended (${exitStatus}):\n${lastLines.join('\n')}`),
         }),
       );
-    const testGateways = new TestGateways(gateways, crashes, leakDetector);
+    const fleet = new GatewayFleet(gateways, crashes, leakDetector);
     await Promise.all(gateways.map(async (gateway) => gateway.start()));
-    return testGateways;
+    return fleet;
   }
 
   get ids(): readonly string[] {
@@ -58,11 +58,11 @@ export class TestGateways {
   /** Starts a round-robin load balancer for all gateways, and returns its `HOST:PORT`. */
   async startLoadBalancer(protocol: 'http' | 'grpc'): Promise<string> {
     const ports = this.gateways.map(({ options }) => Number(options[protocol].split(':').at(-1)));
-    let counter = 0;
+    let attemptCount = 0;
     const server = createServer({ noDelay: true, allowHalfOpen: true }, (client) => {
       client.on('error', () => undefined);
       const tryNext = (retriesLeft: number): void => {
-        const port = ports[(counter += 1) % ports.length] as number;
+        const port = ports[(attemptCount += 1) % ports.length] as number;
         const gateway: Socket = connect({ host, port, noDelay: true, allowHalfOpen: true });
         gateway.once('error', () => (retriesLeft > 0 ? tryNext(retriesLeft - 1) : client.destroy()));
         gateway.once('connect', () => {

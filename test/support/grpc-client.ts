@@ -75,19 +75,19 @@ export class GrpcClient {
   }
 
   /** Returns the first `count` messages of a server-streaming call. Calls `onMessage` after each one. */
-  watch(path: string, body: Buffer, count: number, onMessage: (received: number) => void): Promise<Buffer[]> {
+  watch(path: string, body: Buffer, count: number, onMessage: (receivedMessages: number) => void): Promise<Buffer[]> {
     return new Promise((resolve, reject) => {
-      const received: Buffer[] = [];
+      const receivedMessages: Buffer[] = [];
       const call = this.#client.makeServerStreamRequest(path, identity, identity, body);
       call.on('data', (message: Buffer) => {
-        received.push(message);
-        onMessage(received.length);
-        if (received.length < count) return;
+        receivedMessages.push(message);
+        onMessage(receivedMessages.length);
+        if (receivedMessages.length < count) return;
         call.cancel();
-        resolve(received);
+        resolve(receivedMessages);
       });
       call.on('error', (error: ServiceError) => {
-        if (received.length < count) reject(error);
+        if (receivedMessages.length < count) reject(error);
       });
     });
   }

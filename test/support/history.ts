@@ -60,8 +60,7 @@ export interface HistoryCounts {
   readonly statesSeen: number;
 }
 
-/** The kind of anomaly. */
-export type HistoryFault =
+export type Anomaly =
   | 'duplicate'
   | 'phantom'
   | 'refused yet visible'
@@ -76,7 +75,7 @@ export type HistoryVerdict =
   | ({ readonly ok: true } & HistoryCounts)
   | {
       readonly ok: false;
-      readonly fault: HistoryFault;
+      readonly fault: Anomaly;
       readonly trace: string;
       /** A readable description of the operations involved and the missing elements. */
       readonly explanation: string;
@@ -190,27 +189,27 @@ type Violation = Extract<HistoryVerdict, { ok: false }>;
 /** Checks each trace independently, and reports the first anomaly. Has no side effects. */
 export function checkHistory(history: History): HistoryVerdict {
   const traces = new Map<string, TraceHistory>();
-  const count = { acked: 0, failed: 0, unknown: 0, linearizableReads: 0, staleReads: 0, statesSeen: 0 };
+  const counts = { acked: 0, failed: 0, unknown: 0, linearizableReads: 0, staleReads: 0, statesSeen: 0 };
   for (const operation of history) {
     let trace = traces.get(operation.trace);
     if (trace === undefined) traces.set(operation.trace, (trace = { adds: new Map(), reads: [] }));
     if (operation.kind === 'read') {
       trace.reads.push(operation);
-      if (operation.consistency === 'stale') count.staleReads += 1;
-      else count.linearizableReads += 1;
+      if (operation.consistency === 'stale') counts.staleReads += 1;
+      else counts.linearizableReads += 1;
     } else {
       mergeAdd(trace.adds, operation);
-      if (operation.outcome === 'ok') count.acked += 1;
-      else if (operation.outcome === 'fail') count.failed += 1;
-      else count.unknown += 1;
+      if (operation.outcome === 'ok') counts.acked += 1;
+      else if (operation.outcome === 'fail') counts.failed += 1;
+      else counts.unknown += 1;
     }
   }
   for (const [id, trace] of traces) {
     const result = checkTrace(id, trace);
     if (typeof result !== 'number') return result;
-    count.statesSeen += result;
+    counts.statesSeen += result;
   }
-  return { ok: true, operations: history.length, traces: traces.size, ...count };
+  return { ok: true, operations: history.length, traces: traces.size, ...counts };
 }
 
 /** Returns the counts, or throws the explanation if the history is not linearizable. */
@@ -250,12 +249,12 @@ function mergeAdd(adds: Map<string, MergedAdd>, operation: AddOperation): void {
 }
 
 /** Returns the number of distinct sets read, or the violation. */
-function checkTrace(id: string, { adds, reads }: TraceHistory): number | Violation {
+function checkTrace(traceId: string, { adds, reads }: TraceHistory): number | Violation {
   // Build the chain from the smallest set up. Each set must contain the previous one.
-  const ascending = reads.toSorted((a, b) => a.elements.length - b.elements.length || a.start - b.start);
+  const readsBySize = reads.toSorted((a, b) => a.elements.length - b.elements.length || a.start - b.start);
   const chain: ReadOperation[] = [];
-  const items: LeveledOperation[] = [];
-  for (const read of ascending) {
+  const leveledOperations: LeveledOperation[] = [];
+  for (const read of readsBySize) {
     const previous = chain.at(-1);
     const isLarger = previous === undefined || read.elements.length > previous.elements.length;
     const index = isLarger ? chain.length : chain.length - 1;
@@ -263,33 +262,38 @@ function checkTrace(id: string, { adds, reads }: TraceHistory): number | Violati
     for (const element of read.elements) {
       const add = adds.get(element);
       if (add === undefined) {
-        return createViolation('phantom', id, [read], `${describeRead(read)} holds ${element}, which nobody ever sent`);
+        return createViolation(
+          'phantom',
+          traceId,
+          [read],
+          `${describeRead(read)} holds ${element}, which nobody ever sent`,
+        );
       }
       if (add.first === undefined) {
         const rejected = add.rejected === undefined ? [] : [add.rejected];
         const explanation = `${describeRead(read)} holds ${element}, which was refused to everyone who sent it`;
-        return createViolation('refused yet visible', id, [...rejected, read], explanation);
+        return createViolation('refused yet visible', traceId, [...rejected, read], explanation);
       }
       if (add.lastRead === read)
-        return createViolation('duplicate', id, [read], `${describeRead(read)} holds ${element} twice`);
+        return createViolation('duplicate', traceId, [read], `${describeRead(read)} holds ${element} twice`);
       add.lastRead = read;
       if (add.chainIndex >= 0) seenCount += 1;
       else if (isLarger) add.chainIndex = index;
-      else return createForkViolation(id, previous, read);
+      else return createForkViolation(traceId, previous, read);
     }
     if (previous !== undefined && seenCount !== previous.elements.length)
-      return createForkViolation(id, previous, read);
+      return createForkViolation(traceId, previous, read);
     if (isLarger) chain.push(read);
     // A stale read may take effect before its start, so operations that ended earlier do not constrain it.
     const start = read.consistency === 'stale' ? -Infinity : read.start;
-    items.push({ level: 2 * index, start, end: read.end, operation: read });
+    leveledOperations.push({ level: 2 * index, start, end: read.end, operation: read });
   }
   for (const add of adds.values()) {
     if (add.first === undefined || (add.chainIndex < 0 && add.acked === undefined)) continue;
     const level = 2 * (add.chainIndex < 0 ? chain.length : add.chainIndex) - 1;
-    items.push({ level, start: add.start, end: add.end, operation: add });
+    leveledOperations.push({ level, start: add.start, end: add.end, operation: add });
   }
-  return checkOrder(id, items, chain);
+  return checkOrder(traceId, leveledOperations, chain);
 }
 
 interface LeveledOperation {
@@ -299,13 +303,17 @@ interface LeveledOperation {
   readonly operation: MergedAdd | ReadOperation;
 }
 
-function checkOrder(id: string, items: LeveledOperation[], chain: readonly ReadOperation[]): number | Violation {
-  items.sort((a, b) => a.level - b.level);
+function checkOrder(
+  traceId: string,
+  leveledOperations: LeveledOperation[],
+  chain: readonly ReadOperation[],
+): number | Violation {
+  leveledOperations.sort((a, b) => a.level - b.level);
 
   let latestBelow: LeveledOperation | undefined; // the last to start among all lower levels
   let latestOnLevel: LeveledOperation | undefined; // the last to start on the current level
   let level = -Infinity;
-  for (const item of items) {
+  for (const item of leveledOperations) {
     if (item.level > level) {
       if (latestOnLevel !== undefined && (latestBelow === undefined || latestOnLevel.start > latestBelow.start))
         latestBelow = latestOnLevel;
@@ -313,68 +321,68 @@ function checkOrder(id: string, items: LeveledOperation[], chain: readonly ReadO
       level = item.level;
     }
     if (latestBelow !== undefined && item.end < latestBelow.start)
-      return explainOrder(id, item.operation, latestBelow.operation, chain);
+      return explainOrder(traceId, item.operation, latestBelow.operation, chain);
     if (latestOnLevel === undefined || item.start > latestOnLevel.start) latestOnLevel = item;
   }
   return chain.length;
 }
 
-/** Explains why `before` must be ordered after `after`, although it ended before `after` started. */
+/** Explains why `earlier` must be ordered after `laterOperation`, although it ended before `laterOperation` started. */
 function explainOrder(
-  id: string,
-  before: MergedAdd | ReadOperation,
-  after: MergedAdd | ReadOperation,
+  traceId: string,
+  earlier: MergedAdd | ReadOperation,
+  laterOperation: MergedAdd | ReadOperation,
   chain: readonly ReadOperation[],
 ): Violation {
-  if ('kind' in before) {
-    if ('kind' in after) {
-      const missing = formatDifference(before.elements, after.elements);
-      const explanation = `${describeRead(after)} lacks ${missing}, which ${describeRead(before)} had already returned`;
-      return createViolation('read went backwards', id, [before, after], explanation);
+  if ('kind' in earlier) {
+    if ('kind' in laterOperation) {
+      const missing = formatDifference(earlier.elements, laterOperation.elements);
+      const explanation = `${describeRead(laterOperation)} lacks ${missing}, which ${describeRead(earlier)} had already returned`;
+      return createViolation('read went backwards', traceId, [earlier, laterOperation], explanation);
     }
-    const firstAttempt = after.first;
-    const explanation = `${describeRead(before)} holds ${after.element}, which was first sent later, by ${describeAdd(firstAttempt)}`;
+    const firstAttempt = laterOperation.first;
+    const explanation = `${describeRead(earlier)} holds ${laterOperation.element}, which was first sent later, by ${describeAdd(firstAttempt)}`;
     return createViolation(
       'read from the future',
-      id,
-      firstAttempt === undefined ? [before] : [firstAttempt, before],
+      traceId,
+      firstAttempt === undefined ? [earlier] : [firstAttempt, earlier],
       explanation,
     );
   }
-  const acked = before.acked;
-  const ack = `${before.element}, acked to ${describeAdd(acked)}`;
+  const acked = earlier.acked;
+  const ackDescription = `${earlier.element}, acked to ${describeAdd(acked)}`;
   const ackedOperation = acked === undefined ? [] : [acked];
-  if ('kind' in after) {
-    const seenBy = chain[before.chainIndex];
-    if (seenBy === undefined) {
-      const explanation = `${describeRead(after)} lacks ${ack}; no read ever returned it`;
-      return createViolation('lost ack', id, [...ackedOperation, after], explanation);
+  if ('kind' in laterOperation) {
+    const firstObservingRead = chain[earlier.chainIndex];
+    if (firstObservingRead === undefined) {
+      const explanation = `${describeRead(laterOperation)} lacks ${ackDescription}; no read ever returned it`;
+      return createViolation('lost ack', traceId, [...ackedOperation, laterOperation], explanation);
     }
-    const explanation = `${describeRead(after)} lacks ${ack}; ${describeRead(seenBy)} does hold it`;
-    return createViolation('stale read', id, [...ackedOperation, after, seenBy], explanation);
+    const explanation = `${describeRead(laterOperation)} lacks ${ackDescription}; ${describeRead(firstObservingRead)} does hold it`;
+    return createViolation('stale read', traceId, [...ackedOperation, laterOperation, firstObservingRead], explanation);
   }
-  const observingRead = chain[after.chainIndex];
-  const later = `${after.element}, which was sent only after that by ${describeAdd(after.first)}`;
-  const explanation = `${observingRead === undefined ? 'a read' : describeRead(observingRead)} lacks ${ack}, but holds ${later}`;
-  const involved = [...ackedOperation, ...(after.first === undefined ? [] : [after.first])];
+  const observingRead = chain[laterOperation.chainIndex];
+  const laterAddDescription = `${laterOperation.element}, which was sent only after that by ${describeAdd(laterOperation.first)}`;
+  const explanation = `${observingRead === undefined ? 'a read' : describeRead(observingRead)} lacks ${ackDescription}, but holds ${laterAddDescription}`;
+  const involvedOperations = [...ackedOperation, ...(laterOperation.first === undefined ? [] : [laterOperation.first])];
   return createViolation(
     'acks out of order',
-    id,
-    observingRead === undefined ? involved : [...involved, observingRead],
+    traceId,
+    observingRead === undefined ? involvedOperations : [...involvedOperations, observingRead],
     explanation,
   );
 }
 
-function createForkViolation(id: string, smaller: ReadOperation | undefined, larger: ReadOperation): Violation {
+function createForkViolation(traceId: string, smaller: ReadOperation | undefined, larger: ReadOperation): Violation {
   if (smaller === undefined) throw new Error('a fork needs two reads');
-  const onlySmaller = formatDifference(smaller.elements, larger.elements);
-  const onlyLarger = formatDifference(larger.elements, smaller.elements);
-  const explanation = `${describeRead(smaller)} holds ${onlySmaller} but not ${onlyLarger}; ${describeRead(larger)} the other way round`;
-  return createViolation('long fork', id, [smaller, larger], explanation);
+  const onlyInSmaller = formatDifference(smaller.elements, larger.elements);
+  const onlyInLarger = formatDifference(larger.elements, smaller.elements);
+  const explanation = `${describeRead(smaller)} holds ${onlyInSmaller} but not ${onlyInLarger}; ${describeRead(larger)} the other way round`;
+  return createViolation('long fork', traceId, [smaller, larger], explanation);
 }
 
 function createViolation(
-  fault: HistoryFault,
+  fault: Anomaly,
   trace: string,
   operations: readonly HistoryOperation[],
   explanation: string,
@@ -385,8 +393,8 @@ function createViolation(
 function formatDifference(a: readonly string[], b: readonly string[]): string {
   const excluded = new Set(b);
   const remaining = a.filter((element) => !excluded.has(element));
-  const shown = remaining.slice(0, 3).join(', ');
-  return remaining.length > 3 ? `${shown} and ${remaining.length - 3} more` : shown;
+  const examples = remaining.slice(0, 3).join(', ');
+  return remaining.length > 3 ? `${examples} and ${remaining.length - 3} more` : examples;
 }
 
 function describeRead(read: ReadOperation): string {

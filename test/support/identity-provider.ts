@@ -1,6 +1,6 @@
 /**
  * A local OpenID provider (the certified npm package `oidc-provider`) with users, groups and machine clients. All its
- * pages are replaced, because the built-in ones load external fonts.
+ * pages are replaced, because the built-in pages load external fonts.
  */
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import { type Configuration, type JWK, type KoaContextWithOIDC, Provider } from 
 const users: Readonly<Record<string, { readonly email: string; readonly groups?: readonly string[] }>> = {
   ada: { email: 'ada@example.com', groups: ['sre', 'staff'] },
   ben: { email: 'ben@example.com', groups: ['shop', 'staff'] },
-  // Has no groups claim.
+  // This user has no groups claim.
   eva: { email: 'eva@example.com' },
   max: {
     email: 'max@example.com',
@@ -138,9 +138,9 @@ function createConfiguration(
       accountId: id,
       claims: async () => ({ sub: id, email_verified: true, ...users[id] }),
     }),
-    renderError: async (ctx, out) => {
+    renderError: async (ctx, errorDetails) => {
       ctx.type = 'html';
-      ctx.body = `<!doctype html><title>Provider</title><p>${out.error}: ${out.error_description}</p>`;
+      ctx.body = `<!doctype html><title>Provider</title><p>${errorDetails.error}: ${errorDetails.error_description}</p>`;
     },
     features: {
       devInteractions: { enabled: false },
@@ -225,7 +225,7 @@ export class UserAgent {
     shouldStop: (url: string) => boolean = () => false,
   ): Promise<{ readonly url: string; readonly response: Response }> {
     let currentUrl = url;
-    for (let redirects = 0; redirects < 20; redirects += 1) {
+    for (let redirectCount = 0; redirectCount < 20; redirectCount += 1) {
       const response = await this.request(
         currentUrl.includes('/login/') ? `${currentUrl}?name=${this.#user}` : currentUrl,
       );
@@ -237,16 +237,18 @@ export class UserAgent {
     throw new Error(`no end after 20 redirects, at ${currentUrl}`);
   }
 
-  /** Opens `address` and submits each form that the provider shows, for example to confirm a device code. */
-  async submitForms(address: string): Promise<void> {
-    let html = await (await this.followRedirects(address)).response.text();
+  /** Opens `startUrl` and submits each form that the provider shows, for example to confirm a device code. */
+  async submitForms(startUrl: string): Promise<void> {
+    let html = await (await this.followRedirects(startUrl)).response.text();
     for (let [, action] = matchFormAction(html); action !== undefined; [, action] = matchFormAction(html)) {
       const fields = [...html.matchAll(/<input type="hidden" name="([^"]*)" value="([^"]*)"/g)];
       const body = new URLSearchParams(fields.map(([, name = '', value = '']): [string, string] => [name, value]));
-      const response = await this.request(new URL(action, address).href, { method: 'POST', body });
-      const next = response.headers.get('location');
+      const response = await this.request(new URL(action, startUrl).href, { method: 'POST', body });
+      const redirectLocation = response.headers.get('location');
       html = await (
-        next === null ? response : (await this.followRedirects(new URL(next, address).href)).response
+        redirectLocation === null
+          ? response
+          : (await this.followRedirects(new URL(redirectLocation, startUrl).href)).response
       ).text();
     }
   }

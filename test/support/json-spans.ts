@@ -1,7 +1,7 @@
 /** Builds and sends small exports in OTLP JSON. */
 import { createHash } from 'node:crypto';
 
-export type Values = Readonly<Record<string, string | number>>;
+export type AttributeValues = Readonly<Record<string, string | number>>;
 
 export interface JsonSpan {
   /** An arbitrary label. The trace and span IDs are hashes of `trace` and `id`. */
@@ -14,14 +14,15 @@ export interface JsonSpan {
   readonly kind?: number;
   readonly startNs: bigint;
   readonly endNs: bigint;
-  readonly values?: Values;
+  readonly values?: AttributeValues;
 }
 
-const digest = (text: string, length: number): string => createHash('md5').update(text).digest('hex').slice(0, length);
-export const deriveTraceId = (trace: string): string => digest(trace, 32);
+const hashToHex = (text: string, length: number): string =>
+  createHash('md5').update(text).digest('hex').slice(0, length);
+export const deriveTraceId = (trace: string): string => hashToHex(trace, 32);
 export const toNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 
-const toAttributes = (values: Values): object[] =>
+const toAttributes = (values: AttributeValues): object[] =>
   Object.entries(values).map(([key, value]) => ({
     key,
     value:
@@ -32,7 +33,7 @@ const toAttributes = (values: Values): object[] =>
           : { doubleValue: value },
   }));
 
-/** Returns the body of the response. Throws unless its status is 200. */
+/** Exports the spans, and returns the body of the response. Throws unless the status is 200. */
 export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promise<string> {
   const resourceSpans = spans.map(
     ({ trace, id, parent, name = id, service = 'shop', kind = 1, startNs, endNs, values = {} }) => ({
@@ -42,8 +43,8 @@ export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promis
           spans: [
             {
               traceId: deriveTraceId(trace),
-              spanId: digest(id, 16),
-              parentSpanId: parent === undefined ? '' : digest(parent, 16),
+              spanId: hashToHex(id, 16),
+              parentSpanId: parent === undefined ? '' : hashToHex(parent, 16),
               name,
               kind,
               startTimeUnixNano: String(startNs),

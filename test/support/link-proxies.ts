@@ -15,21 +15,21 @@ export type CutKind = 'bytes' | 'calls';
 
 /** Forwards one direction of one connection. */
 class Forwarder {
-  readonly #from: Socket;
-  readonly #to: Socket;
+  readonly #source: Socket;
+  readonly #destination: Socket;
   readonly #isCut: () => boolean;
-  #ended = false;
+  #hasSourceClosed = false;
 
   constructor(from: Socket, to: Socket, isCut: () => boolean) {
-    this.#from = from;
-    this.#to = to;
+    this.#source = from;
+    this.#destination = to;
     this.#isCut = isCut;
     from.on('data', (bytes: Buffer) => {
       if (!to.write(bytes)) from.pause();
     });
     to.on('drain', () => this.update());
     from.on('close', () => {
-      this.#ended = true;
+      this.#hasSourceClosed = true;
       this.update();
     });
     this.update();
@@ -37,9 +37,9 @@ class Forwarder {
 
   /** Pauses or resumes forwarding to match the state of the link. A cut also holds back the end of the connection. */
   update(): void {
-    if (this.#isCut()) this.#from.pause();
-    else if (this.#ended) this.#to.end(() => this.#to.destroy());
-    else if (!this.#to.writableNeedDrain) this.#from.resume();
+    if (this.#isCut()) this.#source.pause();
+    else if (this.#hasSourceClosed) this.#destination.end(() => this.#destination.destroy());
+    else if (!this.#destination.writableNeedDrain) this.#source.resume();
   }
 }
 
@@ -48,7 +48,7 @@ interface Link {
   readonly sockets: Set<Socket>;
   readonly forwarders: Set<Forwarder>;
   /** Connections whose handshake was blocked by a cut. */
-  readonly blocked: Set<Socket>;
+  readonly blockedSockets: Set<Socket>;
 }
 
 const host = '127.0.0.1';
@@ -70,10 +70,10 @@ export class LinkProxies {
   async open(from: string, to: string, address: string): Promise<string> {
     const port = Number(address.slice(address.lastIndexOf(':') + 1));
     const server = createServer({ noDelay: true, pauseOnConnect: true });
-    const link: Link = { server, sockets: new Set(), forwarders: new Set(), blocked: new Set() };
+    const link: Link = { server, sockets: new Set(), forwarders: new Set(), blockedSockets: new Set() };
     server.on('connection', (caller) => {
       // A TCP handshake needs both directions.
-      if (this.#isBlocked(from, to, from) || this.#isBlocked(from, to, to)) trackSocket(link.blocked, caller);
+      if (this.#isBlocked(from, to, from) || this.#isBlocked(from, to, to)) trackSocket(link.blockedSockets, caller);
       else this.#connect(link, { from, to }, caller, connect({ host, port, noDelay: true }));
     });
     await new Promise<void>((resolve, reject) => {
@@ -91,10 +91,10 @@ export class LinkProxies {
     const forward = new Forwarder(caller, callee, () => this.#isBlocked(from, to, from));
     const backward = new Forwarder(callee, caller, () => this.#isBlocked(from, to, to));
     for (const forwarder of [forward, backward]) link.forwarders.add(forwarder);
-    let openSockets = 2;
+    let openSocketCount = 2;
     const onClose = (): void => {
-      openSockets -= 1;
-      if (openSockets === 0) for (const forwarder of [forward, backward]) link.forwarders.delete(forwarder);
+      openSocketCount -= 1;
+      if (openSocketCount === 0) for (const forwarder of [forward, backward]) link.forwarders.delete(forwarder);
     };
     caller.on('close', onClose);
     callee.on('close', onClose);
@@ -104,19 +104,19 @@ export class LinkProxies {
   cut(from: string, to: string, kind: CutKind): void {
     if (!this.#links.has(formatLinkName(from, to))) throw new Error(`there is no link ${formatLinkName(from, to)}`);
     this.#cuts.push({ from, to, kind });
-    this.#update();
+    this.#updateForwarders();
   }
 
   heal(): void {
     this.#cuts = [];
-    for (const { blocked } of this.#links.values()) for (const caller of blocked) caller.destroy();
-    this.#update();
+    for (const { blockedSockets } of this.#links.values()) for (const caller of blockedSockets) caller.destroy();
+    this.#updateForwarders();
   }
 
   close(): void {
-    for (const { server, sockets, blocked } of this.#links.values()) {
+    for (const { server, sockets, blockedSockets } of this.#links.values()) {
       server.close();
-      for (const socket of [...sockets, ...blocked]) socket.destroy();
+      for (const socket of [...sockets, ...blockedSockets]) socket.destroy();
     }
   }
 
@@ -129,7 +129,7 @@ export class LinkProxies {
     );
   }
 
-  #update(): void {
+  #updateForwarders(): void {
     for (const { forwarders } of this.#links.values()) for (const forwarder of forwarders) forwarder.update();
   }
 }

@@ -12,44 +12,43 @@ const imageBytes = 1024 ** 3;
 
 export class LoopDisk {
   readonly #mountPoint: string;
-  #frozen = false;
+  #isFrozen = false;
 
   /** Creates the image and mounts it at `directory/name`. */
   constructor(directory: string, name: string) {
-    const image = join(directory, `${name}.ext4`);
-    writeFileSync(image, '');
-    truncateSync(image, imageBytes);
+    const imageFile = join(directory, `${name}.ext4`);
+    writeFileSync(imageFile, '');
+    truncateSync(imageFile, imageBytes);
     this.#mountPoint = join(directory, name);
     mkdirSync(this.#mountPoint);
-    run('mkfs.ext4', '-q', '-F', image);
-    run('mount', '-o', 'loop', image, this.#mountPoint);
+    runCommand('mkfs.ext4', '-q', '-F', imageFile);
+    runCommand('mount', '-o', 'loop', imageFile, this.#mountPoint);
   }
 
-  /** The path for a node's data directory. */
-  get data(): string {
+  get dataDir(): string {
     return join(this.#mountPoint, 'data');
   }
 
   freeze(): void {
-    run('fsfreeze', '--freeze', this.#mountPoint);
-    this.#frozen = true;
+    runCommand('fsfreeze', '--freeze', this.#mountPoint);
+    this.#isFrozen = true;
   }
 
   /** Does nothing if the disk is not frozen. */
   thaw(): void {
-    if (!this.#frozen) return;
-    run('fsfreeze', '--unfreeze', this.#mountPoint);
-    this.#frozen = false;
+    if (!this.#isFrozen) return;
+    runCommand('fsfreeze', '--unfreeze', this.#mountPoint);
+    this.#isFrozen = false;
   }
 
-  /** All processes that use the disk must have exited. */
+  /** Unmounts the file system. All processes that use it must have exited. */
   unmount(): void {
     this.thaw();
-    run('umount', this.#mountPoint);
+    runCommand('umount', this.#mountPoint);
   }
 }
 
 /** Throws with the command's stderr if it fails. */
-function run(command: string, ...args: readonly string[]): void {
+function runCommand(command: string, ...args: readonly string[]): void {
   execFileSync(command, args, { stdio: ['ignore', 'ignore', 'pipe'] });
 }

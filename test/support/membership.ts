@@ -12,7 +12,7 @@ export async function changeMembers(
 ): Promise<void> {
   await eventually(`${method} ${path} ${JSON.stringify(body ?? {})}`, async () => {
     const { status, json } = await client
-      .admin(method, path, body)
+      .sendAdminRequest(method, path, body)
       .catch((error: unknown) => ({ status: 0, json: error }));
     // An earlier attempt made the change, but its response was lost.
     const isAlreadyApplied = status === 409 && /is a member already|is not a member/.test(JSON.stringify(json));

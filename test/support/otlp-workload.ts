@@ -14,7 +14,8 @@ import type { Service } from './shop-model.ts';
 const traceIdBytes = 16;
 const spanIdBytes = 8;
 /**
- * A span starts with its trace ID and span ID. The distance between them is the trace ID, a tag byte and a length byte.
+ * A span starts with its trace ID and span ID. Their offsets differ by the length of the trace ID, plus the tag byte
+ * and length byte of the span ID.
  */
 const spanIdDistanceBytes = traceIdBytes + 2;
 const nsPerMs = 1_000_000;
@@ -68,9 +69,9 @@ export class OtlpWorkload {
   /** Returns the body of export `index`, which can be any non-negative integer. The caller owns the buffer. */
   body(index: number): Buffer {
     const { batch, round } = this.#locate(index);
-    const out = Buffer.from(batch.bytes);
-    if (round === 0) return out;
-    const view = new DataView(out.buffer, out.byteOffset, out.length);
+    const bytes = Buffer.from(batch.bytes);
+    if (round === 0) return bytes;
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     const { trace, span } = this.#computeMasks(round);
     for (const offset of batch.spanOffsets) {
       applyMask(view, offset, trace);
@@ -86,7 +87,7 @@ export class OtlpWorkload {
       view.setUint32(offset, sum, true);
       view.setUint32(offset + 4, view.getUint32(offset + 4, true) + high + (sum > 0xffff_ffff ? 1 : 0), true);
     }
-    return out;
+    return bytes;
   }
 
   /** Returns the IDs of one span of export `index`. */
@@ -145,18 +146,18 @@ const createPatchOffsets = (): PatchOffsets => ({
 function generateBatches(
   random: SeededRandom,
   batches: number,
-  perBatch: number,
+  spansPerBatch: number,
   startMs: number,
   durationMs: number,
 ): Batch[] {
   const services = createShopServices(random);
-  let remaining = batches * perBatch;
+  let remainingSpans = batches * spansPerBatch;
   const startTrace = (): EncodedSpan[] | undefined => {
-    if (remaining === 0) return undefined;
+    if (remainingSpans === 0) return undefined;
     const targetLength = Math.min(50, Math.max(5, Math.round(random.logNormal(22, 0.6))));
-    const length = remaining - targetLength < 5 ? remaining : targetLength;
-    remaining -= length;
-    const traceStartMs = startMs + durationMs * (1 - (remaining + length) / (batches * perBatch));
+    const length = remainingSpans - targetLength < 5 ? remainingSpans : targetLength;
+    remainingSpans -= length;
+    const traceStartMs = startMs + durationMs * (1 - (remainingSpans + length) / (batches * spansPerBatch));
     return generateTrace(random, services, length, traceStartMs);
   };
   // A batch contains spans of about a hundred traces, and a trace is spread over about five batches.
@@ -170,12 +171,12 @@ function generateBatches(
   };
   return Array.from({ length: batches }, () => {
     const spans: EncodedSpan[] = [];
-    while (spans.length < perBatch) {
+    while (spans.length < spansPerBatch) {
       refill();
       const traceIndex = random.below(activeTraces.length);
       const trace = activeTraces[traceIndex];
       if (trace === undefined) throw new Error('the workload ran out of spans');
-      spans.push(...trace.splice(0, Math.min(random.between(1, 8), perBatch - spans.length)));
+      spans.push(...trace.splice(0, Math.min(random.between(1, 8), spansPerBatch - spans.length)));
       if (trace.length === 0) activeTraces.splice(traceIndex, 1);
     }
     return packBatch(spans);
@@ -197,7 +198,7 @@ function generateTrace(
     startMs,
     endMs: startMs + random.logNormal(120, 0.8),
   };
-  const generated: { endMs: number; span: EncodedSpan }[] = [];
+  const generatedSpans: { endMs: number; span: EncodedSpan }[] = [];
   const nodes = [root];
   for (let n = 0; n < length; n += 1) {
     const parent = n === 0 ? undefined : random.pick(nodes.slice(-6));
@@ -205,14 +206,19 @@ function generateTrace(
     if (parent !== undefined) {
       const callee =
         random.below(3) === 0 ? byName.get(random.pick([parent.service.name, ...parent.service.calls])) : undefined;
-      const start = parent.startMs + (parent.endMs - parent.startMs) * random.fraction() * 0.8;
-      node = { service: callee ?? parent.service, id: random.bytes(spanIdBytes), startMs: start, endMs: start };
-      node.endMs = Math.min(parent.endMs, start + random.logNormal(8, 1));
+      const childStartMs = parent.startMs + (parent.endMs - parent.startMs) * random.fraction() * 0.8;
+      node = {
+        service: callee ?? parent.service,
+        id: random.bytes(spanIdBytes),
+        startMs: childStartMs,
+        endMs: childStartMs,
+      };
+      node.endMs = Math.min(parent.endMs, childStartMs + random.logNormal(8, 1));
       nodes.push(node);
     }
-    generated.push({ endMs: node.endMs, span: generateSpan(random, node, traceId, parent?.id) });
+    generatedSpans.push({ endMs: node.endMs, span: generateSpan(random, node, traceId, parent?.id) });
   }
-  return generated.toSorted((a, b) => a.endMs - b.endMs).map(({ span }) => span);
+  return generatedSpans.toSorted((a, b) => a.endMs - b.endMs).map(({ span }) => span);
 }
 
 function generateSpan(
@@ -224,7 +230,7 @@ function generateSpan(
   const operation = random.pick(service.operations);
   const failed = random.below(50) === 0;
   const { required, optional } = operation.generateAttributes(random, failed);
-  const extra = optional.slice(0, Math.floor((optional.length + 1) * random.fraction() ** 3));
+  const optionalAttributes = optional.slice(0, Math.floor((optional.length + 1) * random.fraction() ** 3));
   const offsets = createPatchOffsets();
   const parts: Encoded[] = [];
   let length = 0;
@@ -241,7 +247,8 @@ function generateSpan(
   append(varintField(6, operation.kind));
   offsets.timeOffsets.push(append(fixed64Field(7, toNs(startMs))) - 8);
   offsets.timeOffsets.push(append(fixed64Field(8, toNs(Math.max(endMs, startMs + 1)))) - 8);
-  for (const [key, value] of [...required, ...extra]) append(encodeAttribute(9, key, value, hasLowCardinality(key)));
+  for (const [key, value] of [...required, ...optionalAttributes])
+    append(encodeAttribute(9, key, value, hasLowCardinality(key)));
   if (failed) {
     const exception = [
       encodeAttribute(3, 'exception.type', 'TimeoutError', true),
@@ -294,17 +301,17 @@ function packBatch(spans: readonly EncodedSpan[]): Batch {
     position += part.length;
   };
   const getFieldSize = (contentBytes: number): number => bytesHeader(2, contentBytes).length + contentBytes;
-  const getScopeSize = (scope: Encoded, members: readonly EncodedSpan[]): number =>
-    members.reduce((sum, { bytes }) => sum + getFieldSize(bytes.length), scope.length);
+  const getScopeSize = (scope: Encoded, groupSpans: readonly EncodedSpan[]): number =>
+    groupSpans.reduce((sum, { bytes }) => sum + getFieldSize(bytes.length), scope.length);
   for (const [resource, scopes] of resources) {
     let contentBytes = resource.length;
-    for (const [scope, members] of scopes) contentBytes += getFieldSize(getScopeSize(scope, members));
+    for (const [scope, groupSpans] of scopes) contentBytes += getFieldSize(getScopeSize(scope, groupSpans));
     append(bytesHeader(1, contentBytes));
     append(resource);
-    for (const [scope, members] of scopes) {
-      append(bytesHeader(2, getScopeSize(scope, members)));
+    for (const [scope, groupSpans] of scopes) {
+      append(bytesHeader(2, getScopeSize(scope, groupSpans)));
       append(scope);
-      for (const span of members) {
+      for (const span of groupSpans) {
         append(bytesHeader(2, span.bytes.length));
         for (const key of ['spanOffsets', 'traceIdOffsets', 'spanIdOffsets', 'timeOffsets'] as const) {
           for (const offset of span[key]) offsets[key].push(position + offset);
@@ -359,18 +366,21 @@ export function createSmallExport(
 }
 
 /**
- * Creates an export with one minimal span for each of `traces` traces, to load the index. Returns the last span's IDs.
+ * Creates an export with one minimal span for each of `traceCount` traces, to load the index. The result contains the
+ * IDs of the last span only.
  */
-export function createWideExport(random: SeededRandom, traces: number): SmallExport {
-  const generated = Array.from({ length: traces }, () => ({
+export function createWideExport(random: SeededRandom, traceCount: number): SmallExport {
+  const generatedIds = Array.from({ length: traceCount }, () => ({
     trace: random.bytes(traceIdBytes),
     id: random.bytes(spanIdBytes),
   }));
-  const time = fixed64Field(7, 1_750_000_000_000_000_000n);
-  const spans = generated.map(({ trace, id }) => messageField(2, [bytesField(1, trace), bytesField(2, id), time]));
+  const startTimeField = fixed64Field(7, 1_750_000_000_000_000_000n);
+  const spans = generatedIds.map(({ trace, id }) =>
+    messageField(2, [bytesField(1, trace), bytesField(2, id), startTimeField]),
+  );
   return {
-    traceId: generated.at(-1)?.trace.toString('hex') ?? '',
-    spanIds: generated.slice(-1).map(({ id }) => id.toString('hex')),
+    traceId: generatedIds.at(-1)?.trace.toString('hex') ?? '',
+    spanIds: generatedIds.slice(-1).map(({ id }) => id.toString('hex')),
     body: messageField(1, [messageField(2, spans)]),
   };
 }

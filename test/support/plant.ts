@@ -1,5 +1,5 @@
 /**
- * Plants a known bug (rule I5). Loaded with `--import`, this module patches one source file as it is read. The search
+ * Plants a known bug (rule I5 in docs/protocol.md). Loaded with `--import`, this module patches one source file as it is read. The search
  * string must occur exactly once and the file must be loaded; otherwise the process fails, because a patch that is not
  * applied would prove nothing. The environment variable PLANT contains the patch as JSON.
  */
@@ -15,7 +15,7 @@ export interface Plant {
 }
 
 /** The exit code of a process in which the patch could not be applied. */
-const plantFailedCode = 97;
+const plantFailedExitCode = 97;
 
 const plantJson = process.env['PLANT'];
 if (plantJson !== undefined) {
@@ -23,22 +23,22 @@ if (plantJson !== undefined) {
   let isApplied = false;
   registerHooks({
     load(url, context, nextLoad) {
-      const loaded = nextLoad(url, context);
-      if (!url.endsWith(`/${file}`)) return loaded;
-      const { source } = loaded;
+      const loadResult = nextLoad(url, context);
+      if (!url.endsWith(`/${file}`)) return loadResult;
+      const { source } = loadResult;
       const text = typeof source === 'string' ? source : new TextDecoder().decode(source ?? new Uint8Array(0));
       const pieces = text.split(find);
       if (pieces.length !== 2) {
         process.stderr.write(`plant: the piece occurs ${pieces.length - 1} times in ${file}\n`);
-        process.exit(plantFailedCode);
+        process.exit(plantFailedExitCode);
       }
       isApplied = true;
-      return { ...loaded, source: imports + pieces.join(replace) };
+      return { ...loadResult, source: imports + pieces.join(replace) };
     },
   });
   process.on('exit', () => {
     if (isApplied) return;
     process.stderr.write(`plant: ${file} was never loaded\n`);
-    process.exitCode = plantFailedCode;
+    process.exitCode = plantFailedExitCode;
   });
 }

@@ -81,7 +81,7 @@ export class QuorateClient {
    * Returns the IDs of all spans of a trace. Throws in the same cases as `lookUp`, and if part of the trace has
    * expired.
    */
-  async spanIds(
+  async fetchSpanIds(
     traceId: string,
     consistency: ReadConsistency = 'linearizable',
     timeoutMs = this.#timeoutMs,
@@ -105,8 +105,8 @@ export class QuorateClient {
     if (response.status === 404) return { spanIds: [], expired: false };
     const text = response.body.toString('utf8');
     if (response.status !== 200) throw new Error(`${this.id} answered ${response.status}: ${text.slice(0, 200)}`);
-    const partial = response.headers['quorate-partial'];
-    if (partial !== undefined && partial !== 'expired')
+    const partialHeader = response.headers['quorate-partial'];
+    if (partialHeader !== undefined && partialHeader !== 'expired')
       throw new Error(`${this.id} gave a page of trace ${traceId} where tests expect whole traces`);
     const actualConsistency = response.headers['quorate-consistency'];
     if (actualConsistency !== consistency)
@@ -114,7 +114,7 @@ export class QuorateClient {
     const traces = JSON.parse(text) as OtlpTraces;
     const scopes = (traces.resourceSpans ?? []).flatMap((resource) => resource.scopeSpans ?? []);
     const spanIds = scopes.flatMap((scope) => (scope.spans ?? []).map((span) => span.spanId));
-    return { spanIds, expired: partial === 'expired' };
+    return { spanIds, expired: partialHeader === 'expired' };
   }
 
   /** Returns one page of search results. Throws unless the node responds with 200. */
@@ -139,7 +139,7 @@ export class QuorateClient {
   }
 
   /** Returns this node's view of the cluster, or undefined if the request fails. */
-  async cluster(timeoutMs = 2_000): Promise<ClusterView | undefined> {
+  async fetchClusterView(timeoutMs = 2_000): Promise<ClusterView | undefined> {
     try {
       const response = await this.#http.send({ path: '/api/v1/cluster', timeoutMs });
       if (response.status !== 200) return undefined;
@@ -153,7 +153,11 @@ export class QuorateClient {
   }
 
   /** Sends an admin request, and returns the status and the parsed response body. */
-  async admin(method: 'POST' | 'DELETE', path: string, body?: object): Promise<{ status: number; json: unknown }> {
+  async sendAdminRequest(
+    method: 'POST' | 'DELETE',
+    path: string,
+    body?: object,
+  ): Promise<{ status: number; json: unknown }> {
     const payload =
       body === undefined
         ? {}
@@ -182,7 +186,8 @@ interface OtlpTraces {
 }
 
 /**
- * Polls until `probe` returns something other than undefined or false. After `timeoutMs`, rejects with `description`.
+ * Polls until `probe` returns a value other than undefined or false, and returns that value. After `timeoutMs`, rejects
+ * with an error that includes `description`.
  */
 export async function eventually<T>(
   description: string,
@@ -206,12 +211,12 @@ export async function waitForLeader(
   return eventually(
     'an agreed leader',
     async () => {
-      const statuses = await Promise.all(clients.map(async (client) => client.cluster()));
+      const statuses = await Promise.all(clients.map(async (client) => client.fetchClusterView()));
       const views = statuses.filter((view) => view !== undefined);
       const term = Math.max(...views.map((view) => view.term));
       const leader = views.find((view) => view.term === term && view.role === 'leader');
-      const agreeing = views.filter((view) => view.term === term && view.leader === leader?.id);
-      return leader !== undefined && agreeing.length === clients.length && { id: leader.id, term };
+      const agreeingViews = views.filter((view) => view.term === term && view.leader === leader?.id);
+      return leader !== undefined && agreeingViews.length === clients.length && { id: leader.id, term };
     },
     { timeoutMs },
   );

@@ -9,19 +9,19 @@ import { z } from 'zod';
 import type { Route, SchemaName } from '../../src/api/v1/route.ts';
 import * as schemas from '../../src/api/v1/schemas/index.ts';
 
-/** Validation blocks the event loop that the server shares, so only this much of a response is checked. */
+/** Validation blocks the event loop that the server also uses, so only this many bytes of a response are checked. */
 const maxCheckedBytes = 256 * 1_024;
 
 const violations = new Set<string>();
 
 /** Returns and clears the violations found so far. */
-export function takeViolations(): string[] {
+export function drainViolations(): string[] {
   const result = [...violations];
   violations.clear();
   return result;
 }
 
-/** Returns what is wrong with a response. If the body is incomplete, only its complete lines are checked. */
+/** Returns the schema violations of a response. If the body is incomplete, only its complete lines are checked. */
 export function findViolations(route: Route, status: number, type: string, body: string, isComplete = true): string[] {
   const { json, eventBatch, lines, events, binary } = route.response;
   const completeBodies = isComplete ? [body] : [];
@@ -44,10 +44,10 @@ export function findViolations(route: Route, status: number, type: string, body:
 }
 
 function findUndeclaredHeaders({ response }: Route, reply: FastifyReply): string[] {
-  const declared = Object.keys(response.headers ?? {}).map((name) => name.toLowerCase());
+  const declaredHeaders = Object.keys(response.headers ?? {}).map((name) => name.toLowerCase());
   return Object.keys(reply.getHeaders())
     .filter((name) => /^(quorate-|link$)/.test(name) && name !== 'quorate-ignored-parameters')
-    .filter((name) => !declared.includes(name))
+    .filter((name) => !declaredHeaders.includes(name))
     .map((name) => `undeclared header ${name}`);
 }
 

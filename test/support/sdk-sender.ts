@@ -12,7 +12,7 @@ import { BasicTracerProvider, type ReadableSpan, type SpanExporter } from '@open
 export const senderKinds = ['http/json', 'http/protobuf', 'grpc'] as const;
 export type SenderKind = (typeof senderKinds)[number];
 
-/** ExportResultCode.SUCCESS. Its package is only a transitive dependency. */
+/** The value of `ExportResultCode.SUCCESS`. It is not imported, because its package is only a transitive dependency. */
 const successCode = 0;
 /** Long enough for the exporter's retries to outlast a loss of quorum. */
 const timeoutMillis = 40_000;
@@ -28,15 +28,15 @@ export interface SenderOptions {
 export class SdkSender {
   readonly kind: SenderKind;
   /** Span IDs by trace ID, for every batch that the exporter reported as successful. */
-  readonly acked = new Map<string, Set<string>>();
+  readonly ackedSpanIds = new Map<string, Set<string>>();
   /** The number of batches that the exporter gave up on. */
-  failures = 0;
-  batches = 0;
+  failedBatchCount = 0;
+  batchCount = 0;
   readonly #exporter: SpanExporter;
   readonly #endedSpans: ReadableSpan[] = [];
   readonly #provider: BasicTracerProvider;
-  #running: Promise<void> | null = null;
-  #stopped = false;
+  #exportLoop: Promise<void> | null = null;
+  #isStopped = false;
 
   constructor({ kind, http, grpc }: SenderOptions) {
     this.kind = kind;
@@ -62,18 +62,18 @@ export class SdkSender {
 
   /** Exports batches until `stop` is called. */
   start(): void {
-    this.#running = this.#run();
+    this.#exportLoop = this.#run();
   }
 
   /** Resolves when the batch in flight has finished. */
   async stop(): Promise<void> {
-    this.#stopped = true;
-    await this.#running;
+    this.#isStopped = true;
+    await this.#exportLoop;
     await this.#exporter.shutdown();
   }
 
   async #run(): Promise<void> {
-    while (!this.#stopped) await this.exportBatch();
+    while (!this.#isStopped) await this.exportBatch();
   }
 
   /** Creates and exports one trace, and returns the exporter's result. */
@@ -89,14 +89,14 @@ export class SdkSender {
     }
     const spans = this.#endedSpans.splice(0);
     const { code } = await new Promise<{ readonly code: number }>((resolve) => this.#exporter.export(spans, resolve));
-    this.batches += 1;
+    this.batchCount += 1;
     if (code !== successCode) {
-      this.failures += 1;
+      this.failedBatchCount += 1;
       return 'failure';
     }
     for (const span of spans) {
       const { traceId, spanId } = span.spanContext();
-      this.acked.set(traceId, (this.acked.get(traceId) ?? new Set()).add(spanId));
+      this.ackedSpanIds.set(traceId, (this.ackedSpanIds.get(traceId) ?? new Set()).add(spanId));
     }
     return 'success';
   }

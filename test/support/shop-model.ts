@@ -32,7 +32,7 @@ export interface Service {
   readonly calls: readonly string[];
 }
 
-const languages = {
+const languageByService = {
   frontend: 'nodejs',
   cart: 'dotnet',
   checkout: 'go',
@@ -44,7 +44,7 @@ const languages = {
   recommendation: 'python',
   ads: 'java',
 };
-const calls: Record<keyof typeof languages, readonly string[]> = {
+const calleesByService: Record<keyof typeof languageByService, readonly string[]> = {
   frontend: ['cart', 'checkout', 'catalog', 'currency', 'recommendation', 'ads'],
   checkout: ['cart', 'payment', 'shipping', 'email', 'currency', 'catalog'],
   recommendation: ['catalog'],
@@ -56,7 +56,7 @@ const calls: Record<keyof typeof languages, readonly string[]> = {
   email: [],
   ads: [],
 };
-const nouns: Record<keyof typeof languages, readonly string[]> = {
+const resourceNamesByService: Record<keyof typeof languageByService, readonly string[]> = {
   frontend: ['home', 'product', 'cart', 'checkout', 'search'],
   cart: ['items', 'coupons'],
   checkout: ['orders', 'quotes'],
@@ -79,15 +79,15 @@ const browsers = [
 const tiers = ['free', 'basic', 'gold'];
 const countries = ['DE', 'US', 'FR', 'IT', 'NL', 'PL', 'JP', 'BR'];
 
-const scopes = new Map<string, Encoded>();
+const scopeCache = new Map<string, Encoded>();
 
 /**
- * Encodes an InstrumentationScope. Returns the same buffer for the same name, because spans are grouped by its
- * identity.
+ * Encodes an InstrumentationScope. Returns the same buffer for the same name, because spans are grouped by the identity
+ * of that buffer.
  */
 function getScope(name: string, version: string): Encoded {
-  const encoded = scopes.get(name) ?? messageField(1, [bytesField(1, name), bytesField(2, version)]);
-  scopes.set(name, encoded);
+  const encoded = scopeCache.get(name) ?? messageField(1, [bytesField(1, name), bytesField(2, version)]);
+  scopeCache.set(name, encoded);
   return encoded;
 }
 
@@ -96,9 +96,9 @@ const skewedNumber = (random: SeededRandom, bound: number): number => Math.floor
 const randomAddress = (random: SeededRandom): string =>
   `10.${skewedNumber(random, 4)}.${skewedNumber(random, 30)}.${random.below(250)}`;
 
-function createHttpServerOperation(service: string, noun: string): Operation {
-  const method = noun.length % 2 === 0 ? 'GET' : 'POST';
-  const route = `/${noun}/{id}`;
+function createHttpServerOperation(service: string, resourceName: string): Operation {
+  const method = resourceName.length % 2 === 0 ? 'GET' : 'POST';
+  const route = `/${resourceName}/{id}`;
   return {
     name: `${method} ${route}`,
     kind: spanKindCodes.server,
@@ -108,7 +108,7 @@ function createHttpServerOperation(service: string, noun: string): Operation {
       required: [
         ['http.method', method],
         ['http.route', route],
-        ['http.target', `/${noun}/${skewedNumber(random, 5_000)}`],
+        ['http.target', `/${resourceName}/${skewedNumber(random, 5_000)}`],
         ['http.status', failed ? 500 : random.below(30) === 0 ? 404 : 200],
         ['peer.ip', randomAddress(random)],
         ['user.id', `u${skewedNumber(random, 60_000)}`],
@@ -153,8 +153,8 @@ function createRpcClientOperation(service: string, callee: string): Operation {
   };
 }
 
-function createDatabaseOperation(service: string, noun: string): Operation {
-  const table = `${service}_${noun}`;
+function createDatabaseOperation(service: string, resourceName: string): Operation {
+  const table = `${service}_${resourceName}`;
   return {
     name: `SELECT ${table}`,
     kind: spanKindCodes.client,
@@ -181,16 +181,16 @@ function createDatabaseOperation(service: string, noun: string): Operation {
   };
 }
 
-function createInternalOperation(service: string, noun: string): Operation {
+function createInternalOperation(service: string, resourceName: string): Operation {
   return {
-    name: `${service}.price_${noun}`,
+    name: `${service}.price_${resourceName}`,
     kind: spanKindCodes.internal,
     medianMs: 1,
     scope: getScope(`shop/${service}`, '7.3.1'),
     generateAttributes: (random) => ({
       required: [
-        ['code.fn', `price_${noun}`],
-        ['code.line', 40 + noun.length],
+        ['code.fn', `price_${resourceName}`],
+        ['code.line', 40 + resourceName.length],
         ['thread', random.below(32)],
         ['items', random.between(1, 9)],
         ['sku', `sku-${skewedNumber(random, 3_000)}`],
@@ -208,16 +208,16 @@ function createInternalOperation(service: string, noun: string): Operation {
   };
 }
 
-function createPublishOperation(service: string, noun: string): Operation {
+function createPublishOperation(service: string, resourceName: string): Operation {
   return {
-    name: `publish ${noun}`,
+    name: `publish ${resourceName}`,
     kind: spanKindCodes.producer,
     medianMs: 2,
     scope: getScope('otel/amqp', '0.49.0'),
     generateAttributes: (random) => ({
       required: [
         ['mq.system', 'rabbitmq'],
-        ['mq.dest', noun],
+        ['mq.dest', resourceName],
         ['mq.id', randomHex(random, 6)],
         ['peer', `mq-${random.below(3)}`],
         ['mq.bytes', Math.floor(random.logNormal(700, 0.8))],
@@ -251,19 +251,19 @@ function encodeResource(random: SeededRandom, service: string, language: string,
 
 /** Creates the ten services, with two instances each. */
 export function createShopServices(random: SeededRandom): Service[] {
-  return Object.entries(languages).map(([name, language]) => {
-    const service = name as keyof typeof languages;
+  return Object.entries(languageByService).map(([name, language]) => {
+    const service = name as keyof typeof languageByService;
     return {
       name,
-      calls: calls[service],
+      calls: calleesByService[service],
       instances: [0, 1].map((instance) => encodeResource(random, name, language, instance)),
       operations: [
-        ...nouns[service].flatMap((noun) => [
-          createHttpServerOperation(name, noun),
-          createDatabaseOperation(name, noun),
-          createInternalOperation(name, noun),
+        ...resourceNamesByService[service].flatMap((resourceName) => [
+          createHttpServerOperation(name, resourceName),
+          createDatabaseOperation(name, resourceName),
+          createInternalOperation(name, resourceName),
         ]),
-        ...calls[service].map((callee) => createRpcClientOperation(name, callee)),
+        ...calleesByService[service].map((callee) => createRpcClientOperation(name, callee)),
         ...(service === 'checkout' || service === 'payment' || service === 'email'
           ? [createPublishOperation(name, `${name}.events`)]
           : []),

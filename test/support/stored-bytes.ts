@@ -24,12 +24,12 @@ function* decompressFrames(bytes: Buffer): Generator<Buffer, void, void> {
 function stripRecordHeaders(log: Buffer): Buffer {
   const [blockBytes, headerBytes] = [32_768, 7];
   const fragments: Buffer[] = [];
-  for (let block = 0; block < log.length; block += blockBytes) {
-    const end = Math.min(block + blockBytes, log.length);
-    for (let offset = block; offset + headerBytes < end;) {
-      const next = offset + headerBytes + log.readUInt16LE(offset + 4);
-      fragments.push(log.subarray(offset + headerBytes, Math.min(next, end)));
-      offset = next;
+  for (let blockStart = 0; blockStart < log.length; blockStart += blockBytes) {
+    const end = Math.min(blockStart + blockBytes, log.length);
+    for (let offset = blockStart; offset + headerBytes < end;) {
+      const nextOffset = offset + headerBytes + log.readUInt16LE(offset + 4);
+      fragments.push(log.subarray(offset + headerBytes, Math.min(nextOffset, end)));
+      offset = nextOffset;
     }
   }
   return Buffer.concat(fragments);
@@ -44,22 +44,22 @@ export async function findStoredKeywords(
   keywords: readonly string[],
   { openDatabases = true }: { readonly openDatabases?: boolean } = {},
 ): Promise<string[]> {
-  const found = new Set<string>();
+  const foundKeywords = new Set<string>();
   const search = (bytes: Buffer): void => {
-    for (const keyword of keywords) if (bytes.includes(keyword)) found.add(keyword);
+    for (const keyword of keywords) if (bytes.includes(keyword)) foundKeywords.add(keyword);
   };
-  const databases = new Set<string>();
+  const databaseDirs = new Set<string>();
   for (const entry of readdirSync(dataDir, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
     const file = join(entry.parentPath, entry.name);
-    if (openDatabases && entry.name === 'CURRENT') databases.add(dirname(file));
+    if (openDatabases && entry.name === 'CURRENT') databaseDirs.add(dirname(file));
     const bytes = readFileSync(file);
     for (const content of entry.name.endsWith('.log') ? [bytes, stripRecordHeaders(bytes)] : [bytes]) {
       search(content);
       for (const raw of decompressFrames(content)) search(raw);
     }
   }
-  for (const path of databases) {
+  for (const path of databaseDirs) {
     const database = new Level<Buffer, Buffer>(path, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
     for await (const [key, value] of database.iterator()) {
       search(key);
@@ -69,5 +69,5 @@ export async function findStoredKeywords(
     }
     await database.close();
   }
-  return keywords.filter((keyword) => found.has(keyword));
+  return keywords.filter((keyword) => foundKeywords.has(keyword));
 }

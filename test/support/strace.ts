@@ -40,7 +40,7 @@ export function readKernelSyncs(file: string): KernelSync[] {
   const syncs: KernelSync[] = [];
   const unfinishedCalls = new Map<string, string>();
   /** Whether each open file has O_DSYNC, keyed by descriptor and path. */
-  const hasDsync = new Map<string, boolean>();
+  const dsyncByFile = new Map<string, boolean>();
   for (const text of readFileSync(file, 'utf8').split('\n')) {
     const { pid = '', timestamp, call: loggedCall = '' } = linePattern.exec(text)?.groups ?? {};
     if (unfinishedPattern.test(loggedCall)) {
@@ -53,15 +53,15 @@ export function readKernelSyncs(file: string): KernelSync[] {
     const durationSeconds = isResumed ? 0 : Number(durationPattern.exec(fullCall)?.groups?.['seconds'] ?? 0);
     const endedMs = (Number(timestamp) + durationSeconds) * 1_000;
     const call = fullCall.replace(durationPattern, '');
-    const opened = openPattern.exec(call)?.groups;
-    if (opened !== undefined) hasDsync.set(opened['file'] ?? '', /\bO_DSYNC\b/.test(opened['flags'] ?? ''));
-    const written = writePattern.exec(call)?.groups;
+    const openMatch = openPattern.exec(call)?.groups;
+    if (openMatch !== undefined) dsyncByFile.set(openMatch['file'] ?? '', /\bO_DSYNC\b/.test(openMatch['flags'] ?? ''));
+    const writeMatch = writePattern.exec(call)?.groups;
     const path =
       syncPattern.exec(call)?.groups?.['path'] ??
-      (written !== undefined &&
-      hasDsync.get(written['file'] ?? '') === true &&
-      written['requested'] === written['written']
-        ? written['path']
+      (writeMatch !== undefined &&
+      dsyncByFile.get(writeMatch['file'] ?? '') === true &&
+      writeMatch['requested'] === writeMatch['written']
+        ? writeMatch['path']
         : undefined);
     if (path !== undefined) syncs.push({ path, endedMs });
   }

@@ -4,16 +4,16 @@
  */
 import { type Limits, limits } from '../../src/common/limits.ts';
 
-const factor = 20;
+const extensionFactor = 20;
 const defaults: Limits = { ...limits };
 
-function extend(names: readonly (keyof Limits)[]): void {
-  for (const name of names) Object.assign(limits, { [name]: factor * defaults[name] });
+function extendLimits(names: readonly (keyof Limits)[]): void {
+  for (const name of names) Object.assign(limits, { [name]: extensionFactor * defaults[name] });
 }
 
 /** Extends the time after which a search or a sample returns a partial result. */
 export function extendSearchBudgets(): void {
-  extend(['searchWorkMs', 'searchStreamMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
+  extendLimits(['searchWorkMs', 'searchStreamMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
 }
 
 /**
@@ -22,8 +22,15 @@ export function extendSearchBudgets(): void {
  */
 export function extendRequestDeadlines(): void {
   if (process.env['EXTEND_DEADLINES'] !== '1') return;
-  extend(['writeDeadlineMs', 'readDeadlineMs', 'leaderlessMs', 'queueWaitMsMax', 'archiveReadMs', 'archiveSearchMs']);
-  extend(['memberAnswerMs', 'cellPatienceMs']);
+  extendLimits([
+    'writeDeadlineMs',
+    'readDeadlineMs',
+    'leaderlessMs',
+    'queueWaitMsMax',
+    'archiveReadMs',
+    'archiveSearchMs',
+  ]);
+  extendLimits(['memberAnswerMs', 'cellPatienceMs']);
 }
 
 /** Restores every limit to its default, including those that a test changed itself. */

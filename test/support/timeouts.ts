@@ -1,5 +1,6 @@
 /**
- * How long a test waits for something that must happen. This only detects hangs: it is far longer than any wait on a slow,
- * busy machine, and shorter than the test timeout, so that the failure names what was awaited.
+ * How long a test waits for an event that must happen. This timeout only detects hangs. It is far longer than any wait
+ * on a slow, busy machine, but shorter than Vitest's test timeout, so that the error can name what the test was waiting
+ * for.
  */
 export const hangTimeoutMs = 120_000;

@@ -17,7 +17,10 @@ import { SeededRandom } from './seeded-random.ts';
 /** The number of traces in use at a time. Each is replaced after `exportsPerTrace` exports. */
 const activeTraceCount = 6;
 const exportsPerTrace = 30;
-/** With retention: enough exports for a trace to expire in several steps, but few enough to fit on one page. */
+/**
+ * The number of exports per trace if retention is enabled. It is large enough for a trace to expire in several steps,
+ * and small enough for the trace to fit on one page.
+ */
 const exportsPerExpiringTrace = 200;
 const writersPerNode = 2;
 const readersPerNode = 2;
@@ -33,7 +36,7 @@ export interface TrafficTarget {
 interface TrafficTrace {
   readonly id: string;
   readonly createdMs: number;
-  exports: number;
+  exportCount: number;
 }
 
 export interface TrafficOptions {
@@ -44,7 +47,7 @@ export interface TrafficOptions {
   readonly retentionMs?: number;
 }
 
-export class Traffic {
+export class TrafficGenerator {
   readonly recorder = new HistoryRecorder(() => performance.now());
   readonly #cluster: TrafficTarget;
   readonly #random: SeededRandom;
@@ -53,8 +56,8 @@ export class Traffic {
   readonly #retentionMs: number;
   readonly #readErrors: string[] = [];
   readonly #acksByNode = new Map<string, number>();
-  #running: Promise<void>[] = [];
-  #stopped = false;
+  #workers: Promise<void>[] = [];
+  #isStopped = false;
 
   constructor(cluster: TrafficTarget, seed: number, { retentionMs = Infinity }: TrafficOptions = {}) {
     this.#cluster = cluster;
@@ -64,23 +67,23 @@ export class Traffic {
 
   /** Starts all writers and readers. */
   start(): void {
-    this.#stopped = false;
-    this.#running = [];
+    this.#isStopped = false;
+    this.#workers = [];
     for (const client of this.#cluster.clients) this.addNode(client);
   }
 
   /** Starts writers and readers for another node. They stop automatically when the node is retired. */
   addNode(client: QuorateClient): void {
-    this.#running.push(
+    this.#workers.push(
       ...Array.from({ length: writersPerNode }, async (_, n) =>
-        this.#write(`writer ${n} through ${client.id}`, client),
+        this.#runWriter(`writer ${n} through ${client.id}`, client),
       ),
-      ...Array.from({ length: readersPerNode }, async (_, n) => this.#read(`reader ${n} of ${client.id}`, client)),
+      ...Array.from({ length: readersPerNode }, async (_, n) => this.#runReader(`reader ${n} of ${client.id}`, client)),
     );
   }
 
   #shouldContinue({ id }: QuorateClient): boolean {
-    return !this.#stopped && this.#cluster.ids.includes(id);
+    return !this.#isStopped && this.#cluster.ids.includes(id);
   }
 
   /** The error messages of all failed reads so far. */
@@ -104,8 +107,8 @@ export class Traffic {
 
   /** Stops the clients and waits for the operations in flight. */
   async stop(): Promise<void> {
-    this.#stopped = true;
-    await Promise.all(this.#running);
+    this.#isStopped = true;
+    await Promise.all(this.#workers);
   }
 
   /**
@@ -144,14 +147,14 @@ export class Traffic {
     throw new Error(`${verdict.explanation}\n(the whole history: ${path})`);
   }
 
-  async #write(name: string, client: QuorateClient): Promise<void> {
+  async #runWriter(name: string, client: QuorateClient): Promise<void> {
     while (this.#shouldContinue(client)) {
       const trace = this.#pickTrace();
       const request = createSmallExport(this.#random, { spans: this.#random.between(1, 3), traceId: trace.id });
-      trace.exports += 1;
+      trace.exportCount += 1;
       // A retry may go to any node, as in real applications. The spans must not be duplicated.
       let target = client;
-      for (let attempt = 0; attempt < 3 && !this.#stopped; attempt += 1) {
+      for (let attempt = 0; attempt < 3 && !this.#isStopped; attempt += 1) {
         const adds = request.spanIds.map((id) => this.recorder.add(name, trace.id, id));
         const { outcome } = await target.export(request.body, clientTimeoutMs);
         for (const add of adds) add.finish(outcome);
@@ -166,7 +169,7 @@ export class Traffic {
     }
   }
 
-  async #read(name: string, client: QuorateClient): Promise<void> {
+  async #runReader(name: string, client: QuorateClient): Promise<void> {
     while (this.#shouldContinue(client)) {
       const trace = this.#pickTraceToRead().id;
       const consistency = this.#random.below(5) === 0 ? 'stale' : 'linearizable';
@@ -187,11 +190,11 @@ export class Traffic {
   #pickTraceToRead(): TrafficTrace {
     if (Number.isFinite(this.#retentionMs) && this.#random.below(2) === 0) {
       const nowMs = performance.now();
-      const expiring = this.#traces.filter(({ createdMs }) => {
+      const expiringTraces = this.#traces.filter(({ createdMs }) => {
         const ageMs = nowMs - createdMs;
         return ageMs > this.#retentionMs && ageMs < 2 * this.#retentionMs;
       });
-      if (expiring.length > 0) return this.#random.pick(expiring);
+      if (expiringTraces.length > 0) return this.#random.pick(expiringTraces);
     }
     const shouldPickOld = this.#random.below(8) === 0 && this.#traces.length > 0;
     return shouldPickOld ? this.#random.pick(this.#traces) : this.#pickTrace();
@@ -199,12 +202,12 @@ export class Traffic {
 
   #pickTrace(): TrafficTrace {
     const slot = this.#random.below(activeTraceCount);
-    const active = this.#activeTraces[slot];
+    const activeTrace = this.#activeTraces[slot];
     const maxExports = Number.isFinite(this.#retentionMs) ? exportsPerExpiringTrace : exportsPerTrace;
-    if (active !== undefined && active.exports < maxExports) return active;
-    const created = { id: this.#random.bytes(16).toString('hex'), createdMs: performance.now(), exports: 0 };
-    this.#activeTraces[slot] = created;
-    this.#traces.push(created);
-    return created;
+    if (activeTrace !== undefined && activeTrace.exportCount < maxExports) return activeTrace;
+    const newTrace = { id: this.#random.bytes(16).toString('hex'), createdMs: performance.now(), exportCount: 0 };
+    this.#activeTraces[slot] = newTrace;
+    this.#traces.push(newTrace);
+    return newTrace;
   }
 }

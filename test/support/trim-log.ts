@@ -5,7 +5,8 @@ import { BlockLog } from '../../src/store/log/block-log.ts';
 import { baseKey } from '../../src/store/log/log-keys.ts';
 
 /**
- * Rewrites the base record of a stopped node as if the log had been trimmed up to `index`. Returns that entry's time.
+ * Rewrites the base record of a stopped node as if the log had been trimmed through `index`. Returns the timestamp of
+ * the entry at `index`.
  */
 export async function trimLog(dataDir: string, index: number): Promise<number> {
   const platform = await openRealPlatform({ dataDir });
@@ -14,9 +15,9 @@ export async function trimLog(dataDir: string, index: number): Promise<number> {
   if (base === null) throw new Error('the log was founded');
   const { term, hash, timeMs } = await log.read(asIndex(index));
   await log.close();
-  const keyValue = await platform.disk.openKeyValue('log');
+  const kvStore = await platform.disk.openKeyValue('log');
   const record = encodeBaseRecord({ ...base, position: { index: asIndex(index), term, hash }, timeMs });
-  await keyValue.batch([{ type: 'put', key: baseKey, value: record }], { sync: true });
-  await keyValue.close();
+  await kvStore.batch([{ type: 'put', key: baseKey, value: record }], { sync: true });
+  await kvStore.close();
   return timeMs;
 }

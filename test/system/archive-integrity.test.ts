@@ -2,7 +2,7 @@
 import { copyFileSync, globSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type CliResult, run } from '../cli/run-quorate.ts';
+import { type CliResult, runCli } from '../cli/run-quorate.ts';
 import { writeFakeDuckDb } from '../support/archived-node.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
@@ -28,7 +28,7 @@ const [onlyFirst, split, onlySecond, alsoSecond, onlyThird] = Array.from({ lengt
 let [firstFile, secondFile, thirdFile] = ['', '', ''];
 let firstBytes: Buffer;
 
-const quorate = (...args: string[]): Promise<CliResult> => run(args, { QUORATE_URL: node.url });
+const quorate = (...args: string[]): Promise<CliResult> => runCli(args, { QUORATE_URL: node.url });
 const get = (path: string): Promise<Response> => fetch(node.url + path);
 const countFaultyFiles = (): Promise<number> => fetchMetric(node.url, 'quorate_archive_faulty_files');
 const listParquetFiles = (): string[] => globSync('spans/**/*.parquet', { cwd: location }).toSorted();

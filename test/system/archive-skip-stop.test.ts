@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -15,7 +15,7 @@ const waitForOutput = async (cluster: TestCluster, args: readonly string[], text
   await eventually(
     `"${text}" in \`quorate ${args.join(' ')}\``,
     async () => {
-      output = (await run([...args, '--url', cluster.clients[0]?.url ?? ''])).stdout;
+      output = (await runCli([...args, '--url', cluster.clients[0]?.url ?? ''])).stdout;
       return output.includes(text);
     },
     { timeoutMs: 40_000 },
@@ -44,11 +44,13 @@ test('skipping a file and stopping the archive both unblock retention', { timeou
   await send();
   await waitForOutput(cluster, ['archive'], 'Mount its disk, or correct the place');
   const { url } = second;
-  expect((await run(['archive', 'skip', '--url', url])).stdout).toContain('Nothing was changed: add --yes');
-  expect((await run(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('first restart all nodes without');
-  expect(await run(['archive', 'skip', '--yes', '--url', url])).toMatchObject({ code: 0 });
+  expect((await runCli(['archive', 'skip', '--url', url])).stdout).toContain('Nothing was changed: add --yes');
+  expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain(
+    'first restart all nodes without',
+  );
+  expect(await runCli(['archive', 'skip', '--yes', '--url', url])).toMatchObject({ code: 0 });
   await waitForOutput(cluster, ['archive'], 'Nothing expires before it is archived.');
-  expect((await run(['archive', 'skip', '--yes', '--url', url])).stderr).toContain('no file is due');
+  expect((await runCli(['archive', 'skip', '--yes', '--url', url])).stderr).toContain('no file is due');
 
   await send();
   for (const node of cluster.nodes) {
@@ -59,7 +61,7 @@ test('skipping a file and stopping the archive both unblock retention', { timeou
     if (node.id === 'n1') await waitForOutput(cluster, ['cluster', 'status'], '--archive differs: n1 has none; n2 /');
   }
   expect(await waitForOutput(cluster, ['cluster', 'status'], 'ALARM')).toContain('`quorate archive stop`');
-  expect(await run(['archive', 'stop', '--yes', '--url', url])).toMatchObject({ code: 0 });
+  expect(await runCli(['archive', 'stop', '--yes', '--url', url])).toMatchObject({ code: 0 });
   expect(await waitForOutput(cluster, ['cluster', 'status'], 'Nothing more is archived')).not.toContain('ALARM');
-  expect((await run(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('nothing is archived');
+  expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('nothing is archived');
 });

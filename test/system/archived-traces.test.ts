@@ -57,8 +57,8 @@ beforeAll(async () => {
   const archivedTo = await waitUntilArchived(8);
   await store(lateTraceId);
   await node.stopAndKeepData();
-  await trimLog(node.data, archivedTo);
-  node = await TestNode.start({ archive }, node.data);
+  await trimLog(node.dataDir, archivedTo);
+  node = await TestNode.start({ archive }, node.dataDir);
 }, 300_000);
 afterAll(async () => node.stop());
 
@@ -122,11 +122,11 @@ test('returns 404 to a client that may read only another service', async () => {
   const auth = join(directory, 'auth.json');
   const entry = createTokenEntry('mail', ['read'], { services: ['mail'] });
   writeFileSync(auth, JSON.stringify({ tokens: [entry] }));
-  node = await TestNode.start({ archive, auth }, node.data);
+  node = await TestNode.start({ archive, auth }, node.dataDir);
   const response = await get(`/api/v1/traces/${lateTraceId}`, { authorization: `Bearer ${deriveTestToken('mail')}` });
   expect(response.status).toBe(404);
   await node.stopAndKeepData();
-  node = await TestNode.start({ archive }, node.data);
+  node = await TestNode.start({ archive }, node.dataDir);
 }, 60_000);
 
 test('returns a partial result or 503, never 404, while the archive is unavailable', async () => {
@@ -146,8 +146,8 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
 
 test('returns the complete trace after an index rebuild has lost the record of what expired', async () => {
   await node.stopAndKeepData();
-  rmSync(join(node.data, 'index'), { recursive: true });
-  node = await TestNode.start({ archive }, node.data);
+  rmSync(join(node.dataDir, 'index'), { recursive: true });
+  node = await TestNode.start({ archive }, node.dataDir);
   expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
 }, 60_000);
 

@@ -15,7 +15,7 @@ import { limits } from '../../src/common/limits.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { LinkProxies, type CutKind } from '../support/link-proxies.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 /** Long enough for the endpoints to close their silent connections. */
@@ -43,7 +43,7 @@ test.each([
       cluster.clientsExcept(from).map(({ id: to }) => ({ from, to })),
     );
     expect(directedLinks).toHaveLength(nodes * (nodes - 1));
-    const traffic = new Traffic(cluster, nodes);
+    const traffic = new TrafficGenerator(cluster, nodes);
     traffic.start();
     for (const [index, { from, to }] of directedLinks.entries()) {
       for (const kind of getCutKinds(index)) {
@@ -57,7 +57,7 @@ test.each([
           const [third] = cluster.clientsExcept(from, to);
           await eventually(`${isolated} to lose contact with the leader ${leader}`, async () => {
             if (!(await cluster.client(isolated).isReady())) return true;
-            const view = await third?.cluster();
+            const view = await third?.fetchClusterView();
             return view?.leader !== undefined && view.leader !== leader;
           });
         }

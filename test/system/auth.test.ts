@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
@@ -35,12 +35,12 @@ test('with tokens, a span exported to one node is readable on the others, and ad
   });
   expect(response.status).toBe(200);
   for (const url of others) {
-    const { stdout } = await run(['trace', 'get', traceId, '--url', url, '--token-file', tokenFile]);
+    const { stdout } = await runCli(['trace', 'get', traceId, '--url', url, '--token-file', tokenFile]);
     expect(stdout).toContain('POST /checkout');
   }
-  const { stdout } = await run(['verify', '--url', `${first}`, '--token-file', tokenFile]);
+  const { stdout } = await runCli(['verify', '--url', `${first}`, '--token-file', tokenFile]);
   expect(stdout).toMatch(/^3 nodes at entry \d+: equal\./);
-  const transfer = await run(['cluster', 'transfer', '--url', `${first}`, '--token-file', tokenFile]);
+  const transfer = await runCli(['cluster', 'transfer', '--url', `${first}`, '--token-file', tokenFile]);
   expect(transfer.stdout).toContain('is the leader now');
 });
 
@@ -54,5 +54,5 @@ test('cluster/bootstrap forwards --auth to its nodes', async () => {
   await bootstrap.waitForOutput(/The cluster is ready/);
   const url = `http://localhost:${base + 1}`;
   expect((await fetch(`${url}/api/v1/cluster`)).status).toBe(401);
-  expect((await run(['cluster', 'status', '--url', url, '--token-file', tokenFile])).code).toBe(0);
+  expect((await runCli(['cluster', 'status', '--url', url, '--token-file', tokenFile])).code).toBe(0);
 });

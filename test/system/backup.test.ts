@@ -5,7 +5,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
@@ -56,14 +56,14 @@ class Writers {
 async function fetchSpanIds(client: QuorateClient, sent: readonly SentSpan[]): Promise<Set<string>> {
   const storedSpanIds = new Set<string>();
   for (const traceId of new Set(sent.map((span) => span.traceId)))
-    for (const spanId of await client.spanIds(traceId)) storedSpanIds.add(spanId);
+    for (const spanId of await client.fetchSpanIds(traceId)) storedSpanIds.add(spanId);
   return storedSpanIds;
 }
 
 test('restores a backup taken under load after all disks are lost', { timeout: 300_000 }, async () => {
   const cluster = await startTestCluster();
   const backup = join(cluster.directory, 'backup');
-  const backUp = async (id: string) => run(['backup', '--url', cluster.client(id).url, '--to', backup]);
+  const backUp = async (id: string) => runCli(['backup', '--url', cluster.client(id).url, '--to', backup]);
   const writers = new Writers(cluster.clients);
 
   for (const id of cluster.ids) {
@@ -77,7 +77,7 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
 
   const files = readdirSync(backup);
   expect(files).toHaveLength(3);
-  const { stdout } = await run(['backup', 'verify', backup]);
+  const { stdout } = await runCli(['backup', 'verify', backup]);
   const [, cutoff = ''] =
     /^The backup is intact: entries 1 to \d+, written until ([^,]+), 3 files, /.exec(stdout) ?? [];
 
@@ -92,20 +92,20 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   const [n1] = cluster.nodes;
   if (n1 === undefined) throw new Error('there is a node');
   const corruptionMessage = new RegExp(`^entry \\d+ of ${name} is damaged: `, 'm');
-  expect(await run(['backup', 'verify', corruptBackup])).toMatchObject({
+  expect(await runCli(['backup', 'verify', corruptBackup])).toMatchObject({
     code: 1,
     stdout: expect.stringMatching(corruptionMessage),
   });
-  expect(await run(['restore', '--from', corruptBackup, '--data', n1.data])).toMatchObject({
+  expect(await runCli(['restore', '--from', corruptBackup, '--data', n1.data])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(corruptionMessage),
   });
   expect(existsSync(n1.data) ? readdirSync(n1.data) : []).toEqual([]);
 
-  const restored = await run(['restore', '--from', backup, '--data', n1.data]);
+  const restored = await runCli(['restore', '--from', backup, '--data', n1.data]);
   expect(restored).toMatchObject({ code: 0, stderr: '' });
   expect(restored.stdout).toMatch(/n1 is the only node of the new cluster [0-9a-f]{32}\.1\.[0-9a-f]{16}\. /);
-  expect(await run(['restore', '--from', backup, '--data', n1.data])).toMatchObject({
+  expect(await runCli(['restore', '--from', backup, '--data', n1.data])).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('is not empty'),
   });
@@ -118,15 +118,15 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   expect(expected.filter(({ spanId }) => !storedSpanIds.has(spanId))).toEqual([]);
 
   // A new node joins with an empty disk, and the same backup continues from the new cluster.
-  await cluster.retire('n2');
-  await cluster.retire('n3');
+  await cluster.retireNode('n2');
+  await cluster.retireNode('n3');
   await cluster.startJoiningNode('n4');
   await eventually('n4 is added', async () => {
-    const { status, json } = await first.admin('POST', '/api/v1/cluster/members', { id: 'n4' });
+    const { status, json } = await first.sendAdminRequest('POST', '/api/v1/cluster/members', { id: 'n4' });
     return status === 200 || JSON.stringify(json).includes('is a member already');
   });
   await cluster.node('n4').waitUntilReady();
   expect(await fetchSpanIds(cluster.client('n4'), writers.sent)).toEqual(storedSpanIds);
   expect(await backUp('n4')).toMatchObject({ code: 0, stderr: '', stdout: expect.stringContaining('and read back') });
-  expect(await run(['backup', 'verify', backup])).toMatchObject({ code: 0 });
+  expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
 });

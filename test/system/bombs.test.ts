@@ -116,7 +116,7 @@ test.each(bombs)('%s', { timeout: 120_000 }, async (name, headers, createBody) =
   for (let n = 0; n < 5; n += 1) {
     const { body: validBody, traceId, spanIds } = createSmallExport(random, { spans: 2 });
     expect(await writer?.export(validBody)).toMatchObject({ outcome: 'ok' });
-    expect((await reader?.spanIds(traceId))?.toSorted()).toEqual([...spanIds].toSorted());
+    expect((await reader?.fetchSpanIds(traceId))?.toSorted()).toEqual([...spanIds].toSorted());
   }
   await bombsSent;
   clearInterval(sampler);

@@ -17,11 +17,11 @@ export class BootstrapProcess {
     args: readonly string[],
     environment: Readonly<Record<string, string>> = {},
     program = join(root, 'cluster/bootstrap'),
-    inherited: NodeJS.ProcessEnv = process.env,
+    inheritedEnvironment: NodeJS.ProcessEnv = process.env,
   ) {
     this.process = spawn(program, args, {
       stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...inherited, ...environment },
+      env: { ...inheritedEnvironment, ...environment },
     });
     for (const stream of [this.process.stdout, this.process.stderr]) {
       stream?.setEncoding('utf8').on('data', (output: string) => {
@@ -60,9 +60,9 @@ export class BootstrapProcess {
 
 /** Returns a base port above which the ports of five nodes are free. */
 export async function findFreeBasePort(): Promise<number> {
-  for (let base = 20_000 + (process.pid % 1_000) * 10; ; base += 50) {
-    const ports = [0, 1, 2, 3, 4].flatMap((index) => [base + 10 * index + 1, base + 10 * index + 2]);
-    const taken = await Promise.all(ports.map(isPortTaken));
-    if (!taken.includes(true)) return base;
+  for (let basePort = 20_000 + (process.pid % 1_000) * 10; ; basePort += 50) {
+    const ports = [0, 1, 2, 3, 4].flatMap((index) => [basePort + 10 * index + 1, basePort + 10 * index + 2]);
+    const takenFlags = await Promise.all(ports.map(isPortTaken));
+    if (!takenFlags.includes(true)) return basePort;
   }
 }

@@ -5,11 +5,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
 import { TestNode } from '../api/test-node.ts';
-import { type CliResult, run } from '../cli/run-quorate.ts';
+import { type CliResult, runCli } from '../cli/run-quorate.ts';
 import { TestGateway } from '../gateway/test-gateway.ts';
-import { call, createExport, createTraceId } from '../gateway/proxied-cells.ts';
+import { requestJson, createExport, createTraceId } from '../gateway/proxied-cells.ts';
 import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
-import type { Settings, TestCluster } from '../support/cluster.ts';
+import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { changeMembers, membersPath } from '../support/membership.ts';
 import { fetchMetric } from '../support/metrics.ts';
@@ -17,7 +17,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { trimLog } from '../support/trim-log.ts';
 
-const createSettings = (location: string): Settings => ({
+const createSettings = (location: string): NodeEnvironment => ({
   QUORATE_ARCHIVE: location,
   QUORATE_ARCHIVE_EVERY: '1s',
   QUORATE_DUCKDB: `${location}-duckdb`,
@@ -38,15 +38,18 @@ async function startGateway(
 }
 
 async function store(url: string, body: object): Promise<void> {
-  await eventually('an acknowledgement', async () => (await call(url, 'POST', '/v1/traces', body)).status === 200);
+  await eventually(
+    'an acknowledgement',
+    async () => (await requestJson(url, 'POST', '/v1/traces', body)).status === 200,
+  );
 }
 
 async function fetchArchive(cluster: TestCluster): Promise<ArchiveStatus> {
-  return (await call(getUrl(cluster), 'GET', '/api/v1/cluster')).body['archive'] as ArchiveStatus;
+  return (await requestJson(getUrl(cluster), 'GET', '/api/v1/cluster')).body['archive'] as ArchiveStatus;
 }
 
 async function countSpans(url: string, traceId: string): Promise<number> {
-  const { status, body } = await call(url, 'GET', `/api/v1/traces/${traceId}`);
+  const { status, body } = await requestJson(url, 'GET', `/api/v1/traces/${traceId}`);
   expect([200, 404], JSON.stringify(body)).toContain(status);
   return JSON.stringify(body).match(/"spanId"/g)?.length ?? 0;
 }
@@ -92,7 +95,7 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
   for (const cluster of [old, current])
     await eventually('a file with proofs', async () => {
       await store(getUrl(cluster), createExport([createTraceId()]));
-      return (await call(getUrl(cluster), 'GET', '/api/v1/cluster/checkpoint')).status === 200;
+      return (await requestJson(getUrl(cluster), 'GET', '/api/v1/cluster/checkpoint')).status === 200;
     });
   await store(getUrl(old), createExport([traceId], { 'user.id': 'ada' }));
   const cells = { old: ['read', getUrl(old)], current: ['write', getUrl(current)] } as const;
@@ -100,17 +103,17 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
   await store(url, createExport([traceId]));
   await eventually(
     'both spans in the archives',
-    async () => (await call(url, 'GET', `/api/v1/cluster/proofs/${traceId}`)).body['unproven'] === 0,
+    async () => (await requestJson(url, 'GET', `/api/v1/cluster/proofs/${traceId}`)).body['unproven'] === 0,
   );
 
   for (const id of ['n3', 'n2']) {
     await changeMembers(old.client('n1'), 'DELETE', `${membersPath}/${id}`);
-    await old.retire(id);
+    await old.retireNode(id);
   }
   const { archivedTo, spans } = await fetchArchive(old);
   const node = old.node('n1');
   await node.stop();
-  const quorate = (...args: readonly string[]): Promise<CliResult> => run([...args, '--url', url]);
+  const quorate = (...args: readonly string[]): Promise<CliResult> => runCli([...args, '--url', url]);
   expect(await quorate('trace', 'prove', traceId)).toEqual({
     code: 1,
     stdout: '',
@@ -126,13 +129,13 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
 
   await eventually(
     'the retired cell',
-    async () => (await call(url, 'GET', `/api/v1/traces/${traceId}`)).status === 200,
+    async () => (await requestJson(url, 'GET', `/api/v1/traces/${traceId}`)).status === 200,
   );
   // Until its next health check, the first gateway may still try the removed members.
   url = await startGateway(cells);
   expect(await countSpans(url, traceId)).toBe(2);
-  expect((await call(url, 'GET', '/api/v1/traces?q=user.id%3Dada')).body).toMatchObject({ traces: [] });
-  expect((await call(url, 'GET', '/api/v1/traces?q=user.id%3Dada&archive=true')).body).toMatchObject({
+  expect((await requestJson(url, 'GET', '/api/v1/traces?q=user.id%3Dada')).body).toMatchObject({ traces: [] });
+  expect((await requestJson(url, 'GET', '/api/v1/traces?q=user.id%3Dada&archive=true')).body).toMatchObject({
     traces: [{ traceId, spans: 2 }],
   });
 
@@ -142,7 +145,7 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
   expect(checkpoint.stdout.match(/^quorate-checkpoint /gm)).toHaveLength(2);
   writeFileSync(checkpoints, checkpoint.stdout);
   writeFileSync(proof, (await quorate('trace', 'prove', traceId)).stdout);
-  const verified = await run(['proof', 'verify', proof, '--checkpoint', checkpoints]);
+  const verified = await runCli(['proof', 'verify', proof, '--checkpoint', checkpoints]);
   expect(verified).toMatchObject({ code: 0, stderr: '' });
   expect(verified.stdout.match(/GET \/cart/g)?.length).toBeGreaterThanOrEqual(2);
 
@@ -175,11 +178,11 @@ test.each([
   await store(getUrl(current), createExport([split, unsplit]));
   await store(getUrl(old), createExport([split], { 'user.id': 'ada' }));
 
-  expect(await run(['trace', 'hold', unsplit, '--ticket', 'case 12', '--url', url])).toMatchObject({
+  expect(await runCli(['trace', 'hold', unsplit, '--ticket', 'case 12', '--url', url])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(/cell old: .*older version/),
   });
-  const { code, stdout, stderr } = await run([
+  const { code, stdout, stderr } = await runCli([
     'trace',
     'delete',
     '--where',
@@ -212,7 +215,7 @@ test('a flipped bit in the archive of one cell is reported by lookups and deleti
 
   const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}`);
   expect([status, headers.get('quorate-skipped-files')]).toEqual([200, `${name}; problem=corrupt`]);
-  expect((await call(url, 'POST', '/api/v1/deletions/found', { where: 'service:small' })).body).toMatchObject({
+  expect((await requestJson(url, 'POST', '/api/v1/deletions/found', { where: 'service:small' })).body).toMatchObject({
     complete: false,
     gaps: expect.arrayContaining([expect.objectContaining({ reason: 'archive-unreadable', cell: 'b', names: [name] })]),
   });

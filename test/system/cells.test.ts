@@ -7,11 +7,11 @@ import type { CountAccuracy } from '../../src/common/api-types.ts';
 import type { HistogramCounts } from '../../src/query/aggregate/span-histogram.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { type AddOperation, checkHistory, type History, type HistoryOperation } from '../support/history.ts';
-import { TestGateways } from '../support/gateways.ts';
+import { GatewayFleet } from '../support/gateways.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 
 test(
@@ -28,9 +28,9 @@ test(
       urls: [nodes[0]?.http],
     }));
     writeFileSync(file, JSON.stringify({ cells: cellEntries }));
-    const gateways = await TestGateways.start(2, ['--cells', file]);
+    const gateways = await GatewayFleet.start(2, ['--cells', file]);
     onTestFinished(async () => gateways.stop());
-    const traffic = new Traffic(gateways, 14);
+    const traffic = new TrafficGenerator(gateways, 14);
     traffic.start();
     await traffic.waitForAcks(200);
 
@@ -82,7 +82,7 @@ test('cluster/bootstrap --cells starts cells and a gateway, and Ctrl-C stops the
   const gateway = new QuorateClient({ id: 'gateway', url: `http://localhost:${base + 1}` });
   const { body, spanIds } = createSmallExport(new SeededRandom(1), { spans: 2, traceId: 'c'.repeat(32) });
   expect((await gateway.export(body)).outcome).toBe('ok');
-  expect((await gateway.spanIds('c'.repeat(32))).toSorted()).toEqual([...spanIds].toSorted());
+  expect((await gateway.fetchSpanIds('c'.repeat(32))).toSorted()).toEqual([...spanIds].toSorted());
   gateway.close();
   expect(await bootstrap.stop()).toBe(0);
 });
@@ -99,7 +99,7 @@ async function partitionByCell(history: History, cells: readonly TestCluster[]):
     const partitions = new Set<string>();
     partitionsByTrace.set(trace, partitions);
     for (const [index, cell] of cells.entries())
-      for (const span of (await cell.clients[0]?.spanIds(trace)) ?? []) {
+      for (const span of (await cell.clients[0]?.fetchSpanIds(trace)) ?? []) {
         const partition = partitionBySpan.has(span) ? span : `c${index + 1}`;
         partitionBySpan.set(span, partition);
         partitions.add(partition);

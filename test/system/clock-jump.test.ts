@@ -11,7 +11,7 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { checkHistory } from '../support/history.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 import { FakeClocks } from './fake-clocks.ts';
 
 const withoutClockGuard = {
@@ -36,15 +36,15 @@ function runClusterStatus({ url }: QuorateClient): Promise<string> {
 }
 
 const fetchTrimIndex = async (client: QuorateClient): Promise<number> =>
-  (await client.cluster())?.retention.trimmedTo ?? 0;
+  (await client.fetchClusterView())?.retention.trimmedTo ?? 0;
 
 /** Advances the leader's clock by eight days, and waits for its alarm. */
 async function jumpLeaderClock(cluster: TestCluster, clocks: FakeClocks): Promise<{ id: string; alarm: string }> {
   const { id } = await cluster.leader();
-  clocks.set(id, '+8d');
+  clocks.setOffset(id, '+8d');
   const alarm = await eventually(
     'the alarm',
-    async () => (await cluster.client(id).cluster())?.clockAlarm ?? undefined,
+    async () => (await cluster.client(id).fetchClusterView())?.clockAlarm ?? undefined,
   );
   return { id, alarm };
 }
@@ -53,7 +53,7 @@ async function jumpLeaderClock(cluster: TestCluster, clocks: FakeClocks): Promis
  * Rereads every trace through every node. Returns the number of acknowledged spans that no node returned, and whether
  * the history is linearizable.
  */
-async function readAll(traffic: Traffic): Promise<{ lost: number; ok: boolean }> {
+async function readAll(traffic: TrafficGenerator): Promise<{ lost: number; ok: boolean }> {
   await traffic.readAll();
   const history = traffic.recorder.history();
   const returned = new Set(
@@ -68,7 +68,7 @@ async function readAll(traffic: Traffic): Promise<{ lost: number; ok: boolean }>
 
 test('a jump of eight days with --retention 7d loses nothing, and raises an actionable alarm', async () => {
   const { cluster, clocks } = await start({ settings: { QUORATE_RETENTION: '7d' } });
-  const traffic = new Traffic(cluster, 31);
+  const traffic = new TrafficGenerator(cluster, 31);
   traffic.start();
   await traffic.waitForAcks(100);
   const { id, alarm } = await jumpLeaderClock(cluster, clocks);
@@ -91,22 +91,25 @@ test('a jump of eight days with --retention 7d loses nothing, and raises an acti
   await eventually(`${id} leads again`, async () => {
     const response = await cluster
       .client(id)
-      .admin('POST', '/api/v1/cluster/leader', { to: id })
+      .sendAdminRequest('POST', '/api/v1/cluster/leader', { to: id })
       .catch(() => undefined);
     return response?.status === 200 && (await cluster.leader()).id === id;
   });
   await traffic.waitForAcks(600);
-  await eventually('the alarm', async () => (await cluster.client(id).cluster())?.clockAlarm);
+  await eventually('the alarm', async () => (await cluster.client(id).fetchClusterView())?.clockAlarm);
   expect(await readAll(traffic)).toEqual({ lost: 0, ok: true });
   for (const client of cluster.clients) expect(await fetchTrimIndex(client)).toBe(0);
 
-  clocks.set(id, '+0');
-  await eventually('the alarm to clear', async () => (await cluster.client(id).cluster())?.clockAlarm === null);
+  clocks.setOffset(id, '+0');
+  await eventually(
+    'the alarm to clear',
+    async () => (await cluster.client(id).fetchClusterView())?.clockAlarm === null,
+  );
 });
 
 test('without the clock guard, the same jump loses acknowledged spans', async () => {
   const { cluster, clocks } = await start({ settings: { QUORATE_RETENTION: '7d' }, plant: withoutClockGuard });
-  const traffic = new Traffic(cluster, 31);
+  const traffic = new TrafficGenerator(cluster, 31);
   traffic.start();
   await traffic.waitForAcks(100);
   const { id } = await jumpLeaderClock(cluster, clocks);
@@ -119,7 +122,7 @@ test('without the clock guard, the same jump loses acknowledged spans', async ()
 test("after a leadership transfer, spans expire by the new leader's clock and never early", async () => {
   const retentionMs = 10_000;
   const { cluster, clocks } = await start({ settings: { QUORATE_RETENTION: `${retentionMs / 1_000}s` } });
-  const traffic = new Traffic(cluster, 33, { retentionMs });
+  const traffic = new TrafficGenerator(cluster, 33, { retentionMs });
   traffic.start();
   await eventually('a trim', async () => (await fetchTrimIndex(cluster.client('n1'))) > 0, { timeoutMs: 120_000 });
   const { id } = await jumpLeaderClock(cluster, clocks);
@@ -128,7 +131,7 @@ test("after a leadership transfer, spans expire by the new leader's clock and ne
   const before = await fetchTrimIndex(successor);
   await eventually(`${successor.id} leads`, async () => {
     const response = await successor
-      .admin('POST', '/api/v1/cluster/leader', { to: successor.id })
+      .sendAdminRequest('POST', '/api/v1/cluster/leader', { to: successor.id })
       .catch(() => undefined);
     return response?.status === 200 && (await cluster.leader()).id === successor.id;
   });

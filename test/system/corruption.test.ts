@@ -16,8 +16,8 @@ import { bucketCount, getPostingBucket } from '../../src/store/index/postings.ts
 import { createSmallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
-import { corruptionRows, type CorruptionRow, type Outcome } from './corruption/rows.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
+import { corruptionRows, type CorruptionRow, type CorruptionOutcome } from './corruption/rows.ts';
 
 const victim = 'n3';
 const others = ['n1', 'n2'];
@@ -154,7 +154,7 @@ class Reader {
   async #read(client: QuorateClient, random: SeededRandom): Promise<void> {
     while (!this.#stopped) {
       const trace = random.pick([...stored.keys()]);
-      const spans = await client.spanIds(trace).catch(() => null);
+      const spans = await client.fetchSpanIds(trace).catch(() => null);
       if (spans !== null) this.#checkResponse(client, trace, spans);
       await delay(readIntervalMs);
     }
@@ -173,7 +173,9 @@ class Reader {
 
   async #readAllFrom(client: QuorateClient): Promise<void> {
     for (const trace of stored.keys()) {
-      const spans = await eventually(`${trace} from ${client.id}`, () => client.spanIds(trace).catch(() => undefined));
+      const spans = await eventually(`${trace} from ${client.id}`, () =>
+        client.fetchSpanIds(trace).catch(() => undefined),
+      );
       this.#checkResponse(client, trace, spans);
     }
   }
@@ -184,7 +186,7 @@ class Reader {
   }
 }
 
-const outcomePatterns: readonly (readonly [Outcome, RegExp])[] = [
+const outcomePatterns: readonly (readonly [CorruptionOutcome, RegExp])[] = [
   ['repaired', /a damaged log entry was repaired/],
   ['recovering', /lost log entries that it had confirmed/],
   ['rebuilt', /the index is rebuilt from the log/],
@@ -192,7 +194,7 @@ const outcomePatterns: readonly (readonly [Outcome, RegExp])[] = [
 ];
 
 /** Derives the outcomes from the corrupted node's log output and exit status. */
-function detectOutcomes(fixture: Fixture, exitStatus: string | null): readonly Outcome[] {
+function detectOutcomes(fixture: Fixture, exitStatus: string | null): readonly CorruptionOutcome[] {
   const seen = outcomePatterns.flatMap(([outcome, pattern]) =>
     fixture.lines.some((line) => pattern.test(line)) ? [outcome] : [],
   );
@@ -212,13 +214,13 @@ async function runRow(row: CorruptionRow): Promise<void> {
   });
   if (row.isKnownToPeers === true) {
     await fixture.start(fixture.ids);
-    await eventually('a leader', async () => (await fixture.client('n1').cluster())?.leader);
+    await eventually('a leader', async () => (await fixture.client('n1').fetchClusterView())?.leader);
     await fixture.victim.stop();
     fixture.lines.length = 0;
   } else await fixture.start(others);
   row.inflict(fixture.victim.data, sources);
 
-  const traffic = new Traffic(fixture, 1);
+  const traffic = new TrafficGenerator(fixture, 1);
   traffic.start();
   const reader = new Reader(fixture);
   await traffic.waitForAcks(20, others);

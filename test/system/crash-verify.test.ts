@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { LocalNode } from '../../cluster/local-node.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -40,7 +40,7 @@ class Workload {
       if (sent % 20 === 0 && traceIds.length > 0) {
         // Some of these are still in the log, and others only in the archive.
         const request = { traceId: random.pick(traceIds.slice(-200)) };
-        const response = await client.admin('POST', '/api/v1/deletions', request).catch(() => null);
+        const response = await client.sendAdminRequest('POST', '/api/v1/deletions', request).catch(() => null);
         if (response !== null && response.status < 300) this.counts.deleted += 1;
       }
       await delay(20);
@@ -55,7 +55,7 @@ class Workload {
 
 async function killAndVerify(node: LocalNode): Promise<void> {
   await node.kill('SIGKILL');
-  const { code, stdout, stderr } = await run(['verify', '--data', node.data]);
+  const { code, stdout, stderr } = await runCli(['verify', '--data', node.data]);
   expect(code, stdout + stderr).toBe(0);
 }
 
@@ -104,7 +104,7 @@ test.each([
         await node.waitUntilReady();
       }
       const isTrimmed = async (): Promise<boolean> =>
-        ((await cluster.client('n1').cluster())?.retention.trimmedTo ?? 0) > 0;
+        ((await cluster.client('n1').fetchClusterView())?.retention.trimmedTo ?? 0) > 0;
       await eventually('a trim, which waits for the archive', isTrimmed, waitOptions);
     } finally {
       await workload.stop();
@@ -112,7 +112,7 @@ test.each([
     expect(corruptionReports).toEqual([]);
     expect(workload.counts.deleted).toBeGreaterThan(0);
     // The comparison covers the archive, and can be inconclusive while a trim or a deletion spreads.
-    const verifyCluster = async (): Promise<unknown> => run(['verify', '--url', cluster.client('n1').url]);
+    const verifyCluster = async (): Promise<unknown> => runCli(['verify', '--url', cluster.client('n1').url]);
     await expect.poll(verifyCluster, { timeout: hangTimeoutMs }).toMatchObject({ code: 0 });
   },
 );

@@ -5,18 +5,18 @@
 import { cpSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
 
 const [secret, harmless] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 const [deleted, kept] = ['1'.repeat(32), '2'.repeat(32)];
 
 async function quorate(...args: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await run(args);
+  const { code, stdout, stderr } = await runCli(args);
   expect(`${code} ${stderr}`).toBe('0 ');
   return stdout;
 }
@@ -63,7 +63,10 @@ test(
       rmSync(node.data, { recursive: true });
       await quorate('restore', '--data', node.data, ...sourceFlags);
       await node.start();
-      expect([await client.spanIds(deleted), await client.spanIds(kept)]).toMatchObject([[], [kept.slice(16)]]);
+      expect([await client.fetchSpanIds(deleted), await client.fetchSpanIds(kept)]).toMatchObject([
+        [],
+        [kept.slice(16)],
+      ]);
       const isNodePurged = async (): Promise<boolean> =>
         /n1 +clean/.test(await quorate('deletions', '1', '--url', url));
       await eventually('the restored node to be purged', isNodePurged, { timeoutMs: 90_000 });
@@ -80,11 +83,11 @@ test('a deleted trace is purged from all nodes, the archive and the backup while
   const { url } = client;
   const backup = join(cluster.directory, 'backup');
   const waitOptions = { timeoutMs: 180_000, intervalMs: 200 };
-  const traffic = new Traffic(cluster, 42);
+  const traffic = new TrafficGenerator(cluster, 42);
   traffic.start();
   const body = Buffer.concat([createKeywordExport(deleted, secret), createKeywordExport(kept, harmless)]);
   await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
-  await eventually('a backup', async () => (await run(['backup', '--url', url, '--to', backup])).code === 0);
+  await eventually('a backup', async () => (await runCli(['backup', '--url', url, '--to', backup])).code === 0);
   const files = join(location, 'spans');
   const isArchived = async (): Promise<boolean> =>
     existsSync(files) && (await findStoredKeywords(files, [secret])).length > 0;
@@ -92,8 +95,8 @@ test('a deleted trace is purged from all nodes, the archive and the backup while
   expect(await findStoredKeywords(backup, [secret])).toEqual([secret]);
 
   await eventually('a deletion', async () => {
-    await run(['trace', 'delete', deleted, '--url', url]);
-    return (await client.spanIds(deleted).catch(() => null))?.length === 0;
+    await runCli(['trace', 'delete', deleted, '--url', url]);
+    return (await client.fetchSpanIds(deleted).catch(() => null))?.length === 0;
   });
   for (const acks of [5, 100]) {
     await traffic.waitForAcks(acks);
@@ -104,7 +107,7 @@ test('a deleted trace is purged from all nodes, the archive and the backup while
   await traffic.finish();
   await eventually(
     'all copies to be purged',
-    async () => /nowhere/.test((await run(['deletions', '--url', url])).stdout),
+    async () => /nowhere/.test((await runCli(['deletions', '--url', url])).stdout),
     waitOptions,
   );
   await quorate('backup', '--url', url, '--to', backup);

@@ -10,7 +10,7 @@ import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { decodeEntry } from '../../src/store/log/entry.ts';
 import { entriesEnd, entryKey } from '../../src/store/log/log-keys.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -18,7 +18,7 @@ import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
 
 const waitOptions = { timeoutMs: 60_000 };
@@ -31,8 +31,8 @@ async function deleteTrace(client: QuorateClient, traceId: string): Promise<void
   await eventually(
     `trace ${traceId} is deleted`,
     async () => {
-      await run(['trace', 'delete', traceId, '--url', client.url]);
-      return (await client.spanIds(traceId).catch(() => undefined))?.length === 0;
+      await runCli(['trace', 'delete', traceId, '--url', client.url]);
+      return (await client.fetchSpanIds(traceId).catch(() => undefined))?.length === 0;
     },
     waitOptions,
   );
@@ -42,7 +42,7 @@ async function deleteTrace(client: QuorateClient, traceId: string): Promise<void
 async function waitUntilPurged({ clients, ids }: TestCluster, deletions: number): Promise<void> {
   // Use JSON, because the text output splits nodes that finished in different minutes across lines.
   const fetchStates = async (): Promise<string[]> => {
-    const { stdout } = await run(['deletions', '--json', '--url', clients[0]?.url ?? '']);
+    const { stdout } = await runCli(['deletions', '--json', '--url', clients[0]?.url ?? '']);
     const all = (JSON.parse(stdout) as { deletions: Deletion[] }).deletions.filter(
       (record) => record.deletion <= deletions,
     );
@@ -60,7 +60,7 @@ async function expectPurged(cluster: TestCluster, markers: Readonly<Record<strin
   for (const client of cluster.clients)
     for (const [traceId, marker] of Object.entries(markers)) {
       for (const consistency of ['linearizable', 'stale'] as const)
-        expect(await client.spanIds(traceId, consistency)).toEqual([]);
+        expect(await client.fetchSpanIds(traceId, consistency)).toEqual([]);
       expect((await client.search(`user.name=${marker}`)).traces).toEqual([]);
     }
   await waitUntilPurged(cluster, Object.keys(markers).length);
@@ -84,7 +84,7 @@ test('two traces deleted under load while leaders are killed are purged everywhe
   const random = new SeededRandom(40);
   const [early, fresh] = ['1'.repeat(32), '2'.repeat(32)];
   const markers = { [early]: 'Ada-Lovelace-4711', [fresh]: 'Grace-Hopper-1906' };
-  const traffic = new Traffic(cluster, 40);
+  const traffic = new TrafficGenerator(cluster, 40);
   traffic.start();
   const [first = cluster.client('n1')] = cluster.clients;
   const large = createSmallExport(random, { spans: 500, noiseBytes: 300 });
@@ -114,10 +114,10 @@ test('two traces deleted under load while leaders are killed are purged everywhe
   isDone = true;
   await sending;
   await traffic.finish();
-  expect(await first.spanIds(large.traceId)).toHaveLength(500);
+  expect(await first.fetchSpanIds(large.traceId)).toHaveLength(500);
   await expectPurged(cluster, markers);
 
-  expect((await run(['reindex', '--data', cluster.node('n1').data])).code).toBe(0);
+  expect((await runCli(['reindex', '--data', cluster.node('n1').data])).code).toBe(0);
   await dropRewrittenBlock(cluster.node('n2').data);
   rmSync(cluster.node('n3').data, { recursive: true });
   await cluster.startAll();
@@ -128,12 +128,12 @@ test('two traces deleted under load while leaders are killed are purged everywhe
         async () => /^200 .*deleted/s.test((await client.export(createKeywordExport(traceId, marker))).detail),
         waitOptions,
       );
-    expect(await client.spanIds(large.traceId)).toHaveLength(500);
+    expect(await client.fetchSpanIds(large.traceId)).toHaveLength(500);
   }
-  expect(await run(['verify', '--url', first.url])).toMatchObject({ code: 0 });
+  expect(await runCli(['verify', '--url', first.url])).toMatchObject({ code: 0 });
   await expectPurged(cluster, markers);
   for (const { data } of cluster.nodes)
-    expect(await run(['verify', '--data', data])).toMatchObject({
+    expect(await runCli(['verify', '--data', data])).toMatchObject({
       code: 0,
       stdout: expect.stringContaining('No block has spans of the 2 deleted traces.'),
     });
@@ -160,7 +160,7 @@ test('deletes a trace stored by release a611b5d after an upgrade, and leaves all
   const fetchAllTraces = (client: QuorateClient): Promise<string[]> =>
     Promise.all(others.map((id) => fetchTraceHex(client, id)));
   const before = await fetchAllTraces(first);
-  expect(await first.spanIds(secret)).not.toEqual([]);
+  expect(await first.fetchSpanIds(secret)).not.toEqual([]);
 
   for (const node of cluster.nodes) {
     expect(await node.stop()).toBe('exit code 0');
@@ -168,7 +168,7 @@ test('deletes a trace stored by release a611b5d after an upgrade, and leaves all
     await node.start();
   }
   const isLevelRaised = async (): Promise<boolean> => {
-    const fetchStates = await Promise.all(cluster.clients.map((client) => client.cluster()));
+    const fetchStates = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
     return fetchStates.every(
       (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
     );
@@ -179,5 +179,5 @@ test('deletes a trace stored by release a611b5d after an upgrade, and leaves all
   for (const client of cluster.clients) expect(await fetchAllTraces(client)).toEqual(before);
   await expectPurged(cluster, { [secret]: marker });
   for (const { data } of cluster.nodes)
-    expect(await run(['verify', '--data', data])).toMatchObject({ code: 0, stderr: '' });
+    expect(await runCli(['verify', '--data', data])).toMatchObject({ code: 0, stderr: '' });
 });

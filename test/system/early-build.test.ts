@@ -10,7 +10,7 @@ import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { currentProgram } from '../../cluster/local-process.ts';
 import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { changeMembers, membersPath } from '../support/membership.ts';
@@ -39,7 +39,7 @@ async function fetchRawSpans(client: QuorateClient, traceId: string): Promise<Ra
 /** Waits for the newest format level, which is reached once all members have connected. */
 const waitForNewestFormat = (client: QuorateClient): Promise<unknown> =>
   eventually(`format level ${supportedFormatLevels.newest}`, async () => {
-    const state = (await client.cluster()) as { readonly formatLevel?: number } | undefined;
+    const state = (await client.fetchClusterView()) as { readonly formatLevel?: number } | undefined;
     return state?.formatLevel === supportedFormatLevels.newest;
   });
 
@@ -65,13 +65,13 @@ test('preserves everything that 0.2.0-dev stored, byte for byte, after all nodes
   // Start with a log that has been trimmed and contains membership changes.
   await eventually('a trimmed log', async () => {
     await n1.export(createSmallExport(random, { spans: 5, noiseBytes: 40_000 }).body);
-    return ((await n1.cluster())?.retention.trimmedTo ?? 0) > 0;
+    return ((await n1.fetchClusterView())?.retention.trimmedTo ?? 0) > 0;
   });
   await cluster.startJoiningNode('n4', oldProgram);
   await changeMembers(n1, 'POST', membersPath, { id: 'n4' });
   await cluster.node('n4').waitUntilReady();
   await changeMembers(n1, 'DELETE', `${membersPath}/n4`);
-  await cluster.retire('n4');
+  await cluster.retireNode('n4');
   for (const node of nodes) await node.stop();
   for (const node of nodes) node.environment = {};
   await Promise.all(nodes.map((node) => node.start()));
@@ -120,7 +120,8 @@ test('preserves everything that 0.2.0-dev stored, byte for byte, after all nodes
   await send(2, Buffer.from(workload.body(40)));
 
   for (const node of nodes) expect(await node.stop()).toBe('exit code 0');
-  for (const node of nodes) expect(await run(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
+  for (const node of nodes)
+    expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
   await Promise.all(nodes.map((node) => node.start()));
   await checkAll();
 });
@@ -163,7 +164,7 @@ test('0.2.0-dev and this version report that they cannot form a cluster, and a n
   await n1.start();
   const client = new QuorateClient({ id: 'n1', url: n1.http });
   onTestFinished(() => client.close());
-  for (const traceId of sent) expect(await client.spanIds(traceId)).toHaveLength(2);
+  for (const traceId of sent) expect(await client.fetchSpanIds(traceId)).toHaveLength(2);
 
   // A downgrade fails, and leaves the data unchanged.
   await waitForNewestFormat(client);

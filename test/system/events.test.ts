@@ -172,7 +172,7 @@ test('a stream buffers exports while the cluster has no quorum, and the nodes in
   for (const { traceId, spanIds } of sent)
     await eventually(
       `the spans of ${traceId}`,
-      async () => (await cluster.client(first).spanIds(traceId)).length === spanIds.length,
+      async () => (await cluster.client(first).fetchSpanIds(traceId)).length === spanIds.length,
       { timeoutMs: 60_000 },
     );
   await eventually('only the invalid message to remain in the stream', async () => (await countPending()) <= 1);

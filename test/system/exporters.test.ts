@@ -20,7 +20,7 @@ test(
     const senders = senderKinds.map((kind) => new SdkSender({ kind, http: survivor.http, grpc: survivor.grpc }));
     const otherSenders = senderKinds.map((kind) => new SdkSender({ kind, http: other.http, grpc: other.grpc }));
     const allSenders = [...senders, ...otherSenders];
-    const countBatches = (): number => Math.min(...allSenders.map((sender) => sender.batches));
+    const countBatches = (): number => Math.min(...allSenders.map((sender) => sender.batchCount));
     const waitForBatches = async (count: number): Promise<void> => {
       const target = countBatches() + count;
       await eventually(`${count} more batches of each`, async () => countBatches() >= target, { timeoutMs: 60_000 });
@@ -31,7 +31,7 @@ test(
     // A new leader is elected within the write deadline, so no exporter sees an error.
     await cluster.node(leader.id).kill('SIGKILL');
     await waitForBatches(20);
-    expect(allSenders.map(({ failures }) => failures)).toEqual(allSenders.map(() => 0));
+    expect(allSenders.map(({ failedBatchCount }) => failedBatchCount)).toEqual(allSenders.map(() => 0));
 
     // Without a quorum, the survivor returns 503, and the HTTP exporters retry until the quorum is restored.
     const countRejections = async (encoding: string, protocol: string): Promise<number> =>
@@ -55,13 +55,14 @@ test(
 
     // The JavaScript gRPC exporter reports UNAVAILABLE as a failure without retrying. The other exporters must never
     // fail.
-    for (const { kind, failures } of allSenders) if (kind !== 'grpc') expect([kind, failures]).toEqual([kind, 0]);
+    for (const { kind, failedBatchCount } of allSenders)
+      if (kind !== 'grpc') expect([kind, failedBatchCount]).toEqual([kind, 0]);
     let spans = 0;
-    for (const { acked } of allSenders) {
-      for (const [traceId, spanIds] of acked) {
+    for (const { ackedSpanIds } of allSenders) {
+      for (const [traceId, spanIds] of ackedSpanIds) {
         spans += spanIds.size;
         for (const client of cluster.clients) {
-          expect((await client.spanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
+          expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
         }
       }
     }

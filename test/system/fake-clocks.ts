@@ -1,6 +1,6 @@
 /**
- * Gives each node its own wall clock, using Debian's `faketime`. It can jump while the node runs, without affecting the
- * monotonic clock.
+ * Gives each node its own wall clock, using Debian's `faketime`. The wall clock can jump while the node runs, without
+ * affecting the monotonic clock.
  */
 import { mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,13 +10,13 @@ import { join } from 'node:path';
 function findLibrary(): string {
   const libraryPath = readdirSync('/usr/lib').flatMap((directory) => {
     const path = `/usr/lib/${directory}/faketime`;
-    return listOrEmpty(path).includes('libfaketimeMT.so.1') ? [`${path}/libfaketimeMT.so.1`] : [];
+    return listDirectoryOrEmpty(path).includes('libfaketimeMT.so.1') ? [`${path}/libfaketimeMT.so.1`] : [];
   })[0];
   if (libraryPath === undefined) throw new Error("Debian's package faketime is missing: make tools");
   return libraryPath;
 }
 
-function listOrEmpty(directory: string): string[] {
+function listDirectoryOrEmpty(directory: string): string[] {
   try {
     return readdirSync(directory);
   } catch {
@@ -26,14 +26,14 @@ function listOrEmpty(directory: string): string[] {
 
 export class FakeClocks {
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-clocks-'));
-  readonly #library = findLibrary();
+  readonly #libraryPath = findLibrary();
 
-  /** Returns the command prefix for starting a node. Its clock is correct until `set` is called. */
+  /** Returns the command prefix for starting a node. The node's clock is correct until `setOffset` is called. */
   readonly wrapper = (id: string): readonly string[] => {
-    this.set(id, '+0');
+    this.setOffset(id, '+0');
     return [
       'env',
-      `LD_PRELOAD=${this.#library}`,
+      `LD_PRELOAD=${this.#libraryPath}`,
       `FAKETIME_TIMESTAMP_FILE=${join(this.#directory, id)}`,
       'FAKETIME_NO_CACHE=1',
       'FAKETIME_DONT_FAKE_MONOTONIC=1',
@@ -42,7 +42,7 @@ export class FakeClocks {
   };
 
   /** Sets the node's clock offset, such as `+8d`. Takes effect immediately on a running node. */
-  set(id: string, offset: string): void {
+  setOffset(id: string, offset: string): void {
     const path = join(this.#directory, id);
     writeFileSync(`${path}.new`, offset);
     renameSync(`${path}.new`, path);

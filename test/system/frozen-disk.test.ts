@@ -12,7 +12,7 @@ import { limits } from '../../src/common/limits.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { LoopDisk } from '../support/loop-disk.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const rounds = 2;
 /** Longer than the write deadline. */
@@ -42,7 +42,7 @@ async function startOnLoopDisks(
     if (loopDisk === undefined) throw new Error(`${id} has no disk`);
     return loopDisk;
   };
-  const cluster = await TestCluster.start({ nodes: ids.length, data: (id) => disk(id).data });
+  const cluster = await TestCluster.start({ nodes: ids.length, data: (id) => disk(id).dataDir });
   onTestFinished(async () => {
     // A process that is blocked on a frozen disk cannot exit.
     for (const loopDisk of disks.values()) loopDisk.thaw();
@@ -53,7 +53,7 @@ async function startOnLoopDisks(
 
 test("the other nodes keep serving and nothing is lost while the leader's disk is frozen under load", async () => {
   const { cluster, disk } = await startOnLoopDisks(['n1', 'n2', 'n3']);
-  const traffic = new Traffic(cluster, 21);
+  const traffic = new TrafficGenerator(cluster, 21);
   traffic.start();
   for (let round = 0; round < rounds; round += 1) {
     await traffic.waitForAcks(100);

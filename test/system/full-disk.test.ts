@@ -15,7 +15,7 @@ import { HttpClient } from '../support/http.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { waitForLeader, eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const MiB = 2 ** 20;
 /**
@@ -80,7 +80,7 @@ class Fixture {
 
   async makeLeader(): Promise<void> {
     await eventually(`${victim} to lead`, async () => {
-      await this.client('n2').admin('POST', '/api/v1/cluster/leader', { to: victim });
+      await this.client('n2').sendAdminRequest('POST', '/api/v1/cluster/leader', { to: victim });
       return (await waitForLeader(this.#clients)).id === victim;
     });
   }
@@ -182,7 +182,7 @@ async function expectExportsRejected(fixture: Fixture): Promise<void> {
 
 test('with little free space, the leader steps down, rejects exports and serves reads until space is freed', async () => {
   const fixture = await startFixture();
-  const traffic = new Traffic(fixture, 1);
+  const traffic = new TrafficGenerator(fixture, 1);
   traffic.start();
   await fixture.makeLeader();
   await traffic.waitForAcks(50);
@@ -194,7 +194,7 @@ test('with little free space, the leader steps down, rejects exports and serves 
 
   const { body, traceId, spanIds } = createSmallExport(new SeededRandom(7), { spans: 3 });
   expect((await fixture.client('n2').export(body)).outcome).toBe('ok');
-  expect((await fixture.client(victim).spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
+  expect((await fixture.client(victim).fetchSpanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
   await expectExportsRejected(fixture);
 
   fixture.removeFillerFiles();
@@ -207,7 +207,7 @@ test('with little free space, the leader steps down, rejects exports and serves 
 
 test('a disk that fills completely twice causes no crash loop or data loss, and the node recovers when space is freed', async () => {
   const fixture = await startFixture();
-  const traffic = new Traffic(fixture, 2);
+  const traffic = new TrafficGenerator(fixture, 2);
   traffic.start();
   await fixture.makeLeader();
   await traffic.waitForAcks(50);
@@ -225,7 +225,7 @@ test('a disk that fills completely twice causes no crash loop or data loss, and 
   expect(fixture.exits).toHaveLength(exitCount);
   for (const exitStatus of fixture.exits) expect(exitStatus).toBe('n1: exit code 1');
   // The node still serves its data from the space that the ballast freed.
-  expect((await fixture.client(victim).spanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
+  expect((await fixture.client(victim).fetchSpanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
 
   // Fill that space too and kill the process, so that the node cannot reopen its data.
   fixture.fillDisk(0);

@@ -2,25 +2,25 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { LocalProcess } from '../../cluster/local-process.ts';
-import type { Settings, TestCluster } from '../support/cluster.ts';
+import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';
 import { startTestCluster } from '../support/fixtures.ts';
-import { TestGateways } from '../support/gateways.ts';
+import { GatewayFleet } from '../support/gateways.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 /** Set `KILL_SECONDS=300` for a longer run. */
 const killSeconds = Number(process.env['KILL_SECONDS'] ?? 30);
 const random = new SeededRandom(24);
 
 async function startClusterAndGateways(
-  settings: Settings = {},
-): Promise<{ readonly cluster: TestCluster; readonly gateways: TestGateways }> {
+  settings: NodeEnvironment = {},
+): Promise<{ readonly cluster: TestCluster; readonly gateways: GatewayFleet }> {
   const cluster = await startTestCluster({ settings });
   // List all members, because a gateway may start while n1 is down.
-  const gateways = await TestGateways.start(3, ['--members', cluster.nodes.map(({ http }) => http).join()]);
+  const gateways = await GatewayFleet.start(3, ['--members', cluster.nodes.map(({ http }) => http).join()]);
   onTestFinished(async () => gateways.stop());
   return { cluster, gateways };
 }
@@ -61,11 +61,11 @@ test(
     await Promise.all(senders.map(async (sender) => sender.stop()));
 
     let [spans, lost, twice] = [0, 0, 0];
-    const pending = senders.flatMap(({ acked }) => [...acked]);
+    const pending = senders.flatMap(({ ackedSpanIds }) => [...ackedSpanIds]);
     const readAll = async (reader: QuorateClient): Promise<void> => {
       for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
         const [traceId, spanIds] = next;
-        const returned = await reader.spanIds(traceId);
+        const returned = await reader.fetchSpanIds(traceId);
         spans += spanIds.size;
         lost += spanIds.difference(new Set(returned)).size;
         twice += returned.length - new Set(returned).size;
@@ -76,7 +76,7 @@ test(
       const sendersOfKind = senders.filter((sender) => sender.kind === kind);
       const sum = (read: (sender: SdkSender) => number): number =>
         sendersOfKind.reduce((total, member) => total + read(member), 0);
-      return `${kind} ${sum(({ failures: count }) => count)} of ${sum(({ batches }) => batches)}`;
+      return `${kind} ${sum(({ failedBatchCount: count }) => count)} of ${sum(({ batchCount }) => batchCount)}`;
     });
     console.log(
       `${killSeconds} s, ${kills} kills, ${spans} spans reported as exported: ${lost} lost, ${twice} shown twice. ` +
@@ -93,24 +93,24 @@ test('in AP mode, a client reads its own writes through any gateway', async () =
   for (let remaining = 300; remaining > 0; remaining -= 1) {
     const { body, traceId, spanIds } = createSmallExport(random, { spans: 2 });
     expect(await writer.export(body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
-    expect((await reader.spanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
+    expect((await reader.fetchSpanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
   }
   // Replicated spans remain readable while a member is down.
   const { body, traceId } = createSmallExport(random, { spans: 1 });
   await writer.export(body);
   await eventually('replication to all members', async () =>
-    (await Promise.all(cluster.clients.map((client) => client.spanIds(traceId, 'stale')))).every(
+    (await Promise.all(cluster.clients.map((client) => client.fetchSpanIds(traceId, 'stale')))).every(
       ({ length }) => length === 1,
     ),
   );
   await cluster.nodes[0]?.kill('SIGKILL');
   for (let remaining = 50; remaining > 0; remaining -= 1)
-    expect(await reader.spanIds(traceId, 'stale')).toHaveLength(1);
+    expect(await reader.fetchSpanIds(traceId, 'stale')).toHaveLength(1);
 });
 
 test('the history observed through gateways is linearizable', { timeout: (killSeconds + 300) * 1_000 }, async () => {
   const { cluster, gateways } = await startClusterAndGateways();
-  const traffic = new Traffic(gateways, 24);
+  const traffic = new TrafficGenerator(gateways, 24);
   traffic.start();
   await traffic.waitForAcks(50);
   await killAtRandom([cluster.nodes, gateways.gateways], killSeconds);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const rounds = 20;
 
@@ -12,7 +12,7 @@ test(
   { timeout: 600_000 },
   async () => {
     const cluster = await startTestCluster();
-    const traffic = new Traffic(cluster, 1);
+    const traffic = new TrafficGenerator(cluster, 1);
     const random = new SeededRandom(2);
     traffic.start();
     for (let round = 0; round < rounds; round += 1) {
@@ -39,7 +39,7 @@ test(
 
 test('no acknowledged span is lost when all nodes are killed at once, twice', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 3);
+  const traffic = new TrafficGenerator(cluster, 3);
   traffic.start();
   for (let round = 0; round < 2; round += 1) {
     await traffic.waitForAcks(200);
@@ -54,7 +54,7 @@ test('no acknowledged span is lost when all nodes are killed at once, twice', as
 
 test('a graceful stop of all nodes under load exits with 0 and loses no acknowledged span', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 4);
+  const traffic = new TrafficGenerator(cluster, 4);
   traffic.start();
   await traffic.waitForAcks(200);
   const exitStatuses = await Promise.all(cluster.nodes.map(async (node) => node.stop()));

@@ -8,9 +8,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import type { LocalNode } from '../../cluster/local-node.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { derivePod, type StatefulSet } from '../cluster/pod.ts';
-import type { Settings, TestCluster } from '../support/cluster.ts';
+import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -22,7 +22,7 @@ const statefulSet = parse(readFileSync(manifest, 'utf8')) as StatefulSet;
 const schedulingMs = 1_500;
 
 /** Returns a pod's settings, without its node ID and member list. */
-function getPodSettings(id: string): Settings {
+function getPodSettings(id: string): NodeEnvironment {
   const { environment } = derivePod(statefulSet, Number(id.slice(1)) - 1);
   const { QUORATE_ID, QUORATE_CLUSTER, ...settings } = environment;
   if (QUORATE_ID === undefined || QUORATE_CLUSTER === undefined) throw new Error('a pod needs an id and a cluster');
@@ -40,7 +40,7 @@ class Controller {
   async stop(node: LocalNode, check: () => Promise<void>): Promise<void> {
     const [program, ...args] = derivePod(statefulSet, 0).preStop;
     expect(program).toBe('quorate');
-    const { code, stderr } = await run(args, { QUORATE_URL: node.http });
+    const { code, stderr } = await runCli(args, { QUORATE_URL: node.http });
     expect([code, stderr]).toEqual([0, '']);
     await check();
     expect(await node.stop()).toBe('exit code 0');
@@ -108,13 +108,13 @@ test('writes continue while the controller replaces any number of pods at once',
   await writer.stop();
   process.stdout.write(`the longest time without an acknowledged write: ${Math.round(writer.longestPauseMs)} ms\n`);
   for (const [trace, spans] of writer.acked)
-    expect((await cluster.client('n1').spanIds(trace)).toSorted()).toEqual(spans.toSorted());
+    expect((await cluster.client('n1').fetchSpanIds(trace)).toSorted()).toEqual(spans.toSorted());
 });
 
 test('all pods can stop and restart at once after `ok-to-stop --all`', async () => {
   const cluster = await startTestCluster({ settings: getPodSettings });
   const controller = new Controller(cluster);
-  const result = await run(['cluster', 'ok-to-stop', '--all'], { QUORATE_URL: cluster.node('n1').http });
+  const result = await runCli(['cluster', 'ok-to-stop', '--all'], { QUORATE_URL: cluster.node('n1').http });
   expect(result.code).toBe(0);
   await Promise.all(cluster.nodes.map(async (node) => controller.stop(node, async () => undefined)));
   await cluster.startAll();

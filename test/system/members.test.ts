@@ -7,14 +7,14 @@ import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
 import { changeMembers, membersPath } from '../support/membership.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test(
   'no acknowledged span is lost when members are added and replaced, a disk is wiped, and the leader is removed',
   { timeout: 600_000 },
   async () => {
     const cluster = await startTestCluster();
-    const traffic = new Traffic(cluster, 11);
+    const traffic = new TrafficGenerator(cluster, 11);
     traffic.start();
     await traffic.waitForAcks(200);
 
@@ -36,14 +36,14 @@ test(
     await changeMembers(n4, 'POST', membersPath, { id: 'n5', replaces: leaving });
     await cluster.node('n5').waitUntilReady();
     await eventually(`${leaving} to leave the cluster`, async () => !(await cluster.node(leaving).isReady()));
-    expect(await cluster.retire(leaving)).toBe('exit code 0');
+    expect(await cluster.retireNode(leaving)).toBe('exit code 0');
     traffic.addNode(n5);
     await traffic.waitForAcks(50, ['n5']);
 
     const oldLeader = await cluster.leader();
     await changeMembers(cluster.clientsExcept(oldLeader.id)[0] ?? n5, 'DELETE', `${membersPath}/${oldLeader.id}`);
     await eventually(`${oldLeader.id} to leave the cluster`, async () => !(await cluster.node(oldLeader.id).isReady()));
-    expect(await cluster.retire(oldLeader.id)).toBe('exit code 0');
+    expect(await cluster.retireNode(oldLeader.id)).toBe('exit code 0');
     const newLeader = await cluster.leader();
     expect(newLeader.term).toBeGreaterThan(oldLeader.term);
     expect(cluster.ids.length).toBe(3);

@@ -51,7 +51,7 @@ test(
           if (outcome === 'ok') for (const spanId of spanIds) spans.set(spanId, { node: client.id, mode });
           if (outcome === 'ok' && mode === 'ap' && random.below(10) === 0) {
             // The node that acknowledged a span must return it from then on.
-            const returned = new Set(await client.spanIds(traceId, 'stale', 10_000));
+            const returned = new Set(await client.fetchSpanIds(traceId, 'stale', 10_000));
             expect([...spans.keys()].filter((spanId) => !returned.has(spanId))).toEqual([]);
           }
           await delay(random.below(30));
@@ -75,7 +75,7 @@ test(
       if (random.below(2) === 0) {
         const { status } = await random
           .pick(cluster.clients)
-          .admin('POST', '/api/v1/cluster/mode', { mode: random.pick(modes) });
+          .sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: random.pick(modes) });
         expect([200, 409, 503]).toContain(status);
         if (status === 200) switches.made += 1;
       }
@@ -87,11 +87,13 @@ test(
     expect(switches.made).toBeGreaterThan(3);
 
     await eventually('a switch to cp', async () => {
-      const { status } = await random.pick(cluster.clients).admin('POST', '/api/v1/cluster/mode', { mode: 'cp' });
+      const { status } = await random
+        .pick(cluster.clients)
+        .sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: 'cp' });
       return status === 200;
     });
     await eventually('all local logs to drain', async () => {
-      const views = await Promise.all(cluster.clients.map(async (client) => client.cluster()));
+      const views = await Promise.all(cluster.clients.map(async (client) => client.fetchClusterView()));
       return views.every((view) => view?.mode === 'cp' && view.unsettled.length === 0);
     });
     const allAcks = [...acked.values()].flatMap((spans) => [...spans.values()]);
@@ -99,7 +101,7 @@ test(
     expect(allAcks.filter(({ mode }) => mode === 'cp').length).toBeGreaterThan(50);
     for (const client of cluster.clients) {
       for (const [traceId, spans] of acked) {
-        const returned = await client.spanIds(traceId);
+        const returned = await client.fetchSpanIds(traceId);
         expect(new Set(returned).size, `${traceId} on ${client.id} has a span twice`).toBe(returned.length);
         const missing = [...spans].filter(([spanId]) => !returned.includes(spanId));
         expect(missing, `${traceId} on ${client.id}`).toEqual([]);

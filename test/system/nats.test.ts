@@ -148,7 +148,7 @@ test('publishing and ingestion resume after a recovery, without duplicate events
   await send(before, 3);
   await expectPublishedOnce(fixture, 3);
   await before.stopAndKeepData();
-  await recover(before.data);
+  await recover(before.dataDir);
   const after = await fixture.node('n1', { ingest: 'otel.spans' });
   await jetstream(fixture.connection).publish('otel.spans', createSmallExport(random, { spans: 1 }).body);
   await expectPublishedOnce(fixture, 4);

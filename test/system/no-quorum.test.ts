@@ -5,11 +5,11 @@
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test('the history is linearizable when the quorum is lost and restored under load', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 8);
+  const traffic = new TrafficGenerator(cluster, 8);
   traffic.start();
   for (let round = 0; round < 2; round += 1) {
     await traffic.waitForAcks(100);

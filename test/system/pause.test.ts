@@ -7,11 +7,11 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test('the history is linearizable when the leader is paused for longer than an election, five times', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 5);
+  const traffic = new TrafficGenerator(cluster, 5);
   traffic.start();
   for (let round = 0; round < 5; round += 1) {
     const leader = await cluster.leader();
@@ -48,7 +48,7 @@ test('a read sent to a paused, deposed leader either includes the spans acknowle
   expect(await random.pick(others).export(duringPause.body)).toMatchObject({ outcome: 'ok' });
   const pendingRead = cluster
     .client(paused)
-    .spanIds(before.traceId, 'linearizable', 20_000)
+    .fetchSpanIds(before.traceId, 'linearizable', 20_000)
     .catch((error: unknown) => String(error));
   await cluster.node(paused).kill('SIGCONT');
   const result = await pendingRead;

@@ -5,7 +5,7 @@ import { assertLinearizable, checkHistory, HistoryRecorder } from '../support/hi
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test('ordinary traffic detects nodes that serve reads without consulting the leader', async () => {
   const cluster = await startTestCluster({
@@ -15,7 +15,7 @@ test('ordinary traffic detects nodes that serve reads without consulting the lea
       replace: 'reader.cancelDeadline(); resolve(this.#applied); return;',
     },
   });
-  const traffic = new Traffic(cluster, 10);
+  const traffic = new TrafficGenerator(cluster, 10);
   traffic.start();
   await traffic.waitForAcks(300);
   await traffic.stop();
@@ -46,7 +46,7 @@ test('detects a stale read from a lagging node that is recorded as linearizable'
   cluster.node(lagging.id).spawn();
   const read = recorder.read(`reader of ${lagging.id}`, first.traceId, 'linearizable');
   read.complete(
-    await eventually('a stale read', async () => lagging.spanIds(first.traceId, 'stale').catch(() => undefined)),
+    await eventually('a stale read', async () => lagging.fetchSpanIds(first.traceId, 'stale').catch(() => undefined)),
   );
 
   const planted = recorder.history();

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
-import { type CliResult, run } from '../cli/run-quorate.ts';
+import { type CliResult, runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -15,7 +15,7 @@ const [proof, checkpoints] = ['trace.proof', 'auditor.txt'].map((name) => join(d
 test('verifies a proof offline, even after another trace in the same file was deleted', async () => {
   const archive = { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null, proofs: true };
   const node = await TestNode.start({ archive });
-  const quorate = (...args: string[]): Promise<CliResult> => run(args, { QUORATE_URL: node.url, TZ: 'UTC' });
+  const quorate = (...args: string[]): Promise<CliResult> => runCli(args, { QUORATE_URL: node.url, TZ: 'UTC' });
   try {
     const random = new SeededRandom(5);
     const [kept, deleted] = [createSmallExport(random, { spans: 3 }), createSmallExport(random, { spans: 2 })];
@@ -37,7 +37,8 @@ test('verifies a proof offline, even after another trace in the same file was de
   } finally {
     await node.stop();
   }
-  const verify = (): Promise<CliResult> => run(['proof', 'verify', proof, '--checkpoint', checkpoints], { TZ: 'UTC' });
+  const verify = (): Promise<CliResult> =>
+    runCli(['proof', 'verify', proof, '--checkpoint', checkpoints], { TZ: 'UTC' });
   const { code, stdout } = await verify();
   expect([code, stdout]).toEqual([0, expect.stringMatching(/3 spans, stored .*: unchanged since the checkpoint of/)]);
   expect(stdout).toMatch(/does not prove that the trace is complete/);

@@ -11,7 +11,7 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 
@@ -28,7 +28,7 @@ test(
   { timeout: 300_000 },
   async () => {
     const cluster = await startTestCluster();
-    const traffic = new Traffic(cluster, 12);
+    const traffic = new TrafficGenerator(cluster, 12);
     traffic.start();
     await traffic.waitForAcks(200);
     await traffic.stop();
@@ -37,7 +37,7 @@ test(
     const random = new SeededRandom(3);
     const sent = Array.from({ length: 20 }, () => createSmallExport(random, { spans: 2 }));
     for (const { body } of sent) expect(await cluster.client('n2').export(body)).toMatchObject({ outcome: 'ok' });
-    for (const client of cluster.clients) expect(await client.spanIds(sent.at(-1)?.traceId ?? '')).toHaveLength(2);
+    for (const client of cluster.clients) expect(await client.fetchSpanIds(sent.at(-1)?.traceId ?? '')).toHaveLength(2);
 
     const members = cluster.nodes.map(({ id, peer }) => `${id}=${peer}`).join(',');
     const [n1, n2, n3] = ['n1', 'n2', 'n3'].map((id) => cluster.node(id)) as [LocalNode, LocalNode, LocalNode];
@@ -85,13 +85,14 @@ test(
 
     await n1.start();
     const first = cluster.client('n1');
-    for (const { traceId, spanIds } of sent) expect(new Set(await first.spanIds(traceId))).toEqual(new Set(spanIds));
-    await cluster.retire('n2');
-    await cluster.retire('n3');
+    for (const { traceId, spanIds } of sent)
+      expect(new Set(await first.fetchSpanIds(traceId))).toEqual(new Set(spanIds));
+    await cluster.retireNode('n2');
+    await cluster.retireNode('n3');
     for (const id of ['n4', 'n5']) {
       await cluster.startJoiningNode(id);
       await eventually(`${id} is added`, async () => {
-        const { status, json } = await first.admin('POST', '/api/v1/cluster/members', { id });
+        const { status, json } = await first.sendAdminRequest('POST', '/api/v1/cluster/members', { id });
         return status === 200 || JSON.stringify(json).includes('is a member already');
       });
       await cluster.node(id).waitUntilReady();

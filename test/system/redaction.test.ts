@@ -6,7 +6,7 @@ import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { TestNode } from '../api/test-node.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { TestGateway } from '../gateway/test-gateway.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
@@ -96,7 +96,9 @@ test.each([
     })) {
       const file = join(directory, `${name}.json`);
       writeFileSync(file, content);
-      expect(await run(['import', file, '--url', node.url], { XDG_STATE_HOME: directory })).toMatchObject({ code: 0 });
+      expect(await runCli(['import', file, '--url', node.url], { XDG_STATE_HOME: directory })).toMatchObject({
+        code: 0,
+      });
     }
     await jetstream(connection).publish('spans', createOtlpProtobuf('nats'));
 
@@ -110,5 +112,5 @@ test.each([
     await node.stopAndKeepData();
   }
   const markers = [marker, ...paths.map((path) => `${marker}-${path}`)];
-  expect(await findStoredKeywords(node.data, markers)).toEqual(config.redaction === null ? markers : []);
+  expect(await findStoredKeywords(node.dataDir, markers)).toEqual(config.redaction === null ? markers : []);
 });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -57,8 +57,8 @@ test.each<Release>(['0.5.0', '0.7.0'])(
 
     node.program = currentProgram;
     await node.start();
-    expect(await run(['trace', 'get', oldTraceId, '--url', client.url])).toMatchObject({ code: 0, stderr: '' });
-    expect((await run(['trace', 'holds', '--url', client.url])).stdout).toContain('case 12');
+    expect(await runCli(['trace', 'get', oldTraceId, '--url', client.url])).toMatchObject({ code: 0, stderr: '' });
+    expect((await runCli(['trace', 'holds', '--url', client.url])).stdout).toContain('case 12');
     await store();
     await eventually('more files', async () => (await fetchArchiveStatus()).spans >= 4, { timeoutMs: 60_000 });
     expect(computeChecksums()).toMatchObject(before);

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
 import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
@@ -65,7 +65,7 @@ test('a 0.3.1 data directory verifies before and after the upgrade, even with mo
   await send(createWideExport(random, startMs));
   const verify = async (): Promise<void> => {
     expect(await node.stop()).toBe('exit code 0');
-    expect(await run(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
+    expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
   };
   await verify();
 
@@ -115,7 +115,7 @@ test('counts stay complete while a 0.3.1 cluster is upgraded under load and its 
     await eventually(`${node.id} counts all`, () => countsAllAcked(cluster.client(node.id)), waitOptions);
   }
   const isLevelRaised = async (): Promise<boolean> => {
-    const states = await Promise.all(cluster.clients.map((client) => client.cluster()));
+    const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
     return states.every(
       (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
     );

@@ -1,7 +1,7 @@
 /** Traces deleted by Quorate 0.6.0 stay deleted after an upgrade, and the blocks that it rewrote remain readable. */
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgram } from '../../cluster/local-process.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
@@ -15,18 +15,18 @@ test('a deletion made by 0.6.0 stays in effect after the upgrade', async () => {
   const [deleted, kept] = ['1'.repeat(32), '2'.repeat(32)];
   const body = Buffer.concat([createKeywordExport(deleted, 'Ada'), createKeywordExport(kept, 'Charles')]);
   await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
-  expect(await run(['trace', 'delete', deleted, '--ticket', 'DSR-812', '--url', client.url])).toMatchObject({
+  expect(await runCli(['trace', 'delete', deleted, '--ticket', 'DSR-812', '--url', client.url])).toMatchObject({
     code: 0,
   });
   const isPurged = async (): Promise<boolean> =>
-    /DSR-812 +nowhere/.test((await run(['deletions', '--url', client.url])).stdout);
+    /DSR-812 +nowhere/.test((await runCli(['deletions', '--url', client.url])).stdout);
   await eventually('the node to be purged', isPurged, { timeoutMs: 60_000 });
   expect(await node.stop()).toBe('exit code 0');
-  expect(await run(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
+  expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
 
   node.program = currentProgram;
   await node.start();
   expect((await client.export(createKeywordExport(deleted, 'Ada'))).detail).toMatch(/^200 .*deleted/s);
-  expect([await client.spanIds(deleted), await client.spanIds(kept)]).toEqual([[], [kept.slice(16)]]);
+  expect([await client.fetchSpanIds(deleted), await client.fetchSpanIds(kept)]).toEqual([[], [kept.slice(16)]]);
   await eventually('the upgraded node to report the purge', isPurged, { timeoutMs: 60_000 });
 });

@@ -12,7 +12,7 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport, type SmallExport, createWideExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 const MB = 1_000_000;
@@ -90,7 +90,7 @@ class Writer {
 }
 
 const fetchTrimIndex = async (client: QuorateClient): Promise<number> =>
-  (await client.cluster())?.retention.trimmedTo ?? 0;
+  (await client.fetchClusterView())?.retention.trimmedTo ?? 0;
 
 /** Returns whether all the nodes have trimmed beyond `index`. */
 async function haveAllTrimmed(clients: readonly QuorateClient[], index: number): Promise<boolean> {
@@ -159,7 +159,7 @@ test('reads that race with trims and kills are either complete or marked as part
   // expired.
   const retentionMs = 20_000;
   const cluster = await start({ settings: { QUORATE_RETENTION: `${retentionMs / 1_000}s` } });
-  const traffic = new Traffic(cluster, 21, { retentionMs });
+  const traffic = new TrafficGenerator(cluster, 21, { retentionMs });
   traffic.start();
   const waitForTrims = async (count: number, targets: readonly QuorateClient[]): Promise<void> => {
     for (let n = 0; n < count; n += 1) {
@@ -214,7 +214,7 @@ async function startAndKill(cluster: TestCluster, id: string): Promise<void> {
 
 async function addMember(client: QuorateClient, body: object): Promise<void> {
   await eventually(`the change ${JSON.stringify(body)}`, async () => {
-    const { status, json } = await client.admin('POST', '/api/v1/cluster/members', body);
+    const { status, json } = await client.sendAdminRequest('POST', '/api/v1/cluster/members', body);
     return status === 200 || JSON.stringify(json).includes('is a member already');
   });
 }
@@ -227,7 +227,7 @@ test(
     const writer = new Writer(cluster, 2);
     await writeUntilTrimmed(writer, cluster.clients);
 
-    const indexBeforeKill = (await cluster.client('n3').cluster())?.appliedIndex ?? 0;
+    const indexBeforeKill = (await cluster.client('n3').fetchClusterView())?.appliedIndex ?? 0;
     await cluster.node('n3').kill('SIGKILL');
     await writeUntilTrimmed(writer, cluster.clientsExcept('n3'), indexBeforeKill);
     await startAndKill(cluster, 'n3');
@@ -247,7 +247,7 @@ test(
     await addMember(cluster.client('n2'), { id: 'n4', replaces: 'n3' });
     await cluster.node('n4').waitUntilReady();
     await eventually('n3 to leave the cluster', async () => !(await cluster.node('n3').isReady()));
-    await cluster.retire('n3');
+    await cluster.retireNode('n3');
     const n5 = await cluster.startJoiningNode('n5');
     await addMember(n4, { id: 'n5' });
     await cluster.node('n5').waitUntilReady();
@@ -292,8 +292,8 @@ test('recovers a lost quorum from a trimmed log, and continues trimming', { time
   await cluster.node('n1').stop();
   expect(await run('verify', '--data', data)).toMatchObject({ code: 0, err: '' });
   await cluster.node('n1').start();
-  await cluster.retire('n2');
-  await cluster.retire('n3');
+  await cluster.retireNode('n2');
+  await cluster.retireNode('n3');
   const first = cluster.client('n1');
   expect(await fetchTrimIndex(first)).toBeGreaterThanOrEqual(before);
   await writer.expectNewest(sizing.newest);

@@ -78,7 +78,7 @@ test('during a rolling restart, no write fails twice and every acknowledged span
   expect(clients.failures).toEqual([]);
   for (const node of cluster.clients) {
     for (const [trace, spans] of clients.acked)
-      expect((await node.spanIds(trace)).toSorted()).toEqual([...spans].toSorted());
+      expect((await node.fetchSpanIds(trace)).toSorted()).toEqual([...spans].toSorted());
   }
 });
 

@@ -9,7 +9,7 @@ import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7.0'])(
   'upgrades from %s under load, rolls back before the last node, upgrades again, and adds a member',
@@ -19,7 +19,7 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     onTestFinished(remove);
     const cluster = await TestCluster.start({ program: oldProgram });
     onTestFinished(() => cluster.stop());
-    const traffic = new Traffic(cluster, 21);
+    const traffic = new TrafficGenerator(cluster, 21);
     traffic.start();
     await traffic.waitForAcks(100);
 
@@ -50,13 +50,13 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     });
     await traffic.waitForAcks(100);
     const switchToAp = (id: string): Promise<{ status: number }> =>
-      cluster.client(id).admin('POST', '/api/v1/cluster/mode', { mode: 'ap' });
+      cluster.client(id).sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: 'ap' });
     if (release === '0.2.0') expect((await switchToAp(second)).status).toBe(409);
     for (const id of [second, first]) await restartAs(id, oldProgram);
     await traffic.waitForAcks(100);
     for (const id of await listLeaderLast()) await restartAs(id, currentProgram);
     await eventually(`format level ${supportedFormatLevels.newest} on every node`, async () => {
-      const states = await Promise.all(cluster.clients.map((client) => client.cluster()));
+      const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
       return states.every(
         (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
       );
@@ -64,7 +64,7 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
 
     const n4 = await cluster.startJoiningNode('n4');
     await eventually('n4 is added', async () => {
-      const { status } = await cluster.client(first).admin('POST', '/api/v1/cluster/members', { id: 'n4' });
+      const { status } = await cluster.client(first).sendAdminRequest('POST', '/api/v1/cluster/members', { id: 'n4' });
       return status === 200;
     });
     await cluster.node('n4').waitUntilReady();

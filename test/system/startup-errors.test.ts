@@ -153,14 +153,14 @@ test('two wiped nodes of three do not erase the third, and suggest recovery (rul
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const { body, traceId, spanIds } = createSmallExport(new SeededRandom(2), { spans: 3 });
   expect((await clients[0]?.export(body))?.outcome).toBe('ok');
-  await clients[2]?.spanIds(traceId);
+  await clients[2]?.fetchSpanIds(traceId);
   await cluster.stop();
   for (const id of ['n1', 'n2']) renameSync(cluster.node(id).data, `${cluster.node(id).data}.kept`);
 
   for (const node of cluster.nodes) node.spawn();
   await Promise.all(['n1', 'n2'].map((id) => cluster.node(id).waitForLine('quorate recover')));
   expect(await Promise.all(cluster.nodes.map((node) => node.isReady()))).toEqual([false, false, false]);
-  expect((await clients[2]?.spanIds(traceId, 'stale'))?.toSorted()).toEqual(spanIds.toSorted());
+  expect((await clients[2]?.fetchSpanIds(traceId, 'stale'))?.toSorted()).toEqual(spanIds.toSorted());
   await cluster.stop();
 
   for (const id of ['n1', 'n2']) {
@@ -168,5 +168,5 @@ test('two wiped nodes of three do not erase the third, and suggest recovery (rul
     renameSync(`${cluster.node(id).data}.kept`, cluster.node(id).data);
   }
   await cluster.startAll();
-  for (const client of clients) expect((await client.spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
+  for (const client of clients) expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
 });

@@ -13,7 +13,7 @@ import { openObjectStore } from '../../src/archive/process/object-store/store-ow
 import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
-import { createCleanEnvironment, run } from '../cli/run-quorate.ts';
+import { createCleanEnvironment, runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
@@ -27,7 +27,7 @@ const toMarker = (trace: number): string => `Ada-Lovelace-${trace}`;
 const polling = { intervalMs: 200 };
 
 async function quorate(...args: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await run(args);
+  const { code, stdout, stderr } = await runCli(args);
   expect(`${code} ${stderr}`).toBe('0 ');
   return stdout;
 }
@@ -125,12 +125,12 @@ class ArchivingNode {
     const body = { traceId: toTraceId(trace), ticket: 'case 12' };
     await eventually(
       'a hold',
-      async () => (await this.client.admin('POST', '/api/v1/cluster/holds', body)).status === 200,
+      async () => (await this.client.sendAdminRequest('POST', '/api/v1/cluster/holds', body)).status === 200,
     );
   }
 
   delete(trace: number): Promise<{ readonly status: number }> {
-    return this.client.admin('POST', '/api/v1/deletions', { traceId: toTraceId(trace) });
+    return this.client.sendAdminRequest('POST', '/api/v1/deletions', { traceId: toTraceId(trace) });
   }
 
   async filterReadable(...traces: readonly number[]): Promise<readonly number[]> {
@@ -225,7 +225,7 @@ test('a take-over from a running 0.6.0 cluster renames the files, so that the ol
   await previous.run('backup', '--to', backup);
   await previous.archive(5);
 
-  const rejected = await run(['restore', '--from', backup, '--data', join(directory, 'data')]);
+  const rejected = await runCli(['restore', '--from', backup, '--data', join(directory, 'data')]);
   expect(rejected).toMatchObject({ code: 1, stderr: expect.stringContaining('legal holds') as string });
   const [restored, output] = await ArchivingNode.restore(location, '--from', backup, '--accept-loss');
   expect(output).toMatch(/may be lost: .*legal holds/);
@@ -280,7 +280,9 @@ test('a cluster that 0.6.0 recovered regains its archive and its holds', async (
   await recovered.node.stop();
   recovered.node.program = current;
   await recovered.node.start();
-  await expect.poll(() => recovered.client.cluster()).toMatchObject({ formatLevel: supportedFormatLevels.newest });
+  await expect
+    .poll(() => recovered.client.fetchClusterView())
+    .toMatchObject({ formatLevel: supportedFormatLevels.newest });
 
   await expect.poll(() => recovered.status()).toMatchObject({ awaitsTakeOver: true });
   await recovered.send(5);

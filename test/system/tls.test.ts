@@ -7,13 +7,13 @@ import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
 import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
-import { type Settings, TestCluster } from '../support/cluster.ts';
+import { type NodeEnvironment, TestCluster } from '../support/cluster.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
-import { run } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const ids = ['n1', 'n2', 'n3'];
 
@@ -39,7 +39,7 @@ class Certificates {
     for (const [id, pair] of this.#pairs) writeCertificates(this.getDirectory(id), pair, trusted);
   }
 
-  settings(id: string): Settings {
+  settings(id: string): NodeEnvironment {
     return { QUORATE_TLS: this.getDirectory(id), QUORATE_PEER_TLS: this.getDirectory(id) };
   }
 }
@@ -79,7 +79,7 @@ class StrictClients {
     while (!this.#isStopped) {
       const { body, traceId, spanIds } = createSmallExport(this.#random, { spans: 2 });
       const { outcome, detail: reason } = await client.export(body);
-      const result = await client.spanIds(traceId).catch(String);
+      const result = await client.fetchSpanIds(traceId).catch(String);
       if (outcome !== 'ok' || result.length !== spanIds.length)
         this.failures.push(`${id}: ${reason}, then ${String(result)}`);
       this.completed += 1;
@@ -151,7 +151,7 @@ test('rejects an impostor with the data of n1 and the certificate of n2, even af
   await n1.stop();
 
   /** Creates a node with the ID n1 on new addresses. */
-  const createRelocatedN1 = async (data: string, settings: Settings): Promise<LocalNode> => {
+  const createRelocatedN1 = async (data: string, settings: NodeEnvironment): Promise<LocalNode> => {
     const { nodes } = await LocalCluster.prepare({ data: cluster.directory, nodes: 1 });
     const [{ options: { grpc, http, peer } } = throwMissingNode()] = nodes;
     const members = {
@@ -215,10 +215,10 @@ test('migrates a running cluster to TLS node by node under load, without losing 
   const certificates = await createCertificates(authority);
   const cluster = await TestCluster.start();
   onTestFinished(() => cluster.stop());
-  const traffic = new Traffic(cluster, 17);
+  const traffic = new TrafficGenerator(cluster, 17);
   traffic.start();
   await traffic.waitForAcks(100);
-  const restartAll = async (modes: Settings): Promise<void> => {
+  const restartAll = async (modes: NodeEnvironment): Promise<void> => {
     for (const node of cluster.nodes) {
       expect(await node.stop()).toBe('exit code 0');
       node.environment = { ...certificates.settings(node.id), ...modes };
@@ -252,7 +252,7 @@ test('cluster/bootstrap --tls starts a cluster with TLS, and prints commands tha
   await bootstrap.waitForOutput(/bin\/quorate cluster status .*\n/);
   const commands = Array.from(bootstrap.output.matchAll(/bin\/quorate (.*)\n/g), ([, command = '']) => command);
   expect(commands).toHaveLength(2);
-  const [result, status] = await Promise.all(commands.map(async (command) => run(command.split(' '))));
+  const [result, status] = await Promise.all(commands.map(async (command) => runCli(command.split(' '))));
   expect(result).toMatchObject({ code: 0 });
   expect(status).toMatchObject({ code: 0, stdout: expect.stringContaining('https://localhost:') });
 });

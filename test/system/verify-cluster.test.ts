@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
-import { Traffic } from '../support/traffic.ts';
+import { TrafficGenerator } from '../support/traffic.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 
@@ -20,7 +20,7 @@ function verify(url: string): Promise<{ code: number; stdout: string }> {
 
 test('nodes restarted at different times under load compare equal, and a stopped node cannot be compared', async () => {
   const cluster = await startTestCluster();
-  const traffic = new Traffic(cluster, 1);
+  const traffic = new TrafficGenerator(cluster, 1);
   traffic.start();
   for (const id of ['n2', 'n3']) {
     await traffic.waitForAcks(30);

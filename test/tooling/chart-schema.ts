@@ -1,14 +1,14 @@
 /**
- * Generates the values schema of the Helm chart in cluster/chart. Helm rejects any other value, such as a misspelled
- * setting.
+ * Generates the values schema of the Helm chart in cluster/chart. Helm rejects any value that the schema does not list,
+ * such as a misspelled setting.
  */
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { nodeSettings } from '../../src/config/node-flags.ts';
 
 /** Flags that the chart sets itself, so that they match its manifests. */
 const managedFlags = new Set(['id', 'data', 'cluster', 'join', 'http', 'grpc', 'peer', 'advertise', 'tls', 'peer-tls']);
-/** With --auth, the preStop hook needs a token. */
-const settings = [...Object.keys(nodeSettings).filter((name) => !managedFlags.has(name)), 'token-file'];
+/** Includes `token-file`, because with --auth the preStop hook needs a token. */
+const nodeSettingNames = [...Object.keys(nodeSettings).filter((name) => !managedFlags.has(name)), 'token-file'];
 
 const objectSchema = (properties: Readonly<Record<string, object>>): object => ({
   type: 'object',
@@ -28,7 +28,7 @@ export function renderChartSchema(): string {
     ...objectSchema({
       replicas: { enum: [3, 5] },
       image: stringSchema,
-      settings: flagsSchema(settings),
+      settings: flagsSchema(nodeSettingNames),
       gatewaySettings: flagsSchema(Object.keys(gatewaySettings).filter((name) => !managedFlags.has(name))),
       secret: stringSchema,
       env: listSchema,

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 
 const root = join(import.meta.dirname, '../..');
 
-/** Files that are too slow for `make test` as a whole. Quicker tests or the simulator cover the same features there. */
+/** Test files that are too slow for `make test`. There, quicker tests or the simulator cover the same features. */
 export const deepOnlyFiles: readonly string[] = [
   'test/api/bad-clients.test.ts',
   'test/api/deletion/former-archive.test.ts',

@@ -5,7 +5,12 @@
 import { randomBytes } from 'node:crypto';
 import type { SeededRandom } from '../support/seeded-random.ts';
 
-type Value = string | number | boolean | readonly Value[] | { readonly [key: string]: Value };
+type AttributeValue =
+  | string
+  | number
+  | boolean
+  | readonly AttributeValue[]
+  | { readonly [key: string]: AttributeValue };
 
 /** Times are relative to the start of the trace. */
 interface SpanTemplate {
@@ -17,7 +22,7 @@ interface SpanTemplate {
   readonly durationMs: number;
   /** The index of the parent span, or `lost` for a parent that is never sent. */
   readonly parentIndex?: number | 'lost';
-  readonly attributes?: Readonly<Record<string, Value>>;
+  readonly attributes?: Readonly<Record<string, AttributeValue>>;
   /** The error message, if the span failed. */
   readonly failure?: string;
   readonly stack?: string;
@@ -27,7 +32,7 @@ const repeatToLongName = (word: string): string => word.repeat(Math.ceil(300 / w
 const longService = `orders-${repeatToLongName('of-the-department-for-parcels-')}`.slice(0, 300);
 
 /** JSON, SQL, a long URL, nested values, and more attributes than fit on a screen. */
-const values: Readonly<Record<string, Value>> = {
+const values: Readonly<Record<string, AttributeValue>> = {
   'request.body': JSON.stringify({
     order: { id: 17, lines: [{ sku: 'A-1', count: 2, price: { amount: '12.90', currency: 'EUR' } }] },
     note: 'ring twice\nthen wait',
@@ -139,15 +144,15 @@ export const edgeCaseTraces = {
 } as const satisfies Readonly<Record<string, readonly SpanTemplate[]>>;
 
 const services = Array.from({ length: 100 }, (_, index) => {
-  const part = ['gate', 'user', 'cart', 'price', 'stock', 'mail', 'pay', 'ship', 'tax', 'feed'][index % 10];
-  return `svc-${String(index).padStart(2, '0')}-${part}`;
+  const suffix = ['gate', 'user', 'cart', 'price', 'stock', 'mail', 'pay', 'ship', 'tax', 'feed'][index % 10];
+  return `svc-${String(index).padStart(2, '0')}-${suffix}`;
 });
 
 /** Generates a trace through a tree of a hundred services, which widens toward the leaves. */
 export function generateManyServicesTrace(random: SeededRandom): SpanTemplate[] {
   const spans: SpanTemplate[] = [];
   const addCall = (serviceIndex: number, offsetMs: number, durationMs: number, parentIndex?: number): void => {
-    const failed = random.below(150) === 0 ? { failure: 'unavailable' } : {};
+    const failureFields = random.below(150) === 0 ? { failure: 'unavailable' } : {};
     const parent = parentIndex === undefined ? {} : { parentIndex };
     const span = {
       service: services[serviceIndex] ?? '',
@@ -156,14 +161,15 @@ export function generateManyServicesTrace(random: SeededRandom): SpanTemplate[] 
       offsetMs,
       durationMs,
       ...parent,
-      ...failed,
+      ...failureFields,
     };
     const spanIndex = spans.push(span) - 1;
-    const calls = durationMs < 3 ? 0 : random.between(1, 3);
-    for (let callIndex = 0; callIndex < calls; callIndex += 1) {
-      const next = 3 * serviceIndex + random.between(4, 8);
-      const slotMs = durationMs / calls;
-      if (next < services.length) addCall(next, offsetMs + slotMs * (callIndex + 0.1), slotMs * 0.8, spanIndex);
+    const callCount = durationMs < 3 ? 0 : random.between(1, 3);
+    for (let callIndex = 0; callIndex < callCount; callIndex += 1) {
+      const calleeIndex = 3 * serviceIndex + random.between(4, 8);
+      const slotMs = durationMs / callCount;
+      if (calleeIndex < services.length)
+        addCall(calleeIndex, offsetMs + slotMs * (callIndex + 0.1), slotMs * 0.8, spanIndex);
     }
   };
   addCall(random.below(4), 0, random.between(60, 400));
@@ -209,10 +215,10 @@ function toSpanFields({ name, kind = 1, ...span }: SpanTemplate, ids: readonly s
   };
 }
 
-const toAttributes = (record: Readonly<Record<string, Value>>): object[] =>
+const toAttributes = (record: Readonly<Record<string, AttributeValue>>): object[] =>
   Object.entries(record).map(([key, value]) => ({ key, value: toAnyValue(value) }));
 
-function toAnyValue(value: Value): object {
+function toAnyValue(value: AttributeValue): object {
   if (typeof value === 'string') return { stringValue: value };
   if (typeof value === 'boolean') return { boolValue: value };
   if (typeof value === 'number') return Number.isInteger(value) ? { intValue: value } : { doubleValue: value };
@@ -220,5 +226,6 @@ function toAnyValue(value: Value): object {
   return { kvlistValue: { values: toAttributes(value) } };
 }
 
-const isList = (value: readonly Value[] | { readonly [key: string]: Value }): value is readonly Value[] =>
-  Array.isArray(value);
+const isList = (
+  value: readonly AttributeValue[] | { readonly [key: string]: AttributeValue },
+): value is readonly AttributeValue[] => Array.isArray(value);

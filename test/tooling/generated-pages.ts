@@ -68,14 +68,14 @@ Only this command takes a config file. Flags and variables win over the file:
 \`{"id": "n1", "data": "/var/lib/quorate", "redact-cards": true}\`.
 
 ${Object.entries(flagGroups)
-  .map(([title, names]) => `### ${title}\n\n${renderSettingsTable(pick(startSettings, names))}`)
+  .map(([title, names]) => `### ${title}\n\n${renderSettingsTable(pickSettings(startSettings, names))}`)
   .join('\n\n')}
 
 ## quorate gateway
 
 [The gateway](gateway.md) has these flags of its own:
 
-${renderSettingsTable(pick(gatewaySettings, gatewayOnlyFlags))}
+${renderSettingsTable(pickSettings(gatewaySettings, gatewayOnlyFlags))}
 
 These flags of \`quorate start\` mean the same here: ${formatFlagList(nodeFlags)}.
 
@@ -93,7 +93,7 @@ ${renderSettingsTable(connectionSettings)}
 const listSharedFlags = (table: Settings): string[] =>
   Object.entries(gatewaySettings).flatMap(([name, setting]) => (table[name] === setting ? [name] : []));
 
-const pick = (table: Settings, names: readonly string[]): Settings =>
+const pickSettings = (table: Settings, names: readonly string[]): Settings =>
   Object.fromEntries(
     names.flatMap((name) => {
       const setting = table[name];

@@ -1,6 +1,6 @@
 /**
- * The import rules that the `quorate/import-direction` lint rule enforces. They apply to type imports too. The README of each module
- * in src/ explains its part.
+ * The import rules that the `quorate/import-direction` lint rule enforces. They apply to type imports too. The README
+ * of each module in src/ explains the rules for that module.
  */
 import { isBuiltin } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -22,12 +22,15 @@ export const modules = [
   'cli',
 ] as const;
 
-/** The same rule within `replication`. The files directly in that directory assemble these parts. */
+/**
+ * The layers within `replication`, each of which may import only the layers before it. The files directly in that
+ * directory assemble the layers.
+ */
 const replicationLayers = ['transport', 'replica', 'maintenance', 'membership', 'ap'].map(
   (name) => `src/replication/${name}`,
 );
 
-interface Rule {
+interface ImportRule {
   /** Files and directories that may be imported, besides the rule's own path. */
   readonly allow: readonly string[];
   /** Exceptions to `allow`. The longest matching path wins. */
@@ -41,29 +44,33 @@ const purePackages = ['node:assert', 'node:buffer', 'node:util'];
 /** The only parts of the Raft core that storage and queries need. */
 const raftTypes = ['src/raft/types.ts', 'src/raft/format-level.ts', 'src/raft/invariant.ts'];
 /** Code that does real I/O. The simulator replaces it. */
-const realIo = ['src/platform/real', 'src/archive/process'];
+const realIoDirectories = ['src/platform/real', 'src/archive/process'];
 
 const listModulesBefore = (name: (typeof modules)[number]): string[] =>
   modules.slice(0, modules.indexOf(name)).map((earlier) => `src/${earlier}`);
 
 /** Creates the rule for a module that runs in the simulator. */
-const createSimulatedRule = (name: (typeof modules)[number], allow: string[] = [], deny: string[] = []): Rule => ({
+const createSimulatedRule = (
+  name: (typeof modules)[number],
+  allow: string[] = [],
+  deny: string[] = [],
+): ImportRule => ({
   allow: [...listModulesBefore(name), ...allow],
-  deny: [...realIo, ...deny],
+  deny: [...realIoDirectories, ...deny],
   packages: purePackages,
 });
 
-const createStoreRule = (...deny: string[]): Rule =>
+const createStoreRule = (...deny: string[]): ImportRule =>
   createSimulatedRule('store', ['src/store', ...raftTypes], ['src/raft', ...deny]);
 
 /** The rule with the longest matching path applies. Files without a rule may import anything. */
-const rules: Readonly<Record<string, Rule>> = {
+const rules: Readonly<Record<string, ImportRule>> = {
   src: { allow: [], packages: [] },
   'src/common': { allow: [], packages: [] },
   'src/raft': { allow: [], packages: [] },
   'src/platform': {
     allow: ['src/common'],
-    deny: realIo,
+    deny: realIoDirectories,
     packages: ['node:crypto', 'node:zlib', ...purePackages],
   },
   // Reads compiled WebAssembly, which is part of the program and not data.
@@ -117,17 +124,21 @@ const rules: Readonly<Record<string, Rule>> = {
   'src/service': createSimulatedRule('service'),
   'src/config': {
     allow: ['src/common', 'src/platform', 'src/raft/types.ts', 'src/otlp/redaction/redaction-rules.ts'],
-    deny: realIo,
+    deny: realIoDirectories,
     packages: ['node:path'],
   },
   'src/api': {
     allow: [...listModulesBefore('api'), 'src/platform/real/outbound-fetch.ts'],
-    deny: realIo,
+    deny: realIoDirectories,
     packages: ['*'],
   },
   'src/api/auth/node-certificates.ts': { allow: [...listModulesBefore('api'), 'src/api'], packages: [] },
   'src/api/startup': { allow: [...listModulesBefore('api'), 'src/api'], packages: [] },
-  'src/gateway': { allow: listModulesBefore('gateway'), deny: [...realIo, 'src/replication'], packages: ['*'] },
+  'src/gateway': {
+    allow: listModulesBefore('gateway'),
+    deny: [...realIoDirectories, 'src/replication'],
+    packages: ['*'],
+  },
   'src/node.ts': { allow: listModulesBefore('gateway'), packages: ['*'] },
   'src/gateway.ts': { allow: listModulesBefore('cli'), packages: ['*'] },
   // `quorate dev` runs a cluster of local processes.
@@ -158,24 +169,27 @@ const isUnder = (path: string, directory: string): boolean => path === directory
 /** Returns the longest of `directories` that contains `path`, or the empty string. */
 const findLongestMatch = (path: string, directories: readonly string[]): string =>
   directories.reduce(
-    (best, directory) => (isUnder(path, directory) && directory.length > best.length ? directory : best),
+    (longestMatch, directory) =>
+      isUnder(path, directory) && directory.length > longestMatch.length ? directory : longestMatch,
     '',
   );
 
 /** Returns an error message if `file`, relative to the repository root, must not import `specifier`. */
 export function checkImport(file: string, specifier: string): string | undefined {
-  const scope = findLongestMatch(file, Object.keys(rules));
-  const rule = rules[scope];
+  const rulePath = findLongestMatch(file, Object.keys(rules));
+  const rule = rules[rulePath];
   if (rule === undefined) return undefined;
   if (!specifier.startsWith('.')) {
     const name = isBuiltin(specifier) && !specifier.startsWith('node:') ? `node:${specifier}` : specifier;
     const isAllowed = rule.packages.some(
       (entry) => entry === '*' || isUnder(name, entry) || (entry === 'node:*' && name.startsWith('node:')),
     );
-    return isAllowed ? undefined : `${scope} must not import ${name}: use an interface from src/platform.`;
+    return isAllowed ? undefined : `${rulePath} must not import ${name}: use an interface from src/platform.`;
   }
   const target = join(dirname(file), specifier);
-  const allowed = findLongestMatch(target, [scope, ...rule.allow]);
-  const denied = findLongestMatch(target, rule.deny ?? []);
-  return allowed.length > denied.length ? undefined : `${scope} must not import ${target} (test/tooling/layering.ts).`;
+  const allowedPath = findLongestMatch(target, [rulePath, ...rule.allow]);
+  const deniedPath = findLongestMatch(target, rule.deny ?? []);
+  return allowedPath.length > deniedPath.length
+    ? undefined
+    : `${rulePath} must not import ${target} (test/tooling/layering.ts).`;
 }

@@ -26,19 +26,19 @@ interface Node {
   readonly typeName?: Node;
   readonly source?: { readonly value?: unknown } | null;
 }
-interface Context {
+interface LintContext {
   readonly filename: string;
   readonly cwd: string;
   report(problem: { readonly node: Node; readonly message: string }): void;
 }
 
 const importDirection = {
-  create(context: Context) {
-    const from = relative(context.cwd, context.filename).split(sep).join('/');
+  create(context: LintContext) {
+    const importingFile = relative(context.cwd, context.filename).split(sep).join('/');
     const check = (node: Node): void => {
       const specifier = node.source?.value;
       if (typeof specifier !== 'string') return;
-      const message = checkImport(from, specifier);
+      const message = checkImport(importingFile, specifier);
       if (message !== undefined) context.report({ node, message });
     };
     return {
@@ -69,9 +69,11 @@ function findImportChain(start: string, goal: string): string[] | null {
   return null;
 }
 
-/** Every cycle that `import/no-cycle` misses contains an `import()`, so it is enough to search from those. */
+/**
+ * Every cycle that `import/no-cycle` misses contains an `import()`, so it is enough to search from each dynamic import.
+ */
 const noDynamicCycle = {
-  create(context: Context) {
+  create(context: LintContext) {
     const check = (node: Node): void => {
       const specifier = node.source?.value;
       if (typeof specifier !== 'string' || !specifier.startsWith('.')) return;
@@ -85,7 +87,7 @@ const noDynamicCycle = {
 };
 
 const pureCore = {
-  create(context: Context) {
+  create(context: LintContext) {
     const report = (node: Node): void =>
       context.report({
         node,
@@ -115,7 +117,7 @@ const isNodeContext = (node?: Node | null): boolean =>
 
 /** The stored log is reached through `NodeContext.logReader` without an import, so `import-direction` cannot enforce this. */
 const noRawLog = {
-  create(context: Context) {
+  create(context: LintContext) {
     const message =
       'The stored log can contain deleted traces: read it through FilteredLog instead of context.logReader.';
     return {

@@ -20,9 +20,9 @@ const [url, file] = positionals;
 if (url === undefined || file === undefined) throw new Error('give the address of a page and the name of the picture');
 
 async function press(page: Page, key: string): Promise<void> {
-  const [, kind, rest = ''] = /^(type|click|drag|wait):(.*)$/s.exec(key) ?? [];
-  const [x = 0, y = 0, toX = 0, toY = 0] = rest.split(',').map(Number);
-  if (kind === 'type') await page.keyboard.type(rest);
+  const [, kind, argument = ''] = /^(type|click|drag|wait):(.*)$/s.exec(key) ?? [];
+  const [x = 0, y = 0, toX = 0, toY = 0] = argument.split(',').map(Number);
+  if (kind === 'type') await page.keyboard.type(argument);
   else if (kind === 'click') await page.mouse.click(x, y);
   else if (kind === 'wait') await page.waitForTimeout(x);
   else if (kind === 'drag') {

@@ -18,8 +18,8 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { edgeCaseTraces, sendEdgeCaseTrace, generateManyServicesTrace } from './edge-case-traces.ts';
 
 const root = join(import.meta.dirname, '../..');
-const folder = join(root, 'pictures');
-const screens = [
+const outputDir = join(root, 'pictures');
+const viewports = [
   { width: 360, height: 740 },
   { width: 768, height: 1_024 },
   { width: 1_440, height: 820 },
@@ -27,7 +27,10 @@ const screens = [
 ] as const;
 const largeTraceSpans = 20_000;
 const manyServicesTraceCount = 150;
-/** Time for requests and animations to finish after the expected text appears. Some views poll, and are never idle. */
+/**
+ * `settleMs` lets requests and animations finish after the expected text appears. `timeoutMs` limits the wait for an
+ * idle network, because some views poll and are never idle.
+ */
 const [timeoutMs, settleMs] = [8_000, 500];
 
 const { only } = parseArgs({ options: { only: { type: 'string', default: ',odd' } } }).values;
@@ -38,13 +41,13 @@ const random = new SeededRandom(12);
 const shop = createSampleShop(random);
 
 /** Waits until `text` appears, presses `keys` in order, and takes a screenshot at each width and in each theme. */
-async function capture(name: string, address: string, text: RegExp, ...keys: readonly string[]): Promise<void> {
+async function capture(name: string, url: string, text: RegExp, ...keys: readonly string[]): Promise<void> {
   if (!filters.some((filter) => isEdgeCase(filter) === isEdgeCase(name) && name.includes(filter))) return;
-  for (const screen of screens) {
-    const page = await browser.open(address, 'light', screen);
-    const ready = page.getByText(text).first();
+  for (const screen of viewports) {
+    const page = await browser.open(url, 'light', screen);
+    const expectedText = page.getByText(text).first();
     // On an overloaded machine, capture whatever has been rendered so far.
-    await ready.waitFor().catch(() => console.log(`${name}: ${text} has not come at ${screen.width} px`));
+    await expectedText.waitFor().catch(() => console.log(`${name}: ${text} has not come at ${screen.width} px`));
     for (const key of keys) await page.keyboard.press(key);
     await page.waitForLoadState('networkidle', { timeout: timeoutMs }).catch(() => undefined);
     await sleep(settleMs);
@@ -52,11 +55,11 @@ async function capture(name: string, address: string, text: RegExp, ...keys: rea
       await page.emulateMedia({ colorScheme });
       // Wait for the charts to be redrawn.
       await sleep(settleMs);
-      await page.screenshot({ path: join(folder, `${name}-${screen.width}-${colorScheme}.png`) });
+      await page.screenshot({ path: join(outputDir, `${name}-${screen.width}-${colorScheme}.png`) });
     }
     await page.close();
   }
-  console.log(`${name}: ${address} ${keys.join(' ')}`);
+  console.log(`${name}: ${url} ${keys.join(' ')}`);
 }
 
 async function sendTrace(url: string, call: Call): Promise<string> {
@@ -97,13 +100,13 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
   await capture('exceptions', `${url}/ui/exceptions`, / comes most/);
   await capture('tail', `${url}/ui/tail`, / as they come in/);
   await capture('keys', `${url}/ui/`, / in the last hour/, '?');
-  const slow = Array.from({ length: 100 }, () => shop.createCheckoutTrace()).find(
+  const slowCall = Array.from({ length: 100 }, () => shop.createCheckoutTrace()).find(
     ({ calls }) => (calls?.[1]?.calls?.length ?? 0) > 60,
   );
-  const trace = `${url}/ui/trace/${await sendTrace(url, slow ?? shop.createCheckoutTrace())}`;
-  await capture('trace', trace, /Complete: all/, 'j', 'j');
-  await capture('flame-graph', trace, /Complete: all/, 'v');
-  await capture('compare', trace, /Complete: all| than B/, 'b');
+  const traceUrl = `${url}/ui/trace/${await sendTrace(url, slowCall ?? shop.createCheckoutTrace())}`;
+  await capture('trace', traceUrl, /Complete: all/, 'j', 'j');
+  await capture('flame-graph', traceUrl, /Complete: all/, 'v');
+  await capture('compare', traceUrl, /Complete: all| than B/, 'b');
   await capture(
     'large-trace',
     `${url}/ui/trace/${await sendTrace(url, shop.createLargeTrace(largeTraceSpans))}`,
@@ -121,9 +124,9 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
   for (const [name, spans] of Object.entries(edgeCaseTraces)) ids.set(name, await sendEdgeCaseTrace(url, spans));
 
   const conversations = sdkFormatNames.map(
-    (form) => new ConversationGenerator(form, random, { startMs: Date.now() - 600_000 }),
+    (format) => new ConversationGenerator(format, random, { startMs: Date.now() - 600_000 }),
   );
-  const turns = conversations.flatMap((conversation) => conversation.allTurns());
+  const turns = conversations.flatMap((conversation) => conversation.generateAllTurns());
   for (const { body } of turns)
     await fetch(`${url}/v1/traces`, {
       method: 'POST',
@@ -148,8 +151,8 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
   for (const [name, id] of ids) await capture(`odd-${name}`, `${url}/ui/trace/${id}`, / arrived/, 'j');
 }
 
-if (isFullRun) rmSync(folder, { recursive: true, force: true });
-mkdirSync(folder, { recursive: true });
+if (isFullRun) rmSync(outputDir, { recursive: true, force: true });
+mkdirSync(outputDir, { recursive: true });
 const browser = await TestBrowser.start();
 try {
   for (const [captureViews, nodes] of [

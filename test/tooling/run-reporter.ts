@@ -27,40 +27,44 @@ const workerDeathMessage = 'Worker exited unexpectedly';
 const progressIntervalMs = 20_000;
 
 export default class RunReporter implements Reporter {
-  readonly #deaths: string[] = [];
+  readonly #workerExits: string[] = [];
   readonly #startMs = performance.now();
-  #printedMs = this.#startMs;
-  #totalFiles = 0;
-  #finishedFiles = 0;
+  #lastPrintedMs = this.#startMs;
+  #totalFileCount = 0;
+  #finishedFileCount = 0;
 
   constructor() {
     subscribe('child_process', (message) => {
       const child = (message as { readonly process: ChildProcess }).process;
       child.once('exit', (code, signal) => {
-        if (!child.killed && code !== 0) this.#deaths.push(signal ?? `exit code ${code}`);
+        if (!child.killed && code !== 0) this.#workerExits.push(signal ?? `exit code ${code}`);
       });
     });
   }
 
   onTestRunStart(specifications: readonly unknown[]): void {
-    this.#totalFiles = specifications.length;
-    if (this.#totalFiles > 1) console.log(`running ${this.#totalFiles} test files`);
+    this.#totalFileCount = specifications.length;
+    if (this.#totalFileCount > 1) console.log(`running ${this.#totalFileCount} test files`);
   }
 
   onTestModuleEnd(): void {
-    this.#finishedFiles += 1;
+    this.#finishedFileCount += 1;
     const nowMs = performance.now();
-    if (nowMs - this.#printedMs < progressIntervalMs || this.#finishedFiles === this.#totalFiles) return;
-    this.#printedMs = nowMs;
-    console.log(`${formatSeconds((nowMs - this.#startMs) / 1_000)}  ${this.#finishedFiles}/${this.#totalFiles} files`);
+    if (nowMs - this.#lastPrintedMs < progressIntervalMs || this.#finishedFileCount === this.#totalFileCount) return;
+    this.#lastPrintedMs = nowMs;
+    console.log(
+      `${formatSeconds((nowMs - this.#startMs) / 1_000)}  ${this.#finishedFileCount}/${this.#totalFileCount} files`,
+    );
   }
 
-  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
+  onTestRunEnd(modules: readonly TestModule[], unhandledErrors: readonly SerializedError[]): void {
     const file = process.env[detailsFileVariable];
     if (file === undefined) return;
     const details: RunDetails = {
-      errors: unhandled.filter(({ cause }) => cause?.message !== workerDeathMessage).map(({ message }) => message),
-      deaths: this.#deaths,
+      errors: unhandledErrors
+        .filter(({ cause }) => cause?.message !== workerDeathMessage)
+        .map(({ message }) => message),
+      deaths: this.#workerExits,
       skipped: modules.flatMap(listSkippedTests),
       rerunCommands: modules
         .filter((module) => module.state() === 'failed')

@@ -1,7 +1,7 @@
 /** Counts the results in vitest's JSON report, and prints the summary of a run. */
 import { relative } from 'node:path';
 
-const errorLinesShown = 5;
+const maxErrorLines = 5;
 
 export interface SkippedTest {
   /** Relative to the repository root. */
@@ -45,11 +45,11 @@ export function parseReport(json: string): ParsedReport {
   const { testResults } = JSON.parse(json) as { readonly testResults: readonly FileReport[] };
   const isLost = ({ status, assertionResults: tests }: FileReport): boolean =>
     tests.some((test) => test.status === 'pending') || (tests.length === 0 && status !== 'failed');
-  const finished = testResults.filter((file) => !isLost(file));
+  const finishedFiles = testResults.filter((file) => !isLost(file));
   return {
-    passed: finished.flatMap((file) => file.assertionResults).filter((test) => test.status === 'passed').length,
-    failures: finished.flatMap(listFailures),
-    durations: finished.map((file) => ({
+    passed: finishedFiles.flatMap((file) => file.assertionResults).filter((test) => test.status === 'passed').length,
+    failures: finishedFiles.flatMap(listFailures),
+    durations: finishedFiles.map((file) => ({
       file: relative('.', file.name),
       seconds: (file.endTime - file.startTime) / 1_000,
     })),
@@ -69,7 +69,7 @@ function listFailures({ name, status, message, assertionResults }: FileReport): 
 function summarizeError(message = 'no reason given'): string {
   const [first = '', ...rest] = message.split('\n    at ', 1)[0]?.split('\n') ?? [];
   // A trailing colon introduces details, such as the last output of a process.
-  const reason = first.endsWith(':') ? [first, ...rest.slice(-errorLinesShown)].join('\n  ') : first;
+  const reason = first.endsWith(':') ? [first, ...rest.slice(-maxErrorLines)].join('\n  ') : first;
   const [location] = /[\w.-]+\.test\.ts:\d+/.exec(message) ?? [];
   return `${reason.includes('STACK_TRACE_ERROR') ? 'timed out' : reason}${location === undefined ? '' : ` (${location})`}`;
 }
@@ -82,7 +82,7 @@ export function sumCounts(runs: readonly TestCounts[]): TestCounts {
   };
 }
 
-export const countFailure = (failure: string): TestCounts => ({ passed: 0, failures: [failure], skipped: [] });
+export const toFailureCounts = (failure: string): TestCounts => ({ passed: 0, failures: [failure], skipped: [] });
 
 export const formatSkip = ({ file, name, reason }: SkippedTest): string => `${file} > ${name}: ${reason}`;
 

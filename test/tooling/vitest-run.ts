@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { reportFileVariable } from './json-reporter.ts';
 import { detailsFileVariable, type RunDetails } from './run-reporter.ts';
-import { countFailure, parseReport, sumCounts, type FileDuration, type TestCounts } from './test-report.ts';
+import { toFailureCounts, parseReport, sumCounts, type FileDuration, type TestCounts } from './test-report.ts';
 
-/** Tests have their own timeouts. This one only stops a worker that is stuck in a synchronous loop. */
+/** Tests have their own timeouts. This timeout only stops a worker that is stuck in a synchronous loop. */
 const hangTimeoutMs = 12 * 3_600_000;
 
 export interface VitestResult extends TestCounts {
@@ -22,17 +22,17 @@ interface Attempt extends VitestResult {
 
 /** Workers of vitest 4 occasionally crash on Node.js 24 without an error. The affected files are retried once. */
 export function runVitest(projects: readonly string[], filters: readonly string[]): VitestResult {
-  const first = runOnce(projects, filters);
-  if (first.lost.length === 0) return first;
+  const firstAttempt = runOnce(projects, filters);
+  if (firstAttempt.lost.length === 0) return firstAttempt;
   console.log(
-    `\nThe worker for ${first.lost.join(', ')} exited (${first.deaths.join(', ') || 'cause unknown'}). Retrying.`,
+    `\nThe worker for ${firstAttempt.lost.join(', ')} exited (${firstAttempt.deaths.join(', ') || 'cause unknown'}). Retrying.`,
   );
-  const second = runOnce(projects, first.lost);
-  const crashes = second.lost.map((file) => countFailure(`${file}: the worker exited unexpectedly twice`));
+  const secondAttempt = runOnce(projects, firstAttempt.lost);
+  const crashes = secondAttempt.lost.map((file) => toFailureCounts(`${file}: the worker exited unexpectedly twice`));
   return {
-    ...sumCounts([first, second, ...crashes]),
-    durations: [...first.durations, ...second.durations],
-    rerunCommands: [...first.rerunCommands, ...second.rerunCommands],
+    ...sumCounts([firstAttempt, secondAttempt, ...crashes]),
+    durations: [...firstAttempt.durations, ...secondAttempt.durations],
+    rerunCommands: [...firstAttempt.rerunCommands, ...secondAttempt.rerunCommands],
   };
 }
 
@@ -44,11 +44,11 @@ function runOnce(projects: readonly string[], filters: readonly string[]): Attem
   const reporters = ['minimal', './test/tooling/json-reporter.ts', './test/tooling/run-reporter.ts'].map(
     (name) => `--reporter=${name}`,
   );
-  const color = process.stdout.isTTY ? [] : ['--no-color'];
+  const colorFlags = process.stdout.isTTY ? [] : ['--no-color'];
   try {
     const { status, signal } = spawnSync(
       process.execPath,
-      ['node_modules/vitest/vitest.mjs', 'run', ...selection, ...reporters, ...color],
+      ['node_modules/vitest/vitest.mjs', 'run', ...selection, ...reporters, ...colorFlags],
       {
         stdio: ['ignore', 'inherit', 'inherit'],
         timeout: hangTimeoutMs,

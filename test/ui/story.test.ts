@@ -17,7 +17,7 @@ import { SeededRandom } from '../support/seeded-random.ts';
 
 const conversation = new Conversation();
 const traces = new ConversationGenerator('semconv', new SeededRandom(1), { startMs: 1_798_000_000_000 })
-  .allTurns()
+  .generateAllTurns()
   .map((turn): StoryTrace => {
     const spans = decodeTurnSpans(turn);
     const { steps, ...summary } = runSync(conversation.readSteps(spans));

@@ -127,8 +127,8 @@ test('an expired trace is reported as unsearchable, and deleting it by ID propag
   await storeRecentTrace(node);
   const { commitIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { commitIndex: number };
   await node.stopAndKeepData();
-  await trimLog(node.data, commitIndex);
-  node = await TestNode.start({}, node.data);
+  await trimLog(node.dataDir, commitIndex);
+  node = await TestNode.start({}, node.dataDir);
   expect(await previewDeletion(node, { where })).toMatchObject({
     ...{ traceIds: [], complete: true },
     gaps: [{ reason: 'expired' }, { reason: 'backups' }],

@@ -225,7 +225,7 @@ test('values that were stored before and after a change of the hash flags are fo
   onTestFinished(async () => node.stop());
   const restart = async (rules: Partial<RedactionRules> | null): Promise<void> => {
     await node.stopAndKeepData();
-    node = await startNode(rules, node.data);
+    node = await startNode(rules, node.dataDir);
   };
   await storeTraces(node, { plain: { 'user.id': '4711' }, digits: { 'user.id': '1234567890123456' } });
   expect(await previewDeletion(node, { where })).toMatchObject({ complete: true });

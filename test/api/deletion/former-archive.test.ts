@@ -52,9 +52,9 @@ test('at startup, deletes the temporary files with spans that killed archive wor
   onTestFinished(async () => node.stop());
   await node.stopAndKeepData();
   for (const subdirectory of ['archive-drafts', 'archive/searches']) {
-    mkdirSync(join(node.data, subdirectory), { recursive: true });
-    writeFileSync(join(node.data, subdirectory, 'quorate-draft-1'), keyword);
+    mkdirSync(join(node.dataDir, subdirectory), { recursive: true });
+    writeFileSync(join(node.dataDir, subdirectory, 'quorate-draft-1'), keyword);
   }
-  node = await TestNode.start({}, node.data);
-  expect(await findStoredKeywords(node.data, [keyword], { openDatabases: false })).toEqual([]);
+  node = await TestNode.start({}, node.dataDir);
+  expect(await findStoredKeywords(node.dataDir, [keyword], { openDatabases: false })).toEqual([]);
 });

@@ -39,7 +39,7 @@ const useHostname = (address: string): string => address.replace('127.0.0.1', 'l
 test.each(senderKinds)('an exporter that trusts the CA sends spans over %s', async (kind) => {
   const sender = new SdkSender({ kind, http: node.url, grpc: useHostname(node.grpcAddress) });
   expect(await sender.exportBatch()).toBe('success');
-  const [traceId = ''] = sender.acked.keys();
+  const [traceId = ''] = sender.ackedSpanIds.keys();
   expect((await fetch(`${node.url}/api/v1/traces/${traceId}`)).status).toBe(200);
   await sender.stop();
 });

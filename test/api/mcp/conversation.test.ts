@@ -11,7 +11,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 
 const startMs = 1_798_000_000_000;
 const createTurns = (format: SdkFormatName, document = ''): TurnTrace[] =>
-  new ConversationGenerator(format, new SeededRandom(1), { startMs, document }).allTurns();
+  new ConversationGenerator(format, new SeededRandom(1), { startMs, document }).generateAllTurns();
 
 function renderPage(traces: readonly Pick<TurnTrace, 'body'>[], from = 1): string {
   const page = new ConversationPage(from);

@@ -67,7 +67,7 @@ test('read_conversation shows why a voucher was issued, whichever SDK sent the s
   const random = new SeededRandom(7);
   for (const format of sdkFormatNames) {
     const generator = new ConversationGenerator(format, random, { startMs: Date.now() - 600_000 });
-    for (const { body } of generator.allTurns()) {
+    for (const { body } of generator.generateAllTurns()) {
       const headers = { 'content-type': 'application/json' };
       const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
       expect([response.status, await response.text()]).toEqual([200, '{}']);
@@ -124,7 +124,7 @@ test('an empty result states what was searched, and suggests another query', asy
 
 test('compare_traces reports the first step in which two runs differ', async () => {
   const generator = new ConversationGenerator('semconv', new SeededRandom(8), { startMs: Date.now() - 600_000 });
-  const traces = generator.allTurns();
+  const traces = generator.generateAllTurns();
   for (const { body } of traces) {
     const headers = { 'content-type': 'application/json' };
     await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });

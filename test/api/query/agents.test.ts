@@ -30,7 +30,7 @@ beforeAll(async () => {
   for (const format of sdkFormatNames) {
     const generator = new ConversationGenerator(format, random, { startMs: Date.now() - 600_000, document });
     const sum: ExpectedUsage = { input: 0, output: 0, cached: 0, calls: 0, tools: 0 };
-    const traces = generator.allTurns();
+    const traces = generator.generateAllTurns();
     traceIds.set(
       format,
       traces.map(({ traceId }) => traceId),

@@ -178,8 +178,8 @@ test('closes streams cleanly on shutdown, and returns 410 for a position that ha
 
   // Restart with all events but the last one trimmed.
   const index = Number(cursor.split('-')[1]) - 1;
-  await trimLog(node.data, index);
-  node = await TestNode.start({}, node.data);
+  await trimLog(node.dataDir, index);
+  node = await TestNode.start({}, node.dataDir);
   const { status, error } = await fetchError(`/api/v1/events?after=${cursor.replace(/\d+$/, String(index - 1))}`);
   expect(status).toBe(410);
   expect(error.message).toContain('have expired');

@@ -40,8 +40,8 @@ beforeAll(async () => {
   for (let n = 0; n < 3; n += 1) await store(partlyExpiredId);
   intactId = await store();
   await node.stopAndKeepData();
-  trimmed = { index, timeMs: await trimLog(node.data, index) };
-  node = await TestNode.start({ lookupBlocksMax: 2 }, node.data);
+  trimmed = { index, timeMs: await trimLog(node.dataDir, index) };
+  node = await TestNode.start({ lookupBlocksMax: 2 }, node.dataDir);
 });
 afterAll(async () => node.stop());
 
@@ -101,7 +101,7 @@ test('reports the retention settings, the trim point and the clock alarm', async
 
 test('reports configured retention limits in the status and the metrics', async () => {
   await node.stopAndKeepData();
-  node = await TestNode.start({ lookupBlocksMax: 2 }, node.data, undefined, { ageMs: 604_800_000, bytes: 50e9 });
+  node = await TestNode.start({ lookupBlocksMax: 2 }, node.dataDir, undefined, { ageMs: 604_800_000, bytes: 50e9 });
   const { retention } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { retention: object };
   expect(retention).toMatchObject({ ageMs: 604_800_000, bytes: 50e9 });
   await expectMetrics({ retention_age_seconds: 604_800, retention_bytes: 50e9 });

@@ -38,7 +38,7 @@ const encodeTurns = (document?: string): Uint8Array[] =>
     startMs: 1_798_000_000_000,
     ...(document === undefined ? {} : { document }),
   })
-    .allTurns()
+    .generateAllTurns()
     .map(({ body }) => decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
 
 test('returns a span that appears on two pages only once', async () => {

@@ -3,7 +3,14 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
-import { getJson, type JsonSpan, sendSpans, toNs, deriveTraceId, type Values } from '../../support/json-spans.ts';
+import {
+  getJson,
+  type JsonSpan,
+  sendSpans,
+  toNs,
+  deriveTraceId,
+  type AttributeValues,
+} from '../../support/json-spans.ts';
 
 let cells: FederatedCells;
 let url = '';
@@ -14,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => cells.stop());
 
 /** `path` is "PARENT/SPAN", or just "SPAN" for a root. */
-type Row = readonly [path: string, values: Values, startMs?: number, endMs?: number];
+type Row = readonly [path: string, values: AttributeValues, startMs?: number, endMs?: number];
 
 const baseMs = Date.now() - 60_000;
 const buildSpans = (trace: string, rows: readonly Row[]): JsonSpan[] =>
@@ -31,19 +38,23 @@ const buildSpans = (trace: string, rows: readonly Row[]): JsonSpan[] =>
     };
   });
 
-const tokens = (read: number, written = 10): Values => ({
+const tokens = (read: number, written = 10): AttributeValues => ({
   'gen_ai.usage.input_tokens': read,
   'gen_ai.usage.output_tokens': written,
 });
 const model = { 'gen_ai.request.model': 'opal-4' };
-const chat = (extra: Values = {}): Values => ({ 'gen_ai.operation.name': 'chat', ...model, ...extra });
-const agent = (extra: Values = {}): Values => ({
+const chat = (extra: AttributeValues = {}): AttributeValues => ({
+  'gen_ai.operation.name': 'chat',
+  ...model,
+  ...extra,
+});
+const agent = (extra: AttributeValues = {}): AttributeValues => ({
   'gen_ai.operation.name': 'invoke_agent',
   'gen_ai.agent.name': 'desk',
   ...extra,
 });
 const tool = { 'gen_ai.operation.name': 'execute_tool', 'gen_ai.tool.name': 'ask' };
-const responseId = (id: string): Values => ({ 'gen_ai.response.id': id });
+const responseId = (id: string): AttributeValues => ({ 'gen_ai.response.id': id });
 
 const getUsage = async (baseUrl: string, q: string, by = 'model'): Promise<readonly ModelUsage[]> =>
   (await getJson<UsageResponse>(`${baseUrl}/api/v1/usage`, { q, by })).usage;
@@ -221,7 +232,7 @@ test.for<[string, readonly Row[], calls: number, read: number]>([
   expect(traces[0]?.turn.tokens).toBe(read + (turn?.tokens.written ?? 0));
 });
 
-test.for<[Values, read: number, cached: number]>([
+test.for<[AttributeValues, read: number, cached: number]>([
   ...[
     'cache_read.input_tokens',
     'cache_read_tokens',
@@ -229,7 +240,7 @@ test.for<[Values, read: number, cached: number]>([
     'input_tokens.cached',
     'details.cache_read_tokens',
     'details.cache_read_input_tokens',
-  ].map((name): [Values, number, number] => [{ [`gen_ai.usage.${name}`]: 900 }, 1_000, 900]),
+  ].map((name): [AttributeValues, number, number] => [{ [`gen_ai.usage.${name}`]: 900 }, 1_000, 900]),
   [{ 'gen_ai.usage.input_token_details': "{'cache_read': 900, 'cache_creation': 0}" }, 1_000, 900],
   [{ 'gen_ai.usage.input_token_details': '{"priority_cache_read":900}' }, 1_000, 900],
   [{ 'gen_ai.usage.cache_read_input_tokens': 4_000 }, 5_000, 4_000],
@@ -292,7 +303,7 @@ test('attributes a call to its nearest ancestor agent, or to the only one in its
   expect(await getUsage(url, q, 'user')).toMatchObject([{ value: 'ada', calls: 3 }]);
 });
 
-test.for<[Values, number]>([
+test.for<[AttributeValues, number]>([
   [{ 'gen_ai.request.model': 'gemini-2.5-pro', 'llm.token_count.total': 1_900 }, 900],
   [{ 'ai.usage.reasoningTokens': 50, 'ai.usage.totalTokens': 1_150 }, 150],
   [{ 'gen_ai.usage.details.thoughts_tokens': 800 }, 900],

@@ -15,7 +15,7 @@ import { computeExportFingerprint } from '../export-fingerprint.ts';
 import { TestNode } from '../test-node.ts';
 
 const random = new SeededRandom(testSeed);
-const log = new RandomLog(random, { entries: 60, includesEdgeCases: true });
+const log = new RandomLog(random, { entryCount: 60, includesEdgeCases: true });
 const spans = log.getTraces(0, log.entries.length).flat();
 const getStartNs = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
 /** The start times of all spans except those with grossly wrong clocks. */

@@ -5,7 +5,7 @@ import { TestNode } from '../../api/test-node.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../../support/certificates.ts';
 import { deepTest } from '../../support/depth.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { run } from '../run-quorate.ts';
+import { runCli } from '../run-quorate.ts';
 
 const directory = createTestDirectory('access', afterAll);
 const caFile = join(directory, 'admin', 'ca.crt');
@@ -23,7 +23,7 @@ afterAll(async () => {
   await Promise.all([secure.stop(), plain.stop()]);
 });
 
-const runStatus = (url: string, ...args: string[]) => run(['cluster', 'status', '--url', url, ...args]);
+const runStatus = (url: string, ...args: string[]) => runCli(['cluster', 'status', '--url', url, ...args]);
 
 test('a command connects with a trusted CA and a client certificate', async () => {
   const { code, stderr } = await runStatus(secure.url, '--ca-file', caFile, '--certificate', join(directory, 'admin'));
@@ -32,7 +32,7 @@ test('a command connects with a trusted CA and a client certificate', async () =
 
 test('`quorate backup` accepts the same TLS flags', async () => {
   const access = ['--ca-file', caFile, '--certificate', join(directory, 'admin')];
-  const { code, stderr } = await run(['backup', '--url', secure.url, '--to', join(directory, 'backup'), ...access]);
+  const { code, stderr } = await runCli(['backup', '--url', secure.url, '--to', join(directory, 'backup'), ...access]);
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
 });
 

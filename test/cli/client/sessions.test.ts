@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type * as Credentials from '../../../src/cli/client/credentials.ts';
 import { saveSession } from '../../../src/cli/client/sessions.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { run } from '../run-quorate.ts';
+import { runCli } from '../run-quorate.ts';
 
 // The module stores the first URL that it is given, so this file needs an instance that no other test has used.
 const privateInstance = new URL('../../../src/cli/client/credentials.ts?sessions', import.meta.url);
@@ -60,7 +60,9 @@ test('`cluster status` explains why a node that was not sent the session reports
   };
   const url = `http://127.0.0.1:${port}`;
   saveSession(url, session);
-  const { code, stdout, stderr } = await run(['cluster', 'status', '--url', url], { XDG_STATE_HOME: stateDirectory });
+  const { code, stdout, stderr } = await runCli(['cluster', 'status', '--url', url], {
+    XDG_STATE_HOME: stateDirectory,
+  });
   expect([code, stderr, stdout]).toEqual([0, '', expect.stringContaining(`quorate login --url ${aliasUrl}`)]);
   expect(requests).toEqual([
     ['/api/v1/cluster', sessionHeaders.authorization],

@@ -1,9 +1,9 @@
 /** A deletion through a gateway respects the holds of all cells, and can be resumed after it fails in some of them. */
 import type { IncomingMessage } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { run } from '../../cli/run-quorate.ts';
+import { runCli } from '../../cli/run-quorate.ts';
 import {
-  call,
+  requestJson,
   createExport,
   createTraceId,
   matchCellFailure,
@@ -43,8 +43,8 @@ async function storeTraces(...matchingIn: readonly ProxiedCell[]): Promise<{ whe
   const traceIds: string[] = [];
   for (const cell of matchingIn) {
     const traceId = createTraceId();
-    await cell.store(traceId, { 'user.id': user });
-    await (cell === a ? b : a).store(traceId, { email: 'ada@example.com' });
+    await cell.storeTrace(traceId, { 'user.id': user });
+    await (cell === a ? b : a).storeTrace(traceId, { email: 'ada@example.com' });
     traceIds.push(traceId);
   }
   return { where: `user.id=${user}`, traceIds };
@@ -57,15 +57,15 @@ const locate = (traceIds: readonly string[]): Promise<string[]> =>
 test('a hold in the last cell prevents the deletion in all cells, by condition and by ID', async () => {
   const { where, traceIds } = await storeTraces(a, b);
   const traceId = traceIds[1];
-  expect((await call(url, 'POST', `${holdsPath}?cell=b`, { traceId, ticket: 'case 12' })).status).toBe(200);
+  expect((await requestJson(url, 'POST', `${holdsPath}?cell=b`, { traceId, ticket: 'case 12' })).status).toBe(200);
   for (const body of [{ where, confirm: 2 }, { traceId }])
-    expect(await call(url, 'POST', deletionsPath, body)).toMatchObject({
+    expect(await requestJson(url, 'POST', deletionsPath, body)).toMatchObject({
       status: 409,
       body: { error: { message: expect.stringMatching(/case 12.*cell b/) } },
     });
   expect(await locate(traceIds)).toEqual(['ab', 'ab']);
-  await call(url, 'DELETE', `${holdsPath}/${traceId}?cell=b`);
-  expect(await call(url, 'POST', deletionsPath, { where, confirm: 2 })).toMatchObject({
+  await requestJson(url, 'DELETE', `${holdsPath}/${traceId}?cell=b`);
+  expect(await requestJson(url, 'POST', deletionsPath, { where, confirm: 2 })).toMatchObject({
     status: 200,
     body: { complete: true },
   });
@@ -81,7 +81,7 @@ test.each<[string, FaultInjector, number]>([
   const { where, traceIds } = await storeTraces(a);
   b.fault = fault;
   for (const body of [{ where, confirm: 1 }, { traceId: traceIds[0] }])
-    expect(await call(url, 'POST', deletionsPath, body)).toMatchObject(matchCellFailure(status, ['b']));
+    expect(await requestJson(url, 'POST', deletionsPath, body)).toMatchObject(matchCellFailure(status, ['b']));
   const headers = { 'content-type': 'application/json', accept: 'application/x-ndjson' };
   const streamed = await fetch(`${url}${deletionsPath}/found`, {
     method: 'POST',
@@ -101,33 +101,33 @@ test.each([
   const { where, traceIds } = await storeTraces(...getCells());
   b.fault = failDeleteRequests;
   for (let attempt = 0; attempt < 2; attempt += 1)
-    expect(await call(url, 'POST', deletionsPath, { where, confirm: 2, ticket: 'DSR-1' })).toMatchObject(
+    expect(await requestJson(url, 'POST', deletionsPath, { where, confirm: 2, ticket: 'DSR-1' })).toMatchObject(
       matchCellFailure(500, ['b'], { deletedIn: ['a'] }),
     );
   expect(await locate(traceIds)).toEqual(['b', 'b']);
   b.fault = null;
   const otherGateway = await setup.startGateway({ a: 'write', b: 'write' });
-  expect((await call(otherGateway.url, 'POST', deletionsPath, { where, confirm: 3 })).status).toBe(409);
-  expect(await call(otherGateway.url, 'POST', deletionsPath, { where, confirm })).toMatchObject({
+  expect((await requestJson(otherGateway.url, 'POST', deletionsPath, { where, confirm: 3 })).status).toBe(409);
+  expect(await requestJson(otherGateway.url, 'POST', deletionsPath, { where, confirm })).toMatchObject({
     status: 200,
     body: { traces: 2, ticket: 'DSR-1', complete: true },
   });
   expect(await locate(traceIds)).toEqual(['', '']);
-  expect((await call(otherGateway.url, 'POST', deletionsPath, { where, confirm })).status).toBe(404);
+  expect((await requestJson(otherGateway.url, 'POST', deletionsPath, { where, confirm })).status).toBe(404);
 });
 
 test('the command reports an unfinished deletion instead of "nothing to delete", and resumes it', async () => {
   const { where, traceIds } = await storeTraces(a);
   const command = ['trace', 'delete', '--where', where, '--url', url];
   b.fault = failDeleteRequests;
-  expect(await run([...command, '--confirm', '1'])).toMatchObject({
+  expect(await runCli([...command, '--confirm', '1'])).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('cell b'),
   });
   b.fault = null;
-  expect((await run(command)).stdout).toContain('unfinished in cell b');
+  expect((await runCli(command)).stdout).toContain('unfinished in cell b');
   expect(await locate(traceIds)).toEqual(['b']);
-  expect((await run([...command, '--confirm', '1'])).code).toBe(0);
+  expect((await runCli([...command, '--confirm', '1'])).code).toBe(0);
   expect(await locate(traceIds)).toEqual(['']);
 });
 
@@ -139,26 +139,26 @@ test('a hold placed during a deletion keeps the remaining spans until it is rele
     return null;
   };
   const deletion = { where, confirm: 2 };
-  expect(await call(url, 'POST', deletionsPath, deletion)).toMatchObject(
+  expect(await requestJson(url, 'POST', deletionsPath, deletion)).toMatchObject(
     matchCellFailure(409, ['b'], { deletedIn: ['a'] }),
   );
   a.fault = null;
-  expect((await call(url, 'POST', deletionsPath, deletion)).status).toBe(409);
+  expect((await requestJson(url, 'POST', deletionsPath, deletion)).status).toBe(409);
   expect(await locate(traceIds)).toEqual(['b', 'b']);
 
   // Other deletions proceed, and also finish deleting the trace that is not held.
   const [byCondition, byId] = [await storeTraces(a), await storeTraces(a)];
-  expect(await call(url, 'POST', deletionsPath, { where: byCondition.where, confirm: 1 })).toMatchObject({
+  expect(await requestJson(url, 'POST', deletionsPath, { where: byCondition.where, confirm: 1 })).toMatchObject({
     status: 200,
     body: { complete: false, gaps: expect.arrayContaining([expect.objectContaining({ reason: 'cell', cell: 'b' })]) },
   });
-  expect((await call(url, 'POST', deletionsPath, { traceId: byId.traceIds[0] })).body).toMatchObject({
+  expect((await requestJson(url, 'POST', deletionsPath, { traceId: byId.traceIds[0] })).body).toMatchObject({
     complete: true,
   });
   expect(await locate([...traceIds, ...byCondition.traceIds, ...byId.traceIds])).toEqual(['', 'b', '', '']);
 
-  await call(url, 'DELETE', `${holdsPath}/${traceId}`);
-  expect((await call(url, 'POST', deletionsPath, deletion)).status).toBe(200);
+  await requestJson(url, 'DELETE', `${holdsPath}/${traceId}`);
+  expect((await requestJson(url, 'POST', deletionsPath, deletion)).status).toBe(200);
   expect(await locate(traceIds)).toEqual(['', '']);
 });
 
@@ -169,19 +169,19 @@ test('a lost connection during the deletion is retried', async () => {
     b.fault = null;
     return 'drop';
   };
-  expect((await call(url, 'POST', deletionsPath, { where, confirm: 1 })).status).toBe(200);
+  expect((await requestJson(url, 'POST', deletionsPath, { where, confirm: 1 })).status).toBe(200);
   expect(await locate(traceIds)).toEqual(['']);
 });
 
 test('a cell marked as gone makes the deletion incomplete, and catches up when it returns', async () => {
   const { where, traceIds } = await storeTraces(a);
   const gateway = await setup.startGateway({ a: 'write', b: 'gone' });
-  expect(await call(gateway.url, 'POST', deletionsPath, { where, confirm: 1 })).toMatchObject({
+  expect(await requestJson(gateway.url, 'POST', deletionsPath, { where, confirm: 1 })).toMatchObject({
     status: 200,
     body: { complete: false, gaps: expect.arrayContaining([expect.objectContaining({ reason: 'cell', cell: 'b' })]) },
   });
   expect(await locate(traceIds)).toEqual(['b']);
-  expect((await call(url, 'POST', deletionsPath, { where, confirm: 1 })).status).toBe(200);
+  expect((await requestJson(url, 'POST', deletionsPath, { where, confirm: 1 })).status).toBe(200);
   expect(await locate(traceIds)).toEqual(['']);
 });
 
@@ -194,7 +194,7 @@ test('the gaps of each cell are reported with its name', async () => {
       request.url === `${deletionsPath}/found` ? { status: 200, body } : null;
   a.fault = respond({ ...totals, gaps: [gap] });
   b.fault = respond(totals);
-  expect((await call(url, 'POST', `${deletionsPath}/found`, { where: 'user.id=nobody' })).body).toMatchObject({
+  expect((await requestJson(url, 'POST', `${deletionsPath}/found`, { where: 'user.id=nobody' })).body).toMatchObject({
     complete: false,
     gaps: [
       { ...gap, cell: 'a' },
@@ -206,9 +206,11 @@ test('the gaps of each cell are reported with its name', async () => {
 test('the first deletion after a cell is added gives it all earlier deletions', async () => {
   const { added } = setup.cells;
   const [earlier, later] = [await storeTraces(a), await storeTraces(b)];
-  await call(url, 'POST', deletionsPath, { where: earlier.where, confirm: 1 });
+  await requestJson(url, 'POST', deletionsPath, { where: earlier.where, confirm: 1 });
   const gateway = await setup.startGateway({ a: 'write', b: 'write', added: 'write' });
-  expect((await call(gateway.url, 'POST', deletionsPath, { where: later.where, confirm: 1 })).body).toMatchObject({
+  expect(
+    (await requestJson(gateway.url, 'POST', deletionsPath, { where: later.where, confirm: 1 })).body,
+  ).toMatchObject({
     traces: 1,
   });
   expect((await added.requestJson('POST', '/v1/traces', createExport(earlier.traceIds))).body).toMatchObject({
@@ -219,7 +221,7 @@ test('the first deletion after a cell is added gives it all earlier deletions', 
 
 test('a backup through the gateway gets the deletions of its cell', async () => {
   const { traceIds } = await storeTraces(a);
-  await call(url, 'POST', deletionsPath, { traceId: traceIds[0] });
+  await requestJson(url, 'POST', deletionsPath, { traceId: traceIds[0] });
   for (const query of ['', '?cell=b']) {
     const list = await fetch(`${url}${deletionsPath}/traces${query}`);
     expect(Buffer.from(await list.arrayBuffer()).toString('hex')).toContain(traceIds[0]);

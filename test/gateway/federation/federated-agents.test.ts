@@ -16,7 +16,7 @@ let traces: readonly TurnTrace[];
 
 beforeAll(async () => {
   cells = await FederatedCells.start(2);
-  traces = talk.allTurns();
+  traces = talk.generateAllTurns();
   for (const [index, { body }] of traces.entries()) {
     const headers = { 'content-type': 'application/json' };
     const url = `${cells.nodes[index % 2]?.url}/v1/traces`;

@@ -1,8 +1,8 @@
 /** Legal holds through a gateway cover every cell, or name the cells that they missed. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { run } from '../../cli/run-quorate.ts';
+import { runCli } from '../../cli/run-quorate.ts';
 import {
-  call,
+  requestJson,
   createTraceId,
   matchCellFailure,
   type FaultInjector,
@@ -27,7 +27,7 @@ afterAll(() => setup.stop());
 
 async function storeIn(...cells: readonly ProxiedCell[]): Promise<string> {
   const traceId = createTraceId();
-  for (const cell of cells) await cell.store(traceId);
+  for (const cell of cells) await cell.storeTrace(traceId);
   return traceId;
 }
 
@@ -47,34 +47,34 @@ test.each([
 ])('a trace stored in %s is held, listed once and released in every cell', async (_, getCells) => {
   const traceId = await storeIn(...getCells());
   const hold = expect.objectContaining({ traceId, ticket: 'case 1&2', cells: ['a', 'b'] }) as unknown;
-  expect(await call(url, 'POST', path, { traceId, ticket: 'case 1&2' })).toEqual({
+  expect(await requestJson(url, 'POST', path, { traceId, ticket: 'case 1&2' })).toEqual({
     status: 200,
     body: { holds: [hold] },
   });
   expect(await listTickets(traceId)).toEqual([['case 1&2'], ['case 1&2']]);
-  const listed = (await call(url, 'GET', path)).body['holds'] as { traceId: string }[];
+  const listed = (await requestJson(url, 'GET', path)).body['holds'] as { traceId: string }[];
   expect(listed.filter((listedHold) => listedHold.traceId === traceId)).toEqual([hold]);
-  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toEqual({ status: 200, body: { holds: [] } });
+  expect(await requestJson(url, 'DELETE', `${path}/${traceId}`)).toEqual({ status: 200, body: { holds: [] } });
   expect(await listTickets(traceId)).toEqual([[], []]);
-  expect((await call(url, 'DELETE', `${path}/${traceId}`)).status).toBe(404);
+  expect((await requestJson(url, 'DELETE', `${path}/${traceId}`)).status).toBe(404);
 });
 
 test('rejects an unknown trace or a malformed request, and places no hold', async () => {
   const traceId = createTraceId();
-  expect((await call(url, 'POST', path, { traceId, ticket: 'x' })).status).toBe(404);
-  expect((await call(url, 'POST', path, { traceId })).status).toBe(400);
-  expect((await call(url, 'POST', `${path}?cell=z`, { traceId, ticket: 'x' })).status).toBe(400);
+  expect((await requestJson(url, 'POST', path, { traceId, ticket: 'x' })).status).toBe(404);
+  expect((await requestJson(url, 'POST', path, { traceId })).status).toBe(400);
+  expect((await requestJson(url, 'POST', `${path}?cell=z`, { traceId, ticket: 'x' })).status).toBe(400);
   expect(await listTickets(traceId)).toEqual([[], []]);
 });
 
 test('the cell parameter selects one cell, and a release needs a ticket if the cells have different ones', async () => {
   const traceId = await storeIn(a, b);
-  await call(url, 'POST', `${path}?cell=a`, { traceId, ticket: 'one' });
-  await call(url, 'POST', `${path}?cell=b`, { traceId, ticket: 'two' });
+  await requestJson(url, 'POST', `${path}?cell=a`, { traceId, ticket: 'one' });
+  await requestJson(url, 'POST', `${path}?cell=b`, { traceId, ticket: 'two' });
   for (const query of ['', '?ticket=three'])
-    expect((await call(url, 'DELETE', `${path}/${traceId}${query}`)).status).toBe(409);
+    expect((await requestJson(url, 'DELETE', `${path}/${traceId}${query}`)).status).toBe(409);
   expect(await listTickets(traceId)).toEqual([['one'], ['two']]);
-  expect((await call(url, 'DELETE', `${path}/${traceId}?ticket=two`)).body).toMatchObject({
+  expect((await requestJson(url, 'DELETE', `${path}/${traceId}?ticket=two`)).body).toMatchObject({
     holds: [{ ticket: 'one' }],
   });
   expect(await listTickets(traceId)).toEqual([['one'], []]);
@@ -87,41 +87,43 @@ test.each<[string, FaultInjector, number]>([
   const traceId = await storeIn(a, b);
   const hold = { traceId, ticket: 'x' };
   b.fault = fault;
-  expect(await call(url, 'POST', path, hold)).toMatchObject(
+  expect(await requestJson(url, 'POST', path, hold)).toMatchObject(
     matchCellFailure(status, ['b'], { holds: [{ cells: ['a'] }] }),
   );
-  expect(await call(url, 'POST', path, { ...hold, traceId: createTraceId() })).toMatchObject(
+  expect(await requestJson(url, 'POST', path, { ...hold, traceId: createTraceId() })).toMatchObject(
     matchCellFailure(status, ['b']),
   );
-  expect(await call(url, 'GET', path)).toMatchObject(matchCellFailure(status, ['b']));
-  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(status, ['b']));
+  expect(await requestJson(url, 'GET', path)).toMatchObject(matchCellFailure(status, ['b']));
+  expect(await requestJson(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(status, ['b']));
   expect(await listTickets(traceId)).toEqual([['x'], []]);
   b.fault = null;
-  expect((await call(url, 'POST', path, hold)).status).toBe(200);
+  expect((await requestJson(url, 'POST', path, hold)).status).toBe(200);
   expect(await listTickets(traceId)).toEqual([['x'], ['x']]);
 });
 
 test('a release that fails in one cell can be repeated', async () => {
   const traceId = await storeIn(a);
-  await call(url, 'POST', path, { traceId, ticket: 'x' });
+  await requestJson(url, 'POST', path, { traceId, ticket: 'x' });
   b.fault = ({ method }) => (method === 'DELETE' ? 'drop' : null);
-  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(503, ['b']));
+  expect(await requestJson(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(503, ['b']));
   b.fault = null;
-  expect((await call(url, 'DELETE', `${path}/${traceId}`)).status).toBe(200);
+  expect((await requestJson(url, 'DELETE', `${path}/${traceId}`)).status).toBe(200);
   expect(await listTickets(traceId)).toEqual([[], []]);
 });
 
 test('a cell marked as gone is named, and holds are still placed, listed and released in the others', async () => {
   const gateway = await setup.startGateway({ a: 'write', b: 'gone' });
   const traceId = await storeIn(a, b);
-  expect(await call(gateway.url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(matchCellFailure(409, ['b']));
-  const listed = await run(['trace', 'holds', '--url', gateway.url]);
+  expect(await requestJson(gateway.url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(
+    matchCellFailure(409, ['b']),
+  );
+  const listed = await runCli(['trace', 'holds', '--url', gateway.url]);
   expect(listed).toEqual({
     code: 1,
     stdout: expect.stringContaining(traceId),
     stderr: expect.stringContaining('cell b'),
   });
-  expect(await call(gateway.url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(409, ['b']));
+  expect(await requestJson(gateway.url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(409, ['b']));
   expect(await listTickets(traceId)).toEqual([[], []]);
 });
 
@@ -129,7 +131,7 @@ test('a cell without an archive fails a hold only if it has spans of the trace o
   const { plain } = setup.cells;
   const writing = await setup.startGateway({ a: 'write', plain: 'write' });
   const draining = await setup.startGateway({ a: 'write', plain: 'read' });
-  const hold = (gatewayUrl: string, traceId: string) => call(gatewayUrl, 'POST', path, { traceId, ticket: 'x' });
+  const hold = (gatewayUrl: string, traceId: string) => requestJson(gatewayUrl, 'POST', path, { traceId, ticket: 'x' });
   expect(await hold(writing.url, await storeIn(a))).toMatchObject(matchCellFailure(409, ['plain']));
   expect(await hold(draining.url, await storeIn(a, plain))).toMatchObject(matchCellFailure(409, ['plain']));
   expect((await hold(draining.url, await storeIn(a))).status).toBe(200);
@@ -138,6 +140,6 @@ test('a cell without an archive fails a hold only if it has spans of the trace o
 test('a cell that has deleted the trace does not record a hold', async () => {
   const traceId = await storeIn(a, b);
   expect((await a.requestJson('POST', '/api/v1/deletions', { traceId })).status).toBe(200);
-  expect(await call(url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(matchCellFailure(409, ['a']));
+  expect(await requestJson(url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(matchCellFailure(409, ['a']));
   expect(await listTickets(traceId)).toEqual([[], ['x']]);
 });

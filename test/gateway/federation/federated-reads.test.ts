@@ -24,7 +24,7 @@ const traces = log.getTraces(0, log.entries.length);
 function createLog(): RandomLog {
   for (;;) {
     // Some statistics are sampled from 100 blocks on.
-    const candidate = new RandomLog(random, { entries: 40, includesEdgeCases: false });
+    const candidate = new RandomLog(random, { entryCount: 40, includesEdgeCases: false });
     if (candidate.exports.length < 80 && candidate.getTraces(0, candidate.entries.length).length >= 10)
       return candidate;
   }

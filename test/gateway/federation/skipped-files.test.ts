@@ -1,7 +1,7 @@
 /** The gateway reports archive files that one cell cannot read, and still returns the data of the other cells. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { run } from '../../cli/run-quorate.ts';
-import { call, createTraceId, type JsonResponse, type ProxiedCell, ProxiedCells } from '../proxied-cells.ts';
+import { runCli } from '../../cli/run-quorate.ts';
+import { requestJson, createTraceId, type JsonResponse, type ProxiedCell, ProxiedCells } from '../proxied-cells.ts';
 
 const fault = { name: 'spans/keep=always/date=2026-01-01/x.parquet', problem: 'corrupt', reason: 'wrong hash' };
 const faultInCell = { ...fault, reason: 'in cell b: wrong hash' };
@@ -18,7 +18,7 @@ beforeAll(async () => {
   setup = await ProxiedCells.start({ a: {}, b: {} });
   ({ b } = setup.cells);
   ({ url } = await setup.startGateway({ a: 'write', b: 'write' }));
-  await setup.cells.a.store(traceId, { 'user.id': 'ada' });
+  await setup.cells.a.storeTrace(traceId, { 'user.id': 'ada' });
 });
 afterEach(() => setup.clearFaults());
 afterAll(() => setup.stop());
@@ -28,7 +28,7 @@ function failLookups(): void {
 }
 
 const search = async (query: string): Promise<JsonResponse['body']> =>
-  (await call(url, 'GET', `/api/v1/traces?archive=true&q=${encodeURIComponent(query)}`)).body;
+  (await requestJson(url, 'GET', `/api/v1/traces?archive=true&q=${encodeURIComponent(query)}`)).body;
 
 test('a lookup returns the spans of the other cells, is marked as partial, and names the file', async () => {
   failLookups();
@@ -43,7 +43,7 @@ test('a lookup returns the spans of the other cells, is marked as partial, and n
 
 test.each(['', '?consistency=stale'])('a trace that no other cell has is an error, not a 404 (%s)', async (query) => {
   failLookups();
-  expect(await call(url, 'GET', `/api/v1/traces/${createTraceId()}${query}`)).toMatchObject({
+  expect(await requestJson(url, 'GET', `/api/v1/traces/${createTraceId()}${query}`)).toMatchObject({
     status: 503,
     body: { error: { code: 'damaged', skippedFiles: [faultInCell] } },
   });
@@ -66,7 +66,7 @@ test('a partial trace matches a search only if the missing spans cannot change t
 test('a cell that cannot look up a trace still holds it', async () => {
   const path = '/api/v1/cluster/holds';
   b.fault = (request) => (request.url === path ? corruptResponse : null);
-  expect((await call(url, 'POST', path, { traceId, ticket: 'x' })).body).toMatchObject({
+  expect((await requestJson(url, 'POST', path, { traceId, ticket: 'x' })).body).toMatchObject({
     holds: [{ cells: ['a', 'b'] }],
   });
 });
@@ -74,7 +74,7 @@ test('a cell that cannot look up a trace still holds it', async () => {
 test('a proof that may lack the spans of a file is printed, names the file, and fails the command', async () => {
   const body = { proof: 'proof\n', unproven: 0, provableFromMs: null, skippedFiles: [fault] };
   b.fault = () => ({ status: 200, body });
-  expect(await run(['trace', 'prove', traceId, '--url', url])).toEqual({
+  expect(await runCli(['trace', 'prove', traceId, '--url', url])).toEqual({
     code: 1,
     stdout: 'proof\n',
     stderr: expect.stringContaining(`${fault.name} is corrupt (in cell b`),

@@ -22,14 +22,14 @@ const embeddings = {
 
 export class MarkedModel {
   /** Requests that were not for the model, such as `CONNECT api.example:443`. */
-  readonly rejected: string[] = [];
+  readonly rejectedRequests: string[] = [];
   readonly #server: Server;
   #callCount = 0;
 
   private constructor() {
     this.#server = createServer((request, response) => void this.#handle(request, response));
     this.#server.on('connect', ({ url = '' }, socket) => {
-      this.rejected.push(`CONNECT ${url}`);
+      this.rejectedRequests.push(`CONNECT ${url}`);
       socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
     });
   }
@@ -53,7 +53,7 @@ export class MarkedModel {
     if (request.url === '/v1/chat/completions') this.#handleChat((await json(request)) as ChatRequest, response);
     else if (request.url === '/v1/embeddings') sendJson(response, 200, embeddings);
     else {
-      this.rejected.push(`${request.method} ${request.url}`);
+      this.rejectedRequests.push(`${request.method} ${request.url}`);
       response.writeHead(403).end();
     }
   }

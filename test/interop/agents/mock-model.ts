@@ -20,14 +20,14 @@ export class MockModel {
    */
   readonly usage = { calls: 0, read: 0, cached: 0, written: 0 };
   /** Requests that were not for the model, such as `CONNECT api.example:443`. */
-  readonly rejected: string[] = [];
+  readonly rejectedRequests: string[] = [];
   readonly #server: Server;
 
   private constructor() {
     this.#server = createServer((request, response) => {
       // Proxied requests have absolute URLs, so they never match this path.
       if (request.url !== '/v1/chat/completions') {
-        this.rejected.push(`${request.method} ${request.url}`);
+        this.rejectedRequests.push(`${request.method} ${request.url}`);
         response.writeHead(403).end();
         return;
       }
@@ -35,7 +35,7 @@ export class MockModel {
         response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(completion));
       });
     }).on('connect', ({ url = '' }, socket) => {
-      this.rejected.push(`CONNECT ${url}`);
+      this.rejectedRequests.push(`CONNECT ${url}`);
       socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
     });
   }

@@ -27,8 +27,8 @@ interface WorkloadTrace {
   /** The trace can be deleted after this many exports. Infinity for half of the traces. */
   readonly exportsBeforeDeletion: number;
   readonly spanIds: string[];
-  deletions: number;
-  reads: number;
+  deletionCount: number;
+  readCount: number;
 }
 
 export class Workload {
@@ -89,20 +89,20 @@ export class Workload {
   }
 
   #delete(node: string, trace: WorkloadTrace): Promise<Operation | null> | null {
-    if (trace.spanIds.length < trace.exportsBeforeDeletion || trace.deletions === maxDeletionsPerTrace) return null;
-    trace.deletions += 1;
+    if (trace.spanIds.length < trace.exportsBeforeDeletion || trace.deletionCount === maxDeletionsPerTrace) return null;
+    trace.deletionCount += 1;
     return this.#client.delete(node, trace.id);
   }
 
   #read(kind: 'lookup' | 'search', node: string, trace: WorkloadTrace): Promise<Operation | null> | null {
-    if (trace.reads === readsPerExport * (trace.spanIds.length + 1)) return null;
-    trace.reads += 1;
+    if (trace.readCount === readsPerExport * (trace.spanIds.length + 1)) return null;
+    trace.readCount += 1;
     return this.#client[kind](node, trace.id);
   }
 
   #pickTrace(): WorkloadTrace {
     const trace = this.#random.pick(this.#activeTraces);
-    if (trace.reads < maxReadsPerTrace) return trace;
+    if (trace.readCount < maxReadsPerTrace) return trace;
     const replacement = this.#createTrace();
     this.#activeTraces[this.#activeTraces.indexOf(trace)] = replacement;
     return replacement;
@@ -111,6 +111,12 @@ export class Workload {
   #createTrace(): WorkloadTrace {
     const exportsBeforeDeletion =
       this.#random.below(2) === 0 ? this.#random.between(1, maxExportsPerTrace - 3) : Infinity;
-    return { id: this.#random.bytes(16).toString('hex'), exportsBeforeDeletion, spanIds: [], deletions: 0, reads: 0 };
+    return {
+      id: this.#random.bytes(16).toString('hex'),
+      exportsBeforeDeletion,
+      spanIds: [],
+      deletionCount: 0,
+      readCount: 0,
+    };
   }
 }

@@ -10,10 +10,12 @@ import { ConversationGenerator } from '../../support/agents/conversation-generat
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const readTurnSteps = (form: SdkFormatName): TurnStep[][] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs: 1_798_000_000_000 }).allTurns().map((trace) => {
-    const spans = decodeTurnSpans(trace);
-    return [...toTurnSteps(spans, runSync(new Conversation().readSteps(spans)).steps)];
-  });
+  new ConversationGenerator(form, new SeededRandom(1), { startMs: 1_798_000_000_000 })
+    .generateAllTurns()
+    .map((trace) => {
+      const spans = decodeTurnSpans(trace);
+      return [...toTurnSteps(spans, runSync(new Conversation().readSteps(spans)).steps)];
+    });
 
 const listDivergentTools = (compared: ComparedSteps | null): (string | undefined)[] =>
   (compared?.divergence ?? []).map((step) => step?.tool?.name);

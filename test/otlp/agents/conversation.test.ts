@@ -10,7 +10,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 
 const startMs = 1_798_000_000_000;
 const generateTurns = (form: SdkFormatName): TurnTrace[] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs }).allTurns();
+  new ConversationGenerator(form, new SeededRandom(1), { startMs }).generateAllTurns();
 
 function readSteps(traces: readonly TurnTrace[]): TraceSteps[] {
   const conversation = new Conversation();

@@ -7,7 +7,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 
 test.each(sdkFormatNames)('%s: finds text only in the turn that introduced it, and only for its speaker', (form) => {
   const talk = new ConversationGenerator(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
-  const turns = talk.allTurns().map(decodeTurnSpans);
+  const turns = talk.generateAllTurns().map(decodeTurnSpans);
   const findTurns = (text: string, by: Speaker | null): number[] =>
     turns.flatMap((spans, index) => (spans.some((span) => containsMessageText(span, text, by)) ? [index + 1] : []));
   // Claude Code does not record responses.

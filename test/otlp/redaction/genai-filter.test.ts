@@ -14,7 +14,7 @@ import { runSync } from '../../../src/platform/executor.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, doubleField, type Encoded, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeSpanFields, spanIdA, traceIdA, walkTestExport } from '../bytes.ts';
-import { encodeReference, exportArbitrary, referenceAccepts } from '../reference.ts';
+import { encodeReference, exportArbitrary, canReferenceDecode } from '../reference.ts';
 
 const marker = 'zebrafinch';
 const hashKey = Buffer.from('a key that all nodes share');
@@ -274,7 +274,7 @@ test('keeps random GenAI spans valid, and is idempotent', () => {
       const { spanCount, spans } = walkTestExport(request);
       for (let row = 0; row < spanCount; row += 1) {
         const { span } = redact({ span: [Buffer.from(request.subarray(spans.start[row], spans.end[row])), chat] });
-        expect(referenceAccepts('Span', span)).toBe(true);
+        expect(canReferenceDecode('Span', span)).toBe(true);
         expect(redact({ span: [span] }).span).toEqual(encodeSpanFields(span));
       }
     }),

@@ -44,7 +44,7 @@ import { allTime } from '../../../src/query/time-range.ts';
 const startMs = 29_000_000 * minuteMs + 12_345;
 const { windows, exports } = createStoredWindows({
   seed: 7,
-  blocks: 40,
+  blockCount: 40,
   blocksPerWindow: 7,
   startMs,
   maxIntervalMs: minuteMs,
@@ -311,7 +311,7 @@ describe('span histogram', () => {
 describe('sampling', () => {
   const blocks = createStoredWindows({
     seed: 8,
-    blocks: 150,
+    blockCount: 150,
     blocksPerWindow: 40,
     spansPerBlock: 20,
     startMs,

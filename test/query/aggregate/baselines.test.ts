@@ -22,7 +22,7 @@ const firstMinute = 29_000_000;
 const { windows, exports } = createStoredWindows({
   ...{
     seed: 11,
-    blocks: 40,
+    blockCount: 40,
     blocksPerWindow: 9,
     startMs: firstMinute * minuteMs,
     maxIntervalMs: minuteMs,

@@ -29,7 +29,7 @@ function scanRollups(request: Uint8Array): ScannedRollups {
 test('matches the reference for random exports with versions, called addresses and fields in any order', () => {
   const random = new SeededRandom(11);
   for (let remaining = isDeep ? 1_000 : 40; remaining > 0; remaining -= 1) {
-    const options = { nowMs: 1_750_000_000_000, services: 3, versionCount: 3, operations: 4, addresses: 40 };
+    const options = { nowMs: 1_750_000_000_000, serviceCount: 3, versionCount: 3, operationCount: 4, addressCount: 40 };
     const request = randomExport(random, 60, options);
     const { labels, rows } = scanRollups(request);
     const actual = Array.from(rows, ({ series, minute, buckets, counts }) => {

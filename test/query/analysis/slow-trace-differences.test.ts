@@ -48,7 +48,7 @@ const getEndNs = ({ startMs, durationMs }: WatchedSpan): bigint => msToNs(startM
 
 /** Returns the traces in order of start time. */
 const generateTraces = (round: BankRound): BankTrace[] =>
-  Array.from(round.traces(), (spans, index) => {
+  Array.from(round.generateTraces(), (spans, index) => {
     const root = spans[0] as WatchedSpan;
     const startNs = msToNs(root.startMs);
     const id = Buffer.from(`${index}`.padStart(32, 'a'), 'hex');

@@ -41,7 +41,7 @@ async function countWithTraceql(
 /** Returns the number of spans in each step, according to a full scan. */
 function countByFullScan(node: IndexedNode, { fromMs, stepMs, count }: TimeSteps): number[] {
   const counts = Array.from({ length: count }, () => 0);
-  for (const { minute, spans } of node.expectedMinutes) {
+  for (const { minute, spans } of node.expectedSpansPerMinute) {
     const step = Math.floor((minute * minuteMs - fromMs) / stepMs);
     if (step >= 0 && step < count) counts[step] = (counts[step] ?? 0) + spans;
   }

@@ -243,7 +243,7 @@ test('returns the same traces in the same order as a full scan, with pages from 
     fc.asyncProperty(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
       const isLegacy = random.below(3) === 0;
-      const log = new RandomLog(random, { entries: 2 + random.below(20), includesEdgeCases: !isLegacy });
+      const log = new RandomLog(random, { entryCount: 2 + random.below(20), includesEdgeCases: !isLegacy });
       const searchers = [await Searcher.start(log, random, isLegacy), await Searcher.start(log, random, isLegacy)];
       for (let round = 0; round < 4; round += 1) {
         for (const searcher of searchers) searcher.applyTo(random.below(log.entries.length + 1));

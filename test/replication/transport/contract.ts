@@ -32,7 +32,7 @@ export class TestPeer implements TransportHandlers {
   readonly transport: Transport;
   hello: Hello;
   readonly events: string[] = [];
-  readonly up = new Map<NodeId, Hello>();
+  readonly connectedPeers = new Map<NodeId, Hello>();
   readonly received: { readonly from: Hello; readonly message: PeerMessage }[] = [];
   admit: (hello: Hello) => PeerRejection | null = () => null;
 
@@ -47,12 +47,12 @@ export class TestPeer implements TransportHandlers {
 
   onUp(hello: Hello): void {
     this.events.push(`up ${hello.node} ${hello.boot}`);
-    this.up.set(hello.node, hello);
+    this.connectedPeers.set(hello.node, hello);
   }
 
   onDown(node: NodeId): void {
     this.events.push(`down ${node}`);
-    this.up.delete(node);
+    this.connectedPeers.delete(node);
   }
 
   onMessage(from: Hello, message: PeerMessage): void {
@@ -124,7 +124,7 @@ export function testTransportContract(name: string, open: () => TransportSubject
     ): Promise<[TestPeer, TestPeer]> => {
       const pair: [TestPeer, TestPeer] = [createPeer(n1, left), createPeer(n2, right)];
       for (const peer of pair) await peer.start();
-      await waitUntil(clock, () => pair[0].up.has(n2) && pair[1].up.has(n1));
+      await waitUntil(clock, () => pair[0].connectedPeers.has(n2) && pair[1].connectedPeers.has(n1));
       // A successful send shows that the bulk connection is up.
       await waitUntil(clock, () => pair[0].transport.send(n2, 'bulk', makeBootstrapMessage('probe')));
       await waitUntil(clock, () => pair[1].transport.send(n1, 'bulk', makeBootstrapMessage('probe')));
@@ -139,8 +139,8 @@ export function testTransportContract(name: string, open: () => TransportSubject
         { hardStateCounter: 3, clusterId: null, founded: false },
         { http: 'http://here' },
       );
-      expect(left.up.get(n2)).toEqual(right.hello);
-      expect(right.up.get(n1)).toEqual(left.hello);
+      expect(left.connectedPeers.get(n2)).toEqual(right.hello);
+      expect(right.connectedPeers.get(n1)).toEqual(left.hello);
       left.transport.send(n2, 'control', makeBootstrapMessage('a'));
       await waitUntil(fixture.clock, () => right.received.length === 1);
       expect(right.received[0]?.from).toEqual(left.hello);
@@ -217,11 +217,11 @@ export function testTransportContract(name: string, open: () => TransportSubject
     scenario('reports a stopped peer as down, and as up with its new hello after a restart', async (fixture) => {
       const [left, right] = await connectPair(fixture);
       await right.transport.close();
-      await waitUntil(fixture.clock, () => !left.up.has(n2));
+      await waitUntil(fixture.clock, () => !left.connectedPeers.has(n2));
       expect(left.transport.send(n2, 'control', makeBootstrapMessage('a'))).toBe(false);
       const restartedPeer = fixture.createPeer(n2, { boot: makeHello('second-boot').boot });
       await restartedPeer.start();
-      await waitUntil(fixture.clock, () => left.up.has(n2) && restartedPeer.up.has(n1));
+      await waitUntil(fixture.clock, () => left.connectedPeers.has(n2) && restartedPeer.connectedPeers.has(n1));
       expect(left.events).toEqual([`up n2 ${right.hello.boot}`, 'down n2', `up n2 ${restartedPeer.hello.boot}`]);
       expect(left.transport.send(n2, 'control', makeBootstrapMessage('b'))).toBe(true);
       await waitUntil(fixture.clock, () => restartedPeer.received.length === 1);
@@ -231,7 +231,10 @@ export function testTransportContract(name: string, open: () => TransportSubject
       const [left, right] = await connectPair(fixture, { clusterId: null }, { clusterId: null });
       left.hello = { ...left.hello, clusterId: 'cluster-new' };
       left.transport.onHelloChanged();
-      await waitUntil(fixture.clock, () => right.up.get(n1)?.clusterId === 'cluster-new' && left.up.has(n2));
+      await waitUntil(
+        fixture.clock,
+        () => right.connectedPeers.get(n1)?.clusterId === 'cluster-new' && left.connectedPeers.has(n2),
+      );
       left.transport.send(n2, 'control', makeBootstrapMessage('a'));
       await waitUntil(fixture.clock, () => right.received.length === 1);
       expect(right.received[0]?.from.clusterId).toBe('cluster-new');
@@ -280,8 +283,8 @@ export function testTransportContract(name: string, open: () => TransportSubject
         expect(right.events.find((event) => event.startsWith(`n1 refused (${rightCode})`))).toMatch(message);
         expect(left.transport.send(n2, 'control', makeBootstrapMessage('a'))).toBe(false);
         expect(right.transport.send(n1, 'control', makeBootstrapMessage('a'))).toBe(false);
-        expect([left.up.has(n2), right.up.has(n1)]).toEqual([false, false]);
-        await waitUntil(fixture.clock, () => left.up.has(n3));
+        expect([left.connectedPeers.has(n2), right.connectedPeers.has(n1)]).toEqual([false, false]);
+        await waitUntil(fixture.clock, () => left.connectedPeers.has(n3));
       });
     }
 
@@ -291,9 +294,9 @@ export function testTransportContract(name: string, open: () => TransportSubject
       right.admit = (hello) => (isRejecting ? { code: 'stranger', sentence: `${hello.node} is unknown here` } : null);
       for (const peer of [left, right]) await peer.start();
       await waitUntil(fixture.clock, () => left.events.includes('n2 refused (stranger): n1 is unknown here'));
-      expect([left.up.has(n2), right.up.has(n1)]).toEqual([false, false]);
+      expect([left.connectedPeers.has(n2), right.connectedPeers.has(n1)]).toEqual([false, false]);
       isRejecting = false;
-      await waitUntil(fixture.clock, () => left.up.has(n2) && right.up.has(n1));
+      await waitUntil(fixture.clock, () => left.connectedPeers.has(n2) && right.connectedPeers.has(n1));
     });
 
     scenario('large bulk messages do not block the control channel', async (fixture) => {
@@ -322,7 +325,7 @@ export function testTransportContract(name: string, open: () => TransportSubject
       const eventCountBefore = left.events.length;
       await left.transport.close();
       right.transport.send(n1, 'control', makeBootstrapMessage('late'));
-      await waitUntil(fixture.clock, () => !right.up.has(n1));
+      await waitUntil(fixture.clock, () => !right.connectedPeers.has(n1));
       await sleep(fixture.clock, 30);
       expect(left.transport.send(n2, 'control', makeBootstrapMessage('a'))).toBe(false);
       expect([left.events.length, left.received.length]).toEqual([eventCountBefore, 0]);

@@ -111,7 +111,7 @@ test('nodes with their own certificates can communicate', async () => {
   ];
   dial(left, right);
   dial(right, left);
-  await waitUntil(realClock, () => left.up.has(n2) && right.up.has(n1));
+  await waitUntil(realClock, () => left.connectedPeers.has(n2) && right.connectedPeers.has(n1));
   await waitUntil(realClock, () => left.transport.send(n2, 'bulk', makeBootstrapMessage('secret')));
   await waitUntil(realClock, () => right.received.length === 1);
 });
@@ -124,7 +124,7 @@ test('rejects a dialer that presents the valid certificate of another node', asy
   await waitForLog(honest, `this node refused n3: ${reason}`);
   await waitForLog(impostor, `n1 refused this node: ${reason}`);
   expect(impostor.events).toContain(`n1 refused (certificate): ${reason}`);
-  expect(honest.up.size).toBe(0);
+  expect(honest.connectedPeers.size).toBe(0);
 });
 
 test('rejects a listener that presents the valid certificate of another node', async () => {
@@ -133,7 +133,7 @@ test('rejects a listener that presents the valid certificate of another node', a
   dial(honest, impostor);
   await waitForLog(honest, 'this node refused n2: it says that it is n2, but its certificate is for n3');
   await waitForLog(impostor, 'n1 refused this node: it says that it is n2');
-  expect(honest.up.size).toBe(0);
+  expect(honest.connectedPeers.size).toBe(0);
 });
 
 const invalidCertificates: [string, () => Promise<KeyPair>, string][] = [
@@ -160,7 +160,7 @@ test.each(invalidCertificates)('rejects %s certificate, and both sides log the r
   dial(honest, other);
   await waitForLog(honest, `this node refused n2: ${reason}`);
   await waitForLog(other, `the node n1 refused this node: ${reason}`);
-  expect(honest.up.size + other.up.size).toBe(0);
+  expect(honest.connectedPeers.size + other.connectedPeers.size).toBe(0);
 });
 
 test('rejects and logs clients without a certificate, without TLS, or with TLS 1.2', async () => {
@@ -193,7 +193,7 @@ test('a plaintext node and one that requires TLS both log how to fix the mismatc
   await waitForLog(secure, 'it does not take TLS: start that node with --peer-tls');
   dial(plain, secure);
   await waitForLog(plain, 'without TLS: start that node with --peer-tls');
-  expect(secure.up.size + plain.up.size).toBe(0);
+  expect(secure.connectedPeers.size + plain.connectedPeers.size).toBe(0);
 });
 
 test('with --peer-tls-mode prefer, nodes with and without TLS can communicate', async () => {
@@ -201,11 +201,11 @@ test('with --peer-tls-mode prefer, nodes with and without TLS can communicate', 
   const plain = await start('n2', null);
   dial(preferring, plain);
   dial(plain, preferring);
-  await waitUntil(realClock, () => preferring.up.has(n2) && plain.up.has(n1));
+  await waitUntil(realClock, () => preferring.connectedPeers.has(n2) && plain.connectedPeers.has(n1));
   await waitForLog(preferring, 'connected to n2 without TLS');
   const strict = await start('n3', await authority.issueNodeCertificate('n3'));
   dial(preferring, strict);
-  await waitUntil(realClock, () => preferring.up.has(asNodeId('n3')));
+  await waitUntil(realClock, () => preferring.connectedPeers.has(asNodeId('n3')));
   expect(preferring.log.at(-1)).toBe('connected to n3');
 });
 
@@ -223,7 +223,7 @@ test('with --peer-san, all nodes can share one certificate', async () => {
   const san = /^quorate\.mesh$/;
   const [left, right] = [await start('n1', shared, { san }), await start('n2', shared, { san })];
   dial(left, right);
-  await waitUntil(realClock, () => left.up.has(n2));
+  await waitUntil(realClock, () => left.connectedPeers.has(n2));
 });
 
 test('evicts the oldest idle connection, so that idle clients cannot lock out a node', async () => {

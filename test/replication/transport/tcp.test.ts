@@ -40,7 +40,7 @@ const createPeer = (
 async function connectPair(subject: SimSubject): Promise<[TestPeer, TestPeer]> {
   const both: [TestPeer, TestPeer] = [createPeer(subject, 'n1'), createPeer(subject, 'n2')];
   for (const node of both) await node.start();
-  await waitUntil(subject.clock, () => both[0].up.has(n2) && both[1].up.has(n1));
+  await waitUntil(subject.clock, () => both[0].connectedPeers.has(n2) && both[1].connectedPeers.has(n1));
   await waitUntil(subject.clock, () => both[0].transport.send(n2, 'bulk', makeBootstrapMessage('probe')));
   await waitUntil(subject.clock, () => both[1].received.length === 1);
   both[1].received.length = 0;
@@ -77,11 +77,11 @@ describe('admission', () => {
         makeHello('n9'),
       );
       await newcomer.start();
-      await waitUntil(subject.clock, () => newcomer.up.has(n1));
+      await waitUntil(subject.clock, () => newcomer.connectedPeers.has(n1));
       // The listener was not configured with n9, but still reports it as up.
-      await waitUntil(subject.clock, () => listener.up.has(asNodeId('n9')));
+      await waitUntil(subject.clock, () => listener.connectedPeers.has(asNodeId('n9')));
       expect(newcomer.transport.send(n1, 'control', makeBootstrapMessage('c'))).toBe(false);
-      const members = Object.entries(newcomer.up.get(n1)?.members ?? {});
+      const members = Object.entries(newcomer.connectedPeers.get(n1)?.members ?? {});
       newcomer.transport.setPeers(new Map(members.map(([node, address]) => [asNodeId(node), [address]])));
       await waitUntil(subject.clock, () => newcomer.transport.send(n1, 'control', makeBootstrapMessage('c')));
       await waitUntil(subject.clock, () => listener.received.length > 0);
@@ -99,11 +99,11 @@ describe('admission', () => {
     ]);
     const [left, right] = [createPeer(subject, 'n1', wrongAddresses), createPeer(subject, 'n2')];
     for (const node of [left, right]) await node.start();
-    await waitUntil(subject.clock, () => left.up.has(n2) && left.events.length > 1);
+    await waitUntil(subject.clock, () => left.connectedPeers.has(n2) && left.events.length > 1);
     expect(left.events).toContain(
       'n3 refused (misdirected): n2 answers at the address where n1 expects n3: correct the addresses in --cluster',
     );
-    expect(left.up.has(n3)).toBe(false);
+    expect(left.connectedPeers.has(n3)).toBe(false);
   });
 
   scenario('reports a node of another cluster at the old address of a peer as misdirected', async (subject) => {
@@ -259,7 +259,7 @@ describe('malformed input', () => {
     expect(listener.received).toEqual([]);
     const peer = new TestPeer(subject.createTransport(n2), makeHello('n2'));
     await peer.start();
-    await waitUntil(subject.clock, () => listener.up.has(n2) && peer.up.has(n1));
+    await waitUntil(subject.clock, () => listener.connectedPeers.has(n2) && peer.connectedPeers.has(n1));
     await listener.transport.close();
     await peer.transport.close();
   });
@@ -296,7 +296,7 @@ describe('network faults', () => {
     subject.pipes.link('n1', 'n2').cut = true;
     subject.pipes.link('n2', 'n1').cut = true;
     const startMs = subject.clock.monotonicMs();
-    await waitUntil(subject.clock, () => !left.up.has(n2) && !right.up.has(n1));
+    await waitUntil(subject.clock, () => !left.connectedPeers.has(n2) && !right.connectedPeers.has(n1));
     const elapsedMs = subject.clock.monotonicMs() - startMs;
     expect(elapsedMs).toBeGreaterThan(limits.controlSilenceMs - limits.pingMs);
     expect(elapsedMs).toBeLessThan(limits.controlSilenceMs + 2 * limits.pingMs);
@@ -304,7 +304,7 @@ describe('network faults', () => {
     subject.pipes.heal();
     await waitUntil(
       subject.clock,
-      () => left.up.has(n2) && right.up.has(n1),
+      () => left.connectedPeers.has(n2) && right.connectedPeers.has(n1),
       2 * limits.reconnectMsMax + limits.connectTimeoutMs,
     );
     expect(left.transport.send(n2, 'control', makeBootstrapMessage('again'))).toBe(true);
@@ -315,10 +315,13 @@ describe('network faults', () => {
     const [left, right] = await connectPair(subject);
     subject.processes.get(n2)?.kill();
     subject.pipes.crash('n2', subject.processes.get(n2) ?? throwNoProcess(), 'power');
-    await waitUntil(subject.clock, () => !left.up.has(n2), limits.controlSilenceMs + 2 * limits.pingMs);
+    await waitUntil(subject.clock, () => !left.connectedPeers.has(n2), limits.controlSilenceMs + 2 * limits.pingMs);
     const restarted = new TestPeer(subject.createTransport(n2), makeHello('n2', { boot: makeHello('later').boot }));
     await restarted.start();
-    await waitUntil(subject.clock, () => left.up.get(n2)?.boot === restarted.hello.boot && restarted.up.has(n1));
+    await waitUntil(
+      subject.clock,
+      () => left.connectedPeers.get(n2)?.boot === restarted.hello.boot && restarted.connectedPeers.has(n1),
+    );
     expect(right.events).toEqual([`up n1 ${left.hello.boot}`]);
   });
 
@@ -328,7 +331,7 @@ describe('network faults', () => {
     subject.pipes.crash('n2', subject.processes.get(n2) ?? throwNoProcess(), 'power');
     const restarted = new TestPeer(subject.createTransport(n2), makeHello('n2', { boot: makeHello('later').boot }));
     await restarted.start();
-    await waitUntil(subject.clock, () => left.up.get(n2)?.boot === restarted.hello.boot, 1000);
+    await waitUntil(subject.clock, () => left.connectedPeers.get(n2)?.boot === restarted.hello.boot, 1000);
     expect(left.events.slice(1)).toEqual(['down n2', `up n2 ${restarted.hello.boot}`]);
   });
 
@@ -360,7 +363,7 @@ describe('network faults', () => {
     expect(subject.log.filter((line) => line.includes('nothing came'))).toEqual([
       'n2: lost the connection to n1: nothing came for 3000 ms',
     ]);
-    expect(left.up.has(n2)).toBe(true);
+    expect(left.connectedPeers.has(n2)).toBe(true);
   });
 
   scenario('backs off from a node that is down, and reconnects promptly when it returns', async (subject) => {
@@ -373,7 +376,7 @@ describe('network faults', () => {
     expect(subject.scheduler.eventCount - eventsBefore).toBeLessThan(1500);
     const right = createPeer(subject, 'n2');
     await right.start();
-    await waitUntil(subject.clock, () => left.up.has(n2) && right.up.has(n1), 500);
+    await waitUntil(subject.clock, () => left.connectedPeers.has(n2) && right.connectedPeers.has(n1), 500);
   });
 });
 

@@ -5,14 +5,14 @@ export interface LeafCall {
   readonly name: string;
   /** The called address. `{service}` is replaced with the name of the caller. */
   readonly to: string;
-  readonly ms: number;
+  readonly medianMs: number;
 }
 
 export interface ServiceCall {
   readonly service: string;
   readonly operation: string;
   /** The probability that the call is made. */
-  readonly share: number;
+  readonly probability: number;
   /** If set, the call is a message sent through this queue topic. */
   readonly topic?: string;
 }
@@ -22,18 +22,18 @@ export type Step = LeafCall | ServiceCall | { readonly all: readonly ServiceCall
 function databaseQuery(statement: string, medianMs = 2): LeafCall {
   const [verb = ''] = statement.split(' ');
   const table = /(?:FROM|INTO|UPDATE) (\w+)/.exec(statement)?.[1] ?? '';
-  return { name: `${verb} ${table}`.trim(), to: 'pg-{service}.bank.svc', ms: medianMs };
+  return { name: `${verb} ${table}`.trim(), to: 'pg-{service}.bank.svc', medianMs };
 }
-const cacheRead = (): LeafCall => ({ name: 'GET', to: 'redis.bank.svc', ms: 0.4 });
+const cacheRead = (): LeafCall => ({ name: 'GET', to: 'redis.bank.svc', medianMs: 0.4 });
 const serviceCall = (service: string, operation: string, probability = 1): ServiceCall => ({
   service,
   operation,
-  share: probability,
+  probability,
 });
-const externalCall = (to: string, name: string, medianMs: number): LeafCall => ({ name, to, ms: medianMs });
+const externalCall = (to: string, name: string, medianMs: number): LeafCall => ({ name, to, medianMs });
 const parallel = (...steps: readonly ServiceCall[]): Step => ({ all: steps });
 const publish = (topic: string, service: string, operation: string): ServiceCall => ({
-  ...{ service, operation, share: 1, topic },
+  ...{ service, operation, probability: 1, topic },
 });
 
 export type StepsByOperation = Readonly<Record<string, readonly Step[]>>;

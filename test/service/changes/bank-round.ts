@@ -140,7 +140,7 @@ export class BankRound {
   }
 
   /** Yields the traces in order of start time. `minutes` may exceed the length of a round. */
-  *traces(minutes = roundMinutes): Generator<readonly WatchedSpan[], void, void> {
+  *generateTraces(minutes = roundMinutes): Generator<readonly WatchedSpan[], void, void> {
     const getLoadFactor = (minute: number): number =>
       this.#options.isNoisy === true ? 0.4 + 1.6 * Math.sin((Math.PI * minute) / roundMinutes) : 1;
     for (let atMs = 0; atMs < minutes * minuteMs; atMs += 1_000 / (tracesPerSecond * getLoadFactor(atMs / minuteMs))) {
@@ -227,7 +227,8 @@ export class BankRound {
         this.#isFaultActive(startMs, slow.sinceMinute) &&
         trace.common.get('tenant.id') === slow.tenant;
       const durationMs =
-        this.#sampleDurationMs(step.ms) + (isSlow ? this.#extraLatencyMs * (0.7 + this.#random.fraction() * 0.6) : 0);
+        this.#sampleDurationMs(step.medianMs) +
+        (isSlow ? this.#extraLatencyMs * (0.7 + this.#random.fraction() * 0.6) : 0);
       this.#endSpan(span(step.name, step.to, spanKinds.client, startMs), startMs + durationMs, false);
       let endMs = startMs + durationMs;
       for (
@@ -242,7 +243,7 @@ export class BankRound {
       }
       return { endMs, hasFailed: false };
     }
-    if (this.#random.fraction() > step.share) return { endMs: startMs, hasFailed: false };
+    if (this.#random.fraction() > step.probability) return { endMs: startMs, hasFailed: false };
     if (step.topic !== undefined) {
       const producerSpan = span(`${step.topic} publish`, `kafka/${step.topic}`, spanKinds.producer, startMs);
       this.#endSpan(producerSpan, startMs + this.#sampleDurationMs(1.5), false);

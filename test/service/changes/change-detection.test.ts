@@ -21,7 +21,7 @@ interface Evaluation {
 
 function detectPrimaryChanges(round: BankRound): readonly CallChange[] {
   const counter = new CallCounter();
-  for (const trace of round.traces()) counter.add(trace, trace[0]?.startMs ?? 0);
+  for (const trace of round.generateTraces()) counter.add(trace, trace[0]?.startMs ?? 0);
   const start = roundStartMs / minuteMs;
   const time = { start, end: start + roundMinutes };
   const changes = runSync(detectChanges({ table: counter.table, visibility: Visibility.all, ...time }));

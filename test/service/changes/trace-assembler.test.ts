@@ -74,7 +74,7 @@ test('returns complete traces while other traces are still arriving', () => {
   const assembler = new TraceAssembler();
   const sent: (readonly WatchedSpan[])[] = [];
   const completed: (readonly WatchedSpan[])[] = [];
-  const traces = new BankRound(3, { hasFaults: true }).traces();
+  const traces = new BankRound(3, { hasFaults: true }).generateTraces();
   for (let nowMs = roundStartMs; nowMs < roundStartMs + 60_000; nowMs += 5_000) {
     const batch = Array.from({ length: 5 }, () => traces.next().value ?? []);
     sent.push(...batch);

@@ -108,8 +108,20 @@ function expectMatchesScan(payload: Uint8Array, requests: readonly Uint8Array[])
   return overflowRows;
 }
 
-const lowCardinality: RandomSpansOptions = { nowMs, services: 3, versionCount: 3, operations: 4, addresses: 12 };
-const highCardinality: RandomSpansOptions = { nowMs, services: 5, versionCount: 2, operations: 2_000, addresses: 300 };
+const lowCardinality: RandomSpansOptions = {
+  nowMs,
+  serviceCount: 3,
+  versionCount: 3,
+  operationCount: 4,
+  addressCount: 12,
+};
+const highCardinality: RandomSpansOptions = {
+  nowMs,
+  serviceCount: 5,
+  versionCount: 2,
+  operationCount: 2_000,
+  addressCount: 300,
+};
 
 const randomExports = (random: SeededRandom, count: number, spans: number, options: RandomSpansOptions): Uint8Array[] =>
   Array.from({ length: count }, () => randomExport(random, 1 + random.below(spans), options));

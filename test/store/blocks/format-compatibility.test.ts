@@ -20,8 +20,14 @@ test('format 1 summaries are identical to those of 0.3.1', () => {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 2_000 });
   const hash = createHash('sha256');
   // The last block has too many series.
-  for (const operations of [5, 50, 3_000]) {
-    const request = randomExport(random, 2_000, { nowMs, services: 3, versionCount: 3, operations, addresses: 80 });
+  for (const operationCount of [5, 50, 3_000]) {
+    const request = randomExport(random, 2_000, {
+      nowMs,
+      serviceCount: 3,
+      versionCount: 3,
+      operationCount,
+      addressCount: 80,
+    });
     builder.add(request, walkExportSync(request, limits));
     const summary = new BlockReader(builder.seal(1, nowMs, 1).payload, realCodec).storedSummary;
     builder.tryReset();
@@ -35,8 +41,14 @@ test('blocks below level 3, including merged ones, are identical to those of 0.3
   const random = new SeededRandom(6);
   // This codec does not compress, so the checksum does not depend on a compression library.
   const builder = new BlockBuilder({ codec: simCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 2_000 });
-  const buildBlock = (spans: number, operations: number): Uint8Array => {
-    const request = randomExport(random, spans, { nowMs, services: 3, versionCount: 3, operations, addresses: 80 });
+  const buildBlock = (spans: number, operationCount: number): Uint8Array => {
+    const request = randomExport(random, spans, {
+      nowMs,
+      serviceCount: 3,
+      versionCount: 3,
+      operationCount,
+      addressCount: 80,
+    });
     builder.add(request, walkExportSync(request, limits));
     const { payload } = builder.seal(1, nowMs, 1);
     builder.tryReset();

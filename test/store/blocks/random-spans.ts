@@ -7,11 +7,11 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 
 export interface RandomSpansOptions {
   readonly nowMs: number;
-  readonly services: number;
+  readonly serviceCount: number;
   readonly versionCount: number;
-  readonly operations: number;
+  readonly operationCount: number;
   /** Number of distinct called addresses per service. */
-  readonly addresses: number;
+  readonly addressCount: number;
 }
 
 const addressKeys = [
@@ -30,7 +30,7 @@ const decoyKeys = [
 
 export function randomExport(random: SeededRandom, spanCount: number, options: RandomSpansOptions): Uint8Array {
   const resource = maybeShuffle(random, [
-    randomAttribute(random, 1, 'service.name', `service ${random.below(options.services)}`),
+    randomAttribute(random, 1, 'service.name', `service ${random.below(options.serviceCount)}`),
     ...maybeField(random, 2, () =>
       randomAttribute(random, 1, 'service.version', `7.${random.below(options.versionCount)}.0`),
     ),
@@ -49,7 +49,7 @@ function randomSpanFields(random: SeededRandom, options: RandomSpansOptions): En
     bytesField(1, random.bytes(16)),
     bytesField(2, random.bytes(8)),
     ...maybeField(random, 2, () => bytesField(4, random.below(4) === 0 ? Buffer.alloc(8) : random.bytes(8))),
-    bytesField(5, randomOperation(random, options.operations)),
+    bytesField(5, randomOperation(random, options.operationCount)),
     varintField(6, kind),
     ...maybeField(random, 9, () => fixed64Field(7, startNs)),
     ...maybeField(random, 9, () => fixed64Field(8, startNs + randomDurationNs(random))),
@@ -57,7 +57,7 @@ function randomSpanFields(random: SeededRandom, options: RandomSpansOptions): En
     ...maybeField(random, 3, () => randomAttribute(random, 9, random.pick(decoyKeys), 'no address')),
     ...maybeField(random, 3, () => randomAttribute(random, 9, 'text', 'long '.repeat(random.below(80)))),
     ...Array.from({ length: random.below(3) }, () =>
-      randomAttribute(random, 9, random.pick(addressKeys), randomAddress(random, options.addresses)),
+      randomAttribute(random, 9, random.pick(addressKeys), randomAddress(random, options.addressCount)),
     ),
   ];
 }

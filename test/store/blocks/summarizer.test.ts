@@ -9,7 +9,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 
 test('the builder and the index compute identical summaries', () => {
   const summarizer = new Summarizer();
-  const { entries } = new RandomLog(new SeededRandom(1), { entries: 80, includesEdgeCases: true });
+  const { entries } = new RandomLog(new SeededRandom(1), { entryCount: 80, includesEdgeCases: true });
   let compared = 0;
   const formats = new Set<number>();
   for (const { kind, payload, timeMs } of entries) {

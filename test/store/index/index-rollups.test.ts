@@ -12,7 +12,7 @@ import { isDeep } from '../../support/depth.ts';
 import { randomExport } from '../blocks/random-spans.ts';
 import { IndexedNode, nowMs } from './indexed-node.ts';
 
-const lowCardinality = { nowMs, services: 2, versionCount: 2, operations: 3, addresses: 4 };
+const lowCardinality = { nowMs, serviceCount: 2, versionCount: 2, operationCount: 3, addressCount: 4 };
 /** Windows of a few entries each, flushed as soon as they are full. */
 const smallWindows = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 

@@ -29,9 +29,12 @@ import { makeEntryAfter } from '../entry-fixtures.ts';
 export const nowMs = 1_750_000_000_000;
 
 /** The longest duration and the span count of each bucket, keyed by minute and labels. */
-export type RollupCounts = Record<string, { readonly longestUs: number; readonly buckets: Record<number, number> }>;
+export type RollupCountsByKey = Record<
+  string,
+  { readonly longestUs: number; readonly buckets: Record<number, number> }
+>;
 
-export function sumReferenceRows(rows: Iterable<ReferenceRollup>): RollupCounts {
+export function sumReferenceRollups(rows: Iterable<ReferenceRollup>): RollupCountsByKey {
   const sums: Record<string, { longestUs: number; buckets: Record<number, number> }> = {};
   for (const row of rows) {
     const sum = (sums[getRollupKey(row)] ??= { longestUs: 0, buckets: {} });
@@ -41,7 +44,7 @@ export function sumReferenceRows(rows: Iterable<ReferenceRollup>): RollupCounts 
   return sums;
 }
 
-function* toReferenceRows({ labels, rows }: Rollups): Generator<ReferenceRollup, void, void> {
+function* toReferenceRollups({ labels, rows }: Rollups): Generator<ReferenceRollup, void, void> {
   for (const { minute, series, longestUs, buckets, counts } of rows) {
     const { service, version, operation, to, kind, status, isRoot } = labels[series] as RollupLabels;
     const countsByBucket = new Map([...buckets].map((bucket, i) => [bucket, counts[i] ?? 0]));
@@ -58,8 +61,8 @@ function* toReferenceRows({ labels, rows }: Rollups): Generator<ReferenceRollup,
   }
 }
 
-export const sumRollups = (rollupsList: readonly Rollups[]): RollupCounts =>
-  sumReferenceRows(rollupsList.flatMap((rows) => [...toReferenceRows(rows)]));
+export const sumRollups = (rollupsList: readonly Rollups[]): RollupCountsByKey =>
+  sumReferenceRollups(rollupsList.flatMap((rows) => [...toReferenceRollups(rows)]));
 
 export class IndexedNode {
   readonly machine: SimulatedMachine;
@@ -111,8 +114,8 @@ export class IndexedNode {
         incarnation: 'i1',
         ...this.#options,
       });
-      for (let next = this.#indexer.applied + 1; next <= log.last.index; next += 1)
-        this.#indexer.apply(await log.read(asIndex(next)));
+      for (let nextIndex = this.#indexer.applied + 1; nextIndex <= log.last.index; nextIndex += 1)
+        this.#indexer.apply(await log.read(asIndex(nextIndex)));
     });
   }
 
@@ -131,14 +134,14 @@ export class IndexedNode {
   ): Promise<void> {
     const { codec } = this.machine.platform;
     const buildBlock = (blockRequests: readonly Uint8Array[]): Uint8Array => {
-      // With small frames, most blocks have several, and therefore a stored summary.
+      // With a small frame size, most blocks have several frames, and therefore a stored summary.
       const frameRawBytesTarget = isMerged ? limits.frameRawBytesTarget : 2_000;
       const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
       for (const request of blockRequests) builder.add(request, walkExportSync(request, limits));
       return builder.seal(this.exports.length, nowMs, format).payload;
     };
     const payload = isMerged
-      ? new BlockMerger(codec).merge(requests.map((single) => buildBlock([single])))
+      ? new BlockMerger(codec).merge(requests.map((request) => buildBlock([request])))
       : buildBlock(requests);
     if (payload === null) throw new Error('the blocks are too large to be joined');
     const entry = makeEntryAfter(this.log.last, {
@@ -153,7 +156,7 @@ export class IndexedNode {
   }
 
   #randomExports(): Uint8Array[] {
-    const lowCardinality = { nowMs, services: 2, versionCount: 2, operations: 3, addresses: 4 };
+    const lowCardinality = { nowMs, serviceCount: 2, versionCount: 2, operationCount: 3, addressCount: 4 };
     return Array.from({ length: 1 + this.random.below(3) }, () =>
       randomExport(this.random, 1 + this.random.below(12), lowCardinality),
     );
@@ -172,12 +175,12 @@ export class IndexedNode {
   }
 
   /** The counts from a full scan of the exports above the base. */
-  get expectedCounts(): RollupCounts {
-    return sumReferenceRows(computeReferenceRollups(this.exports.slice(this.base).flat()).values());
+  get expectedCounts(): RollupCountsByKey {
+    return sumReferenceRollups(computeReferenceRollups(this.exports.slice(this.base).flat()).values());
   }
 
-  /** The span count of each row of the full scan, without labels. */
-  get expectedMinutes(): { readonly minute: number; readonly spans: number }[] {
+  /** The minute and span count of each rollup from the full scan, without labels. */
+  get expectedSpansPerMinute(): { readonly minute: number; readonly spans: number }[] {
     return [...computeReferenceRollups(this.exports.slice(this.base).flat()).values()].map(({ minute, buckets }) => ({
       minute,
       spans: [...buckets.values()].reduce((sum, count) => sum + count, 0),
@@ -208,11 +211,11 @@ export class IndexedNode {
   }
 
   /** Reads the counts from the index's current windows. */
-  readCounts(): Promise<RollupCounts> {
+  readCounts(): Promise<RollupCountsByKey> {
     return this.readWindowCounts(this.indexer.searchableAbove(this.base));
   }
 
-  async readWindowCounts(windows: readonly SearchableWindow[]): Promise<RollupCounts> {
+  async readWindowCounts(windows: readonly SearchableWindow[]): Promise<RollupCountsByKey> {
     const rows = await this.machine.wait(Promise.all(windows.map((window) => window.rollups(unlimited))));
     return sumRollups(rows.filter((rollups) => rollups !== null));
   }

@@ -14,7 +14,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from '../blocks/random-spans.ts';
 import { IndexedNode, nowMs } from './indexed-node.ts';
 
-const lowCardinality = { nowMs, services: 2, versionCount: 2, operations: 3, addresses: 4 };
+const lowCardinality = { nowMs, serviceCount: 2, versionCount: 2, operationCount: 3, addressCount: 4 };
 const smallWindows = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 
 test('counts resent spans correctly across merges, flushes, crashes and trims', async () => {

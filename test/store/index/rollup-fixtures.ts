@@ -23,18 +23,18 @@ export interface RollupSpan {
 
 const nowMs = 1_766_000_000_000;
 /** Most spans are recent. Some are hours late, and some have a clock that is off by years. */
-const anyStart = fc.oneof(
+const anyStartMs = fc.oneof(
   { weight: 8, arbitrary: fc.nat(180_000).map((ms) => nowMs + ms) },
   { weight: 2, arbitrary: fc.nat(7_200_000).map((ms) => nowMs - ms) },
   { weight: 1, arbitrary: fc.constantFrom(0, 59_999, 60_000, 2 ** 43) },
 );
-const anyDuration = fc.oneof(
+const anyDurationNs = fc.oneof(
   fc.nat(40),
   fc.nat(2_000_000_000),
   fc.constantFrom(0, 2 ** 20, 2 ** 20 + 1, 3 * 3_600 * 1e9),
 );
 
-export const anySpan: fc.Arbitrary<RollupSpan> = fc.record({
+export const anyRollupSpan: fc.Arbitrary<RollupSpan> = fc.record({
   service: fc.option(fc.constantFrom('cart', 'checkout', ''), { freq: 12 }),
   version: fc.constantFrom('', '7.32.0', '7.33.0'),
   operation: fc.constantFrom('GET /', 'pay', 'é'),
@@ -43,8 +43,8 @@ export const anySpan: fc.Arbitrary<RollupSpan> = fc.record({
   status: fc.constantFrom(0, 2),
   isRoot: fc.boolean(),
   isOverflow: fc.boolean(),
-  startMs: anyStart,
-  durationNs: anyDuration,
+  startMs: anyStartMs,
+  durationNs: anyDurationNs,
 });
 
 export const makeRollupSpan = (overrides: Partial<RollupSpan>): RollupSpan => ({
@@ -124,7 +124,7 @@ export function buildBlockRollups(spans: readonly RollupSpan[]): BlockRollups {
   }));
   const internColumn = (name: 'service' | 'version' | 'operation' | 'to'): Uint32Array =>
     Uint32Array.from(series, (seriesSpan) => intern(seriesSpan[name] ?? ''));
-  // Each series gets its own deployment.
+  // Each series gets its own deployment, which is a pair of service and version.
   const [deploymentService, deploymentVersion, operation, address] = [
     internColumn('service'),
     internColumn('version'),
@@ -133,7 +133,7 @@ export function buildBlockRollups(spans: readonly RollupSpan[]): BlockRollups {
   ];
   const writer = new ByteWriter();
   writer.strings([...stringIds.keys()]);
-  let end = 0;
+  let bucketsEnd = 0;
   const columns = {
     deploymentService,
     deploymentVersion,
@@ -147,7 +147,7 @@ export function buildBlockRollups(spans: readonly RollupSpan[]): BlockRollups {
     series: Uint32Array.from(rows, (row) => row.series),
     minute: Uint32Array.from(rows, ({ minute }) => minute),
     longestUs: Float64Array.from(rows, ({ longestUs }) => longestUs),
-    bucketsEnd: Uint32Array.from(rows, ({ buckets }) => (end += buckets.length)),
+    bucketsEnd: Uint32Array.from(rows, ({ buckets }) => (bucketsEnd += buckets.length)),
     bucket: Uint16Array.from(rows.flatMap(({ buckets }) => buckets.map(([bucket]) => bucket))),
     counts: Uint32Array.from(rows.flatMap(({ buckets }) => buckets.map(([, bucketSpans]) => bucketSpans.length))),
   };

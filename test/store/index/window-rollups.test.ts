@@ -7,7 +7,7 @@ import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.t
 import { WindowRollups } from '../../../src/store/index/window-rollups.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import {
-  anySpan,
+  anyRollupSpan,
   type RollupSpan,
   buildBlockRollups,
   countByScan,
@@ -15,7 +15,7 @@ import {
   toRollupCounts,
 } from './rollup-fixtures.ts';
 
-const anyBlocks = fc.array(fc.array(anySpan, { maxLength: 40 }), { maxLength: 12 });
+const anyBlocks = fc.array(fc.array(anyRollupSpan, { maxLength: 40 }), { maxLength: 12 });
 
 function mergeBlocks(blocks: readonly (readonly RollupSpan[])[]): WindowRollups {
   const accumulator = new RollupAccumulator();

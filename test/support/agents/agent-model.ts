@@ -3,7 +3,7 @@
 export type Json = string | number | boolean | null | undefined | readonly Json[] | { readonly [key: string]: Json };
 export type JsonMap = Readonly<Record<string, Json>>;
 
-export type Part =
+export type AgentMessagePart =
   | { readonly kind: 'text' | 'thinking'; readonly text: string }
   | { readonly kind: 'image'; readonly url: string }
   | { readonly kind: 'call'; readonly id: string; readonly name: string; readonly args: JsonMap }
@@ -11,7 +11,7 @@ export type Part =
 
 export interface AgentMessage {
   readonly role: 'system' | 'user' | 'assistant' | 'tool';
-  readonly parts: readonly Part[];
+  readonly parts: readonly AgentMessagePart[];
   readonly finishReason?: string;
 }
 
@@ -67,7 +67,7 @@ export interface SdkFormat {
 
 export const getMessageText = ({ parts }: AgentMessage): string =>
   parts.flatMap((part) => (part.kind === 'text' ? [part.text] : [])).join('\n');
-export const getToolCalls = ({ parts }: AgentMessage): Extract<Part, { kind: 'call' }>[] =>
+export const getToolCalls = ({ parts }: AgentMessage): Extract<AgentMessagePart, { kind: 'call' }>[] =>
   parts.filter((part) => part.kind === 'call');
 /** Returns the message's tool result as a string, or null if the message is not a tool result. */
 export function getToolResult({ parts: [first] }: AgentMessage): { readonly id: string; readonly text: string } | null {

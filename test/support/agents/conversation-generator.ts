@@ -4,7 +4,7 @@
  */
 import type { SeededRandom } from '../seeded-random.ts';
 import { type SdkFormatName, sdkFormats } from './sdk-formats.ts';
-import type { SdkFormat, Json, JsonMap, Part, AgentRun, AgentMessage, TokenUsage } from './agent-model.ts';
+import type { SdkFormat, Json, JsonMap, AgentMessagePart, AgentRun, AgentMessage, TokenUsage } from './agent-model.ts';
 import { instructions, type ScriptedTurn, scriptedTurns } from './conversation-script.ts';
 
 export interface ExpectedUsage {
@@ -24,9 +24,9 @@ export interface TurnTrace {
 }
 
 interface ConversationOptions {
-  /** Unix time. */
+  /** The Unix time at which the first turn starts. */
   readonly startMs: number;
-  /** Appended to the first question. */
+  /** Text that is appended to the first question. */
   readonly document?: string;
 }
 
@@ -46,7 +46,7 @@ export class ConversationGenerator {
   readonly #history: AgentMessage[] = [createMessage('system', instructions)];
   /** The input of each agent's previous model call, which determines the cached prefix. */
   readonly #previousInputs = new Map<string, readonly AgentMessage[]>();
-  #turn = 0;
+  #turnIndex = 0;
 
   constructor(format: SdkFormatName, random: SeededRandom, options: ConversationOptions) {
     this.#format = sdkFormats[format];
@@ -56,25 +56,25 @@ export class ConversationGenerator {
   }
 
   /** Generates all four turns. */
-  allTurns(): TurnTrace[] {
+  generateAllTurns(): TurnTrace[] {
     return scriptedTurns.map(() => this.nextTurn());
   }
 
   nextTurn(): TurnTrace {
-    const turn = scriptedTurns[this.#turn % scriptedTurns.length] as ScriptedTurn;
+    const turn = scriptedTurns[this.#turnIndex % scriptedTurns.length] as ScriptedTurn;
     const { document = '', startMs } = this.#options;
     if (turn.summary !== undefined) this.#history.splice(1, Infinity, createMessage('user', turn.summary));
-    const image: Part[] = turn.image === undefined ? [] : [{ kind: 'image', url: turn.image }];
-    const text = turn.question + (this.#turn === 0 ? document : '');
-    this.#history.push({ role: 'user', parts: [{ kind: 'text', text }, ...image] });
+    const imageParts: AgentMessagePart[] = turn.image === undefined ? [] : [{ kind: 'image', url: turn.image }];
+    const text = turn.question + (this.#turnIndex === 0 ? document : '');
+    this.#history.push({ role: 'user', parts: [{ kind: 'text', text }, ...imageParts] });
     const trace = new TraceWriter(
       this.#format,
       this.#random,
       this.#previousInputs,
-      startMs + this.#turn * turnIntervalMs,
+      startMs + this.#turnIndex * turnIntervalMs,
     );
-    trace.runAgent(null, { ...turn, name: 'support' }, this.#history, { session: this.session, turn: this.#turn });
-    this.#turn += 1;
+    trace.runAgent(null, { ...turn, name: 'support' }, this.#history, { session: this.session, turn: this.#turnIndex });
+    this.#turnIndex += 1;
     return trace.finish();
   }
 }
@@ -110,7 +110,7 @@ class TraceWriter {
 
   /** Records one agent invocation and returns its final reply. Appends to `messages`. */
   runAgent(
-    parent: string | null,
+    parentId: string | null,
     { name, thinking, firstCallError, calls = [], agent, replyText }: ScriptedTurn & { readonly name: string },
     messages: AgentMessage[],
     conversation: Pick<AgentRun, 'session' | 'turn'>,
@@ -129,10 +129,10 @@ class TraceWriter {
     };
     const callTool = (toolName: string, args: JsonMap, execute: (toolSpanId: string) => ToolOutcome): void => {
       const callId = `call_${randomHex(this.#random, 6)}`;
-      const thought: Part[] =
+      const thinkingParts: AgentMessagePart[] =
         thinking !== undefined && this.#expectedUsage.tools === 0 ? [{ kind: 'thinking', text: thinking }] : [];
-      const call: Part = { kind: 'call', id: callId, name: toolName, args };
-      this.#callModel(id, run, messages, { role: 'assistant', parts: [...thought, call] });
+      const call: AgentMessagePart = { kind: 'call', id: callId, name: toolName, args };
+      this.#callModel(id, run, messages, { role: 'assistant', parts: [...thinkingParts, call] });
       const toolSpanId = randomHex(this.#random, 8);
       const toolStartMs = this.#nowMs;
       const { result = null, error } = execute(toolSpanId);
@@ -169,11 +169,11 @@ class TraceWriter {
       });
     const reply = createMessage('assistant', replyText);
     this.#callModel(id, run, messages, reply);
-    this.#addSpan(parent, id, this.#format.agent({ ...run, reply: { ...reply, finishReason: 'stop' } }), spanStartMs);
+    this.#addSpan(parentId, id, this.#format.agent({ ...run, reply: { ...reply, finishReason: 'stop' } }), spanStartMs);
     return replyText;
   }
 
-  #callModel(parent: string, run: AgentRun, messages: AgentMessage[], reply: AgentMessage): void {
+  #callModel(parentId: string, run: AgentRun, messages: AgentMessage[], reply: AgentMessage): void {
     const previousInput = this.#previousInputs.get(run.name) ?? [];
     const firstChangedIndex = previousInput.findIndex((message, index) => message !== messages[index]);
     const cachedPrefix = firstChangedIndex < 0 ? previousInput : previousInput.slice(0, firstChangedIndex);
@@ -183,7 +183,7 @@ class TraceWriter {
     const spanStartMs = this.#nowMs;
     this.#nowMs += 700 + usage.output * 12;
     const description = this.#format.chat(messages, { ...reply, finishReason: 'stop' }, usage, run);
-    this.#addSpan(parent, randomHex(this.#random, 8), description, spanStartMs);
+    this.#addSpan(parentId, randomHex(this.#random, 8), description, spanStartMs);
     for (const field of ['input', 'output', 'cacheRead'] as const) run.total[field] += usage[field];
     this.#expectedUsage.input += usage.input;
     this.#expectedUsage.output += usage.output;
@@ -193,11 +193,11 @@ class TraceWriter {
     messages.push(reply);
   }
 
-  #recordRejectedCall(parent: string, run: AgentRun, messages: readonly AgentMessage[], error: string): void {
+  #recordRejectedCall(parentId: string, run: AgentRun, messages: readonly AgentMessage[], error: string): void {
     const spanStartMs = this.#nowMs;
     this.#nowMs += 90;
     const description = this.#format.chat(messages, null, { input: 0, output: 0, cacheRead: 0 }, run);
-    this.#addSpan(parent, randomHex(this.#random, 8), description, spanStartMs, error);
+    this.#addSpan(parentId, randomHex(this.#random, 8), description, spanStartMs, error);
     this.#expectedUsage.calls += 1;
   }
 
@@ -233,8 +233,8 @@ interface ToolOutcome {
 }
 
 const toNsString = (ms: number): string => `${Math.round(ms)}000000`;
-const randomHex = (random: SeededRandom, bytes: number): string =>
-  Array.from({ length: bytes }, () => random.below(256).toString(16).padStart(2, '0')).join('');
+const randomHex = (random: SeededRandom, byteCount: number): string =>
+  Array.from({ length: byteCount }, () => random.below(256).toString(16).padStart(2, '0')).join('');
 
 const toAttributes = (map: JsonMap): Json =>
   Object.entries(map).flatMap(([key, value]) => (value === undefined ? [] : [{ key, value: toAnyValue(value) }]));

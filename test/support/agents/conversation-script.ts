@@ -18,7 +18,7 @@ export interface ScriptedTurn {
   /** A subagent that is invoked as a tool. */
   readonly agent?: ScriptedTurn & { readonly name: string };
   readonly replyText: string;
-  /** Replaces all earlier messages. */
+  /** If set, this summary replaces all earlier messages except the system prompt. */
   readonly summary?: string;
 }
 

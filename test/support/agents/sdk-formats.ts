@@ -100,11 +100,11 @@ function toLangChainMessage(chatMessage: AgentMessage): JsonMap {
 }
 
 /** Flattens nested values into dotted keys such as `prefix.0.role` and `prefix.0.tool_calls.1.name`. */
-function flatten(prefix: string, value: Json): JsonMap {
+function flattenToAttributes(prefix: string, value: Json): JsonMap {
   if (typeof value !== 'object' || value === null) return { [prefix]: value };
   return Object.assign(
     {},
-    ...Object.entries(value).map(([key, inner]) => flatten(`${prefix}.${key}`, inner)),
+    ...Object.entries(value).map(([key, child]) => flattenToAttributes(`${prefix}.${key}`, child)),
   ) as JsonMap;
 }
 
@@ -277,8 +277,8 @@ export const sdkFormats = {
           output: 'gen_ai.usage.completion_tokens',
           cacheRead: 'gen_ai.usage.cache_read_input_tokens',
         }),
-        ...flatten('gen_ai.prompt', history.map(toOpenAiMessage)),
-        ...(reply === null ? {} : flatten('gen_ai.completion', [toOpenAiMessage(reply)])),
+        ...flattenToAttributes('gen_ai.prompt', history.map(toOpenAiMessage)),
+        ...(reply === null ? {} : flattenToAttributes('gen_ai.completion', [toOpenAiMessage(reply)])),
       },
     }),
     tool: ({ name, args, result }) => ({
@@ -305,14 +305,14 @@ export const sdkFormats = {
       },
     }),
     chat: (history, reply, usage, { session }) => {
-      const flattenMessages = (prefix: string, list: readonly AgentMessage[]): JsonMap => {
-        const messages = list.map(toOpenAiMessage).map(({ tool_calls: calls = [], ...chatMessage }) => ({
+      const flattenMessages = (prefix: string, chatMessages: readonly AgentMessage[]): JsonMap => {
+        const messages = chatMessages.map(toOpenAiMessage).map(({ tool_calls: calls = [], ...chatMessage }) => ({
           message: {
             ...chatMessage,
             tool_calls: calls.map(({ id, ...functionCall }) => ({ tool_call: { id, function: functionCall } })),
           },
         }));
-        return flatten(prefix, messages);
+        return flattenToAttributes(prefix, messages);
       };
       return {
         name: 'response',

@@ -15,17 +15,17 @@ import { applyDamage, type FileDamage } from '../../platform/damage/file-damage.
  * - `new incarnation`: the hard state is lost, so the node rejoins as a new replica, initially as a learner.
  * - `exits`: it fails to start, or stops, with a one-line error that suggests a fix.
  */
-export type Outcome = 'unaffected' | 'repaired' | 'recovering' | 'rebuilt' | 'new incarnation' | 'exits';
+export type CorruptionOutcome = 'unaffected' | 'repaired' | 'recovering' | 'rebuilt' | 'new incarnation' | 'exits';
 
 export interface CorruptionRow {
   readonly part: 'log' | 'hard state' | 'index';
   readonly damage: string;
   /** Exactly these outcomes must be observed. */
-  readonly outcomes: readonly Outcome[];
+  readonly outcomes: readonly CorruptionOutcome[];
   /** Substrings that must appear in the node's log or exit message. */
   readonly messages: readonly string[];
-  /** Damages the data directory `node`. */
-  readonly inflict: (node: string, sources: ReplacementSources) => void;
+  /** Damages the node's data directory. */
+  readonly inflict: (dataDir: string, sources: ReplacementSources) => void;
   /** The other nodes have been in contact with the node before it is damaged. */
   readonly isKnownToPeers?: true;
   /** LevelDB may abort the process a few times. The test restarts it, as a supervisor would. */
@@ -59,29 +59,32 @@ const findMidpoint = (bytes: Buffer): number => Math.floor(bytes.length / 2);
  */
 function findOffsetInFrame(bytes: Buffer): number {
   const magic = Buffer.from([0x28, 0xb5, 0x2f, 0xfd]);
-  const frame = bytes.indexOf(magic, findMidpoint(bytes));
-  if (frame < 0) throw new Error('there is no block in the second half of the file');
-  return frame + magic.length + 12;
+  const frameOffset = bytes.indexOf(magic, findMidpoint(bytes));
+  if (frameOffset < 0) throw new Error('there is no block in the second half of the file');
+  return frameOffset + magic.length + 12;
 }
 
 /** Returns an offset inside an index value. LevelDB never rereads some of the bytes between values. */
 function findOffsetInValue(bytes: Buffer): number {
   // A key ends with its sequence number, seven bytes in little-endian order. The value follows.
   const endOfKey = Buffer.alloc(5);
-  // Within a window, the records for lookups follow those for searches.
+  // Within an index window, the records that serve lookups follow the records that serve searches.
   const end = bytes.indexOf(endOfKey, Math.floor(0.7 * bytes.length));
   if (end < 0) throw new Error('there is no value near the end of the file');
   return end + endOfKey.length + 2;
 }
 
-/** Returns a function that damages the largest file of a kind, by default in the middle, where its data is. */
-function damageFile(
+/**
+ * Returns a function that damages the largest file with the given suffix. By default, it damages the middle of the
+ * file, which contains data rather than metadata.
+ */
+function createFileDamager(
   store: 'log' | 'index',
   suffix: string,
   { method, extent = 0, at: findOffset = findMidpoint }: DamageOptions,
-): (node: string) => void {
-  return (node) => {
-    const directory = join(node, store);
+): (dataDir: string) => void {
+  return (dataDir) => {
+    const directory = join(dataDir, store);
     const file = findLargestFile(directory, suffix);
     applyDamage(directory, {
       file,
@@ -94,35 +97,35 @@ function damageFile(
 }
 
 /**
- * Corrupts the hard state slots that `shouldCorrupt` selects. Generation g is stored in slot 2(g mod 2) and the next
- * one.
+ * Corrupts the hard state slots that `shouldCorrupt` selects. Generation g of the hard state is stored twice, in slots
+ * 2(g mod 2) and 2(g mod 2) + 1.
  */
-function corruptSlots(node: string, shouldCorrupt: (slot: number, newest: number) => boolean): void {
-  const path = join(node, 'hard-state');
+function corruptSlots(dataDir: string, shouldCorrupt: (slot: number, newestSlot: number) => boolean): void {
+  const path = join(dataDir, 'hard-state');
   const bytes = readFileSync(path);
   const readCounter = (slot: number): number =>
     Number(/"counter":(\d+)/.exec(bytes.toString('latin1', slot * slotBytes, (slot + 1) * slotBytes))?.[1] ?? -1);
   const slots = [0, 1, 2, 3];
-  const newest = slots.reduce((best, slot) => (readCounter(slot) > readCounter(best) ? slot : best));
-  for (const slot of slots.filter((candidate) => shouldCorrupt(candidate, newest))) {
+  const newestSlot = slots.reduce((best, slot) => (readCounter(slot) > readCounter(best) ? slot : best));
+  for (const slot of slots.filter((candidate) => shouldCorrupt(candidate, newestSlot))) {
     const offset = slot * slotBytes + 40;
     bytes.writeUInt8(bytes.readUInt8(offset) ^ 1, offset);
   }
   writeFileSync(path, bytes);
 }
 
-function replace(
+function createReplacer(
   name: string,
   selectSource: (sources: ReplacementSources) => string,
-): (node: string, sources: ReplacementSources) => void {
-  return (node, sources) => {
-    rmSync(join(node, name), { recursive: true });
-    cpSync(join(selectSource(sources), name), join(node, name), { recursive: true });
+): (dataDir: string, sources: ReplacementSources) => void {
+  return (dataDir, sources) => {
+    rmSync(join(dataDir, name), { recursive: true });
+    cpSync(join(selectSource(sources), name), join(dataDir, name), { recursive: true });
   };
 }
 
-const wal = '.log';
-const table = '.ldb';
+const walSuffix = '.log';
+const tableSuffix = '.ldb';
 
 export const corruptionRows: readonly CorruptionRow[] = [
   {
@@ -130,105 +133,105 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'one bit in the write-ahead log',
     outcomes: ['repaired'],
     messages: ['a damaged log entry was repaired'],
-    inflict: damageFile('log', wal, { method: 'flip' }),
+    inflict: createFileDamager('log', walSuffix, { method: 'flip' }),
   },
   {
     part: 'log',
     damage: 'write-ahead log truncated to half',
     outcomes: ['recovering', 'rebuilt'],
     messages: ['lost log entries that it had confirmed', 'it was made from another log'],
-    inflict: damageFile('log', wal, { method: 'cut' }),
+    inflict: createFileDamager('log', walSuffix, { method: 'cut' }),
   },
   {
     part: 'log',
     damage: 'write-ahead log deleted',
     outcomes: ['recovering', 'rebuilt'],
     messages: ['lost log entries that it had confirmed', 'it was made from another log'],
-    inflict: damageFile('log', wal, { method: 'delete' }),
+    inflict: createFileDamager('log', walSuffix, { method: 'delete' }),
   },
   {
     part: 'log',
     damage: 'one bit in a table',
     outcomes: ['repaired'],
     messages: ['a damaged log entry was repaired'],
-    inflict: damageFile('log', table, { method: 'flip', at: findOffsetInFrame }),
+    inflict: createFileDamager('log', tableSuffix, { method: 'flip', at: findOffsetInFrame }),
   },
   {
     part: 'log',
     damage: 'a page of a table zeroed',
     outcomes: ['exits'],
     messages: ['is damaged'],
-    inflict: damageFile('log', table, { method: 'zero', extent: 4096 }),
+    inflict: createFileDamager('log', tableSuffix, { method: 'zero', extent: 4096 }),
   },
   {
     part: 'log',
     damage: 'a table deleted',
     outcomes: ['exits'],
     messages: ['is damaged'],
-    inflict: damageFile('log', table, { method: 'delete' }),
+    inflict: createFileDamager('log', tableSuffix, { method: 'delete' }),
   },
   {
     part: 'log',
     damage: 'one bit in MANIFEST',
     outcomes: ['exits'],
     messages: ['is damaged'],
-    inflict: damageFile('log', 'MANIFEST', { method: 'flip' }),
+    inflict: createFileDamager('log', 'MANIFEST', { method: 'flip' }),
   },
   {
     part: 'log',
     damage: 'one bit in CURRENT',
     outcomes: ['exits'],
     messages: ['is damaged: its file CURRENT is missing or wrong'],
-    inflict: damageFile('log', 'CURRENT', { method: 'flip' }),
+    inflict: createFileDamager('log', 'CURRENT', { method: 'flip' }),
   },
   {
     part: 'log',
     damage: 'CURRENT deleted',
     outcomes: ['exits'],
     messages: ['is damaged: its file CURRENT is missing or wrong'],
-    inflict: damageFile('log', 'CURRENT', { method: 'delete' }),
+    inflict: createFileDamager('log', 'CURRENT', { method: 'delete' }),
   },
   {
     part: 'log',
     damage: 'the whole log lost',
     outcomes: ['recovering', 'rebuilt'],
     messages: ['lost log entries that it had confirmed'],
-    inflict: (node) => rmSync(join(node, 'log'), { recursive: true }),
+    inflict: (dataDir) => rmSync(join(dataDir, 'log'), { recursive: true }),
   },
   {
     part: 'log',
     damage: 'older log restored, so that the index is ahead of it',
     outcomes: ['recovering', 'rebuilt'],
     messages: ['lost log entries that it had confirmed', 'it was made from another log'],
-    inflict: replace('log', ({ olderCopy }) => olderCopy),
+    inflict: createReplacer('log', ({ olderCopy }) => olderCopy),
   },
   {
     part: 'hard state',
     damage: 'one copy of the newest state',
     outcomes: ['unaffected'],
     messages: [],
-    inflict: (node) => corruptSlots(node, (slot, newest) => slot === newest),
+    inflict: (dataDir) => corruptSlots(dataDir, (slot, newestSlot) => slot === newestSlot),
   },
   {
     part: 'hard state',
     damage: 'all copies',
     outcomes: ['rebuilt', 'new incarnation'],
     messages: ['the file hard-state is lost or unreadable'],
-    inflict: (node) => corruptSlots(node, () => true),
+    inflict: (dataDir) => corruptSlots(dataDir, () => true),
   },
   {
     part: 'hard state',
     damage: 'the file lost',
     outcomes: ['rebuilt', 'new incarnation'],
     messages: ['the file hard-state is lost or unreadable'],
-    inflict: (node) => rmSync(join(node, 'hard-state')),
+    inflict: (dataDir) => rmSync(join(dataDir, 'hard-state')),
   },
   {
     part: 'hard state',
     damage: 'older file restored, although the peers have seen a newer state',
     outcomes: ['exits'],
     messages: ['hard state'],
-    inflict: replace('hard-state', ({ olderCopy }) => olderCopy),
+    inflict: createReplacer('hard-state', ({ olderCopy }) => olderCopy),
     isKnownToPeers: true,
   },
   {
@@ -236,28 +239,28 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'a page of the write-ahead log lost',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log'],
-    inflict: damageFile('index', wal, { method: 'zero', extent: 4096 }),
+    inflict: createFileDamager('index', walSuffix, { method: 'zero', extent: 4096 }),
   },
   {
     part: 'index',
     damage: 'write-ahead log deleted',
     outcomes: ['unaffected'],
     messages: [],
-    inflict: damageFile('index', wal, { method: 'delete' }),
+    inflict: createFileDamager('index', walSuffix, { method: 'delete' }),
   },
   {
     part: 'index',
     damage: 'one bit in a table',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log'],
-    inflict: damageFile('index', table, { method: 'flip', at: findOffsetInValue }),
+    inflict: createFileDamager('index', tableSuffix, { method: 'flip', at: findOffsetInValue }),
   },
   {
     part: 'index',
     damage: 'a page of a table zeroed',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log'],
-    inflict: damageFile('index', table, { method: 'zero', extent: 4096 }),
+    inflict: createFileDamager('index', tableSuffix, { method: 'zero', extent: 4096 }),
     mayCrash: true,
   },
   {
@@ -265,27 +268,27 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'a table deleted',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log, because its files cannot be opened'],
-    inflict: damageFile('index', table, { method: 'delete' }),
+    inflict: createFileDamager('index', tableSuffix, { method: 'delete' }),
   },
   {
     part: 'index',
     damage: 'MANIFEST damaged',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log, because its files cannot be opened'],
-    inflict: damageFile('index', 'MANIFEST', { method: 'flip' }),
+    inflict: createFileDamager('index', 'MANIFEST', { method: 'flip' }),
   },
   {
     part: 'index',
     damage: "replaced with another node's index",
     outcomes: ['rebuilt'],
     messages: ['it belongs to another cluster or another disk'],
-    inflict: replace('index', ({ otherNode }) => otherNode),
+    inflict: createReplacer('index', ({ otherNode }) => otherNode),
   },
   {
     part: 'index',
     damage: 'lost',
     outcomes: ['unaffected'],
     messages: [],
-    inflict: (node) => rmSync(join(node, 'index'), { recursive: true }),
+    inflict: (dataDir) => rmSync(join(dataDir, 'index'), { recursive: true }),
   },
 ];

@@ -33,14 +33,15 @@ export function estimateSeconds(durations: Durations, job: Job): number {
 }
 
 /**
- * Records the duration of each job that passed, and drops jobs that no longer exist. An interop estimate never decreases: CI
- * installs the peers on every run, while a developer's machine has usually cached them.
+ * Records the duration of each job that passed, and drops jobs that no longer exist. An interop estimate never
+ * decreases, because CI installs the third-party programs on every run, while a developer's machine has usually cached
+ * them.
  */
 export function mergeDurations(previous: Durations, jobs: readonly Job[], results: readonly JobResult[]): Durations {
   const entries = jobs.flatMap(({ id, stage }) => {
     const result = results.find((candidate) => candidate.id === id && candidate.failures.length === 0);
-    const floor = stage === 'interop' ? (previous[id] ?? 0) : 0;
-    const seconds = result === undefined ? previous[id] : Math.max(floor, Math.ceil(result.seconds));
+    const minSeconds = stage === 'interop' ? (previous[id] ?? 0) : 0;
+    const seconds = result === undefined ? previous[id] : Math.max(minSeconds, Math.ceil(result.seconds));
     return seconds === undefined ? [] : [[id, seconds] as const];
   });
   return Object.fromEntries(entries);

@@ -12,13 +12,13 @@ const runGit = (root: string, ...args: readonly string[]): string =>
 const splitPaths = (output: string): string[] => output.split('\0').filter(Boolean);
 
 /** Hashes the path, content and executable bit of every file that git does not ignore, whether or not it is committed. */
-export function hashWorkTree(root: string, excluded: readonly string[] = []): string {
+export function hashWorkTree(root: string, excludedPaths: readonly string[] = []): string {
   const paths = new Set(splitPaths(runGit(root, 'ls-files', '-z', '--cached', '--others', '--exclude-standard')));
   const hash = createHash('sha256');
   for (const path of [...paths].toSorted()) {
     const file = join(root, path);
     const stats = lstatSync(file, { throwIfNoEntry: false });
-    if (stats === undefined || stats.isDirectory() || excluded.includes(path)) continue;
+    if (stats === undefined || stats.isDirectory() || excludedPaths.includes(path)) continue;
     const content = stats.isSymbolicLink() ? readlinkSync(file) : readFileSync(file);
     hash.update(`${path}\0${stats.mode & 0o100}\0${content.length}\0`).update(content);
   }
@@ -31,8 +31,8 @@ export function deriveSeed(root: string): number {
 }
 
 /**
- * Returns the newest ancestor that is at least a day older than HEAD. CI does not know which commit it tested last, so this
- * approximates the start of a push. Returns null if a shallow clone does not reach back that far.
+ * Returns the newest ancestor that is at least a day older than HEAD. CI has no record of the last commit that it
+ * tested, so this approximates the start of a push. Returns null if a shallow clone does not reach back that far.
  */
 export function findBaseCommit(root: string): string | null {
   const headSeconds = Number(runGit(root, 'show', '--no-patch', '--format=%ct', 'HEAD'));

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { countFailure, formatSeconds, sumCounts, type TestCounts } from '../test-report.ts';
+import { toFailureCounts, formatSeconds, sumCounts, type TestCounts } from '../test-report.ts';
 import { buildMakeArguments, type Job, type Stage } from './jobs.ts';
 
 /**
@@ -13,7 +13,9 @@ import { buildMakeArguments, type Job, type Stage } from './jobs.ts';
  */
 export const countsFileVariable = 'TEST_COUNTS_FILE';
 
-/** Inherited from the caller's shell or `make`, these would change which tests a job runs, or how. */
+/**
+ * If a job inherited these variables from the caller's shell or `make`, they would change which tests it runs, or how.
+ */
 const clearedVariables = ['MAKEFLAGS', 'ONLY', 'JOBS', 'DEEP', 'SIM_SEEDS', 'PROGRAM', 'UPDATE', 'CHANGED_FILES'];
 /** The exit code of timeout(1) when the limit is reached. */
 const timedOutCode = 124;
@@ -38,16 +40,18 @@ export async function runJob(
   const countsFile = join(directory, 'counts.jsonl');
   writeFileSync(countsFile, '');
   const makeArguments = buildMakeArguments(job);
-  const make = ['make', '--no-print-directory', ...makeArguments];
+  const makeCommand = ['make', '--no-print-directory', ...makeArguments];
   const [command = '', ...args] =
-    timeoutSeconds === undefined ? make : ['timeout', '--kill-after=30', String(Math.ceil(timeoutSeconds)), ...make];
-  const inherited = Object.entries(process.env).filter(([name]) => !clearedVariables.includes(name));
+    timeoutSeconds === undefined
+      ? makeCommand
+      : ['timeout', '--kill-after=30', String(Math.ceil(timeoutSeconds)), ...makeCommand];
+  const inheritedVariables = Object.entries(process.env).filter(([name]) => !clearedVariables.includes(name));
   const outputFile = join(directory, 'output.log');
   const output = bufferOutput ? openSync(outputFile, 'a') : 'inherit';
   const startMs = performance.now();
   const child = spawn(command, args, {
     stdio: ['ignore', output, output],
-    env: { ...Object.fromEntries(inherited), ...env, [countsFileVariable]: countsFile },
+    env: { ...Object.fromEntries(inheritedVariables), ...env, [countsFileVariable]: countsFile },
   });
   // timeout(1) moves the job to its own process group, which a signal from the terminal does not reach.
   const interrupt = (signal: NodeJS.Signals): void => {
@@ -64,7 +68,7 @@ export async function runJob(
     if (runs.length === 0 || (code !== 0 && sumCounts(runs).failures.length === 0)) {
       const cause = code === timedOutCode ? 'timed out' : `exited with ${signal ?? `code ${code}`}`;
       runs.push(
-        countFailure(`make ${makeArguments.join(' ')}: ${cause} before its tests finished; see its output above`),
+        toFailureCounts(`make ${makeArguments.join(' ')}: ${cause} before its tests finished; see its output above`),
       );
     }
     return { ...job, ...sumCounts(runs), seconds: (performance.now() - startMs) / 1_000 };

@@ -25,7 +25,7 @@ export function listJobs(): readonly Job[] {
 export const isPlantJob = ({ id }: Job): boolean => /^test\/sim\/plants[^/]*\.test\.ts$/.test(id);
 
 export function buildMakeArguments({ id, stage }: Job): readonly string[] {
-  const byStage: Record<Stage, readonly string[]> = {
+  const argumentsByStage: Record<Stage, readonly string[]> = {
     test: ['test'],
     browser: ['test-ui'],
     packages: ['test-packages'],
@@ -33,5 +33,5 @@ export function buildMakeArguments({ id, stage }: Job): readonly string[] {
     interop: ['interop', `ONLY=${id}`],
     deep: ['test-deep', `ONLY=${id}`],
   };
-  return byStage[stage];
+  return argumentsByStage[stage];
 }

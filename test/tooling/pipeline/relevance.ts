@@ -1,9 +1,14 @@
-/** Decides how closely a set of changed files concerns a job. This is a heuristic; the rotation covers what it misses. */
+/**
+ * Estimates how relevant a set of changed files is to a job. This is a heuristic; the seeded rotation in selection.ts
+ * eventually runs the jobs that it misses.
+ */
 import { dirname } from 'node:path';
 import { listImports } from '../deep-files.ts';
 import { isPlantJob, type Job } from './jobs.ts';
 
-/** `direct`: the test or one of its declared inputs changed. `module`: the code that it tests changed. */
+/**
+ * `direct` means that the test or one of its declared inputs changed. `module` means that the code under test changed.
+ */
 export type Relevance = 'direct' | 'module' | 'none';
 
 const buildInputs = ['packaging/', 'bin/', 'package.json', 'package-lock.json', 'Makefile'];
@@ -30,15 +35,15 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
 
 export const isPlantInput = (path: string): boolean => path.startsWith('src/') || path.startsWith('test/sim/');
 
-export function assessRelevance(job: Job, changed: readonly string[]): Relevance {
-  if (isPlantJob(job)) return changed.some(isPlantInput) ? 'direct' : 'none';
+export function assessRelevance(job: Job, changedFiles: readonly string[]): Relevance {
+  if (isPlantJob(job)) return changedFiles.some(isPlantInput) ? 'direct' : 'none';
   const imports = job.id === job.stage ? [] : listImports(job.id);
   const inputs = [
     job.id,
     ...imports.filter((path) => path.startsWith(`${dirname(job.id)}/`)),
     ...Object.entries(declaredInputs).flatMap(([prefix, paths]) => (job.id.startsWith(prefix) ? paths : [])),
   ];
-  if (changed.some((path) => inputs.some((input) => path.startsWith(input)))) return 'direct';
+  if (changedFiles.some((path) => inputs.some((input) => path.startsWith(input)))) return 'direct';
   // For example, test/system/archive-federation.test.ts tests src/archive/.
   const words = job.id.split(/[/.-]/);
   const isTested = (path: string): boolean =>
@@ -46,5 +51,5 @@ export function assessRelevance(job: Job, changed: readonly string[]): Relevance
     dirname(path)
       .split('/')
       .some((directory) => words.includes(directory));
-  return changed.some((path) => path.startsWith('src/') && isTested(path)) ? 'module' : 'none';
+  return changedFiles.some((path) => path.startsWith('src/') && isTested(path)) ? 'module' : 'none';
 }

@@ -1,15 +1,16 @@
 /**
- * Runs jobs in order, and saves each pass so that an interrupted run can resume.
+ * Runs jobs in order, and saves the result of each job that passes, so that an interrupted run can resume.
  *
- * A result is saved only if the key was the same before and after the job, and is reused only under that key. Failures are
- * never saved, and a skipped test is a failure.
+ * Results are saved under a key that identifies the code and the seed. A result is saved only if the key was the same
+ * before and after the job, and is reused only under that key. Failures are never saved, and a skipped test is a
+ * failure.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { formatSeconds, formatSkip } from '../test-report.ts';
 import type { JobResult } from './job-runner.ts';
 import type { Job } from './jobs.ts';
 
-interface State {
+interface SavedRunState {
   readonly key: string;
   readonly passed: readonly JobResult[];
 }
@@ -36,11 +37,11 @@ export async function runResumably(jobs: readonly Job[], options: ResumableRunOp
   const passed = [...readPassedJobs(stateFile, key)];
   if (passed.length > 0) log(`Resuming. Jobs that already passed with this tree and seed: ${passed.length}`);
   const results = new Map(passed.map((result) => [result.id, result]));
-  const pending = jobs.filter(({ id }) => !results.has(id));
+  const pendingJobs = jobs.filter(({ id }) => !results.has(id));
   let isConsistent = true;
 
   const run = async (job: Job): Promise<void> => {
-    log(`\n== ${job.id} (${jobs.length - pending.length}/${jobs.length})`);
+    log(`\n== ${job.id} (${jobs.length - pendingJobs.length}/${jobs.length})`);
     const result = failSkippedTests(await runJob(job));
     log(`== ${job.id} ${result.failures.length > 0 ? 'failed after' : 'took'} ${formatSeconds(result.seconds).trim()}`);
     results.set(job.id, result);
@@ -51,19 +52,22 @@ export async function runResumably(jobs: readonly Job[], options: ResumableRunOp
     if (!isConsistent || result.failures.length > 0) return;
     passed.push(result);
     // The rename is atomic, so an interruption cannot leave a partial file.
-    writeFileSync(`${stateFile}.tmp`, JSON.stringify({ key, passed } satisfies State));
+    writeFileSync(`${stateFile}.tmp`, JSON.stringify({ key, passed } satisfies SavedRunState));
     renameSync(`${stateFile}.tmp`, stateFile);
   };
-  const drain = async (canRun: (job: Job) => boolean): Promise<void> => {
-    for (let job = pending.find(canRun); job !== undefined; job = pending.find(canRun)) {
-      pending.splice(pending.indexOf(job), 1);
+  const runPendingJobs = async (canRun: (job: Job) => boolean): Promise<void> => {
+    for (let job = pendingJobs.find(canRun); job !== undefined; job = pendingJobs.find(canRun)) {
+      pendingJobs.splice(pendingJobs.indexOf(job), 1);
       await run(job);
     }
   };
 
-  // The other stages share dist/, the package manager and the cache of interop peers, so only the first worker runs them.
-  const extraWorkers = Array.from({ length: concurrency - 1 }, async () => drain(({ stage }) => stage === 'deep'));
-  await Promise.all([drain(() => true), ...extraWorkers]);
+  // The stages other than `deep` share dist/, the package manager and the cache of third-party programs, so only the
+  // first worker runs them.
+  const extraWorkers = Array.from({ length: concurrency - 1 }, async () =>
+    runPendingJobs(({ stage }) => stage === 'deep'),
+  );
+  await Promise.all([runPendingJobs(() => true), ...extraWorkers]);
   return { results: jobs.flatMap(({ id }) => results.get(id) ?? []), isConsistent };
 }
 
@@ -75,7 +79,7 @@ function failSkippedTests(result: JobResult): JobResult {
 function readPassedJobs(stateFile: string, key: string): readonly JobResult[] {
   if (!existsSync(stateFile)) return [];
   try {
-    const state = JSON.parse(readFileSync(stateFile, 'utf8')) as State;
+    const state = JSON.parse(readFileSync(stateFile, 'utf8')) as SavedRunState;
     return state.key === key ? state.passed : [];
   } catch {
     // A corrupt file, for example after a power loss, only costs a fresh start.

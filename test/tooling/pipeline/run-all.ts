@@ -9,7 +9,7 @@
 import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { testSeed } from '../../support/seeded-random.ts';
-import { countFailure, printSummary, sumCounts } from '../test-report.ts';
+import { toFailureCounts, printSummary, sumCounts } from '../test-report.ts';
 import { durationsFile, mergeDurations, readDurations, writeDurations } from './durations.ts';
 import { hashWorkTree } from './git-tree.ts';
 import { printStageDurations, runJob } from './job-runner.ts';
@@ -54,7 +54,7 @@ if (jobs.length < allJobs.length) console.log(`This was a partial run: ${jobs.le
 printSummary(
   sumCounts([
     ...results,
-    ...(jobs.length > 0 ? [] : [countFailure(`no job matches "${values.only}"`)]),
-    ...(isConsistent ? [] : [countFailure('the working tree changed during the run: run `make test-all` again')]),
+    ...(jobs.length > 0 ? [] : [toFailureCounts(`no job matches "${values.only}"`)]),
+    ...(isConsistent ? [] : [toFailureCounts('the working tree changed during the run: run `make test-all` again')]),
   ]),
 );

@@ -1,8 +1,9 @@
 /**
  * Selects the jobs of a CI run within a time budget. The result depends only on the arguments.
  *
- * Only the required jobs and one job chosen by the seed can exceed the budget. That job guarantees that even the longest one
- * runs for some commits.
+ * Optional jobs are selected if the changed files affect them, or by rotation: in a random order that the seed
+ * determines. Only the required jobs and the first job of the rotation can exceed the budget. This exception guarantees
+ * that even the longest job runs for some commits.
  */
 import { createHash } from 'node:crypto';
 import { isPlantJob, type Job } from './jobs.ts';
@@ -18,41 +19,48 @@ export interface SelectedJob extends Candidate {
 }
 
 /**
- * The share of the optional time that the packages, containers and interop jobs may use together, if there are several.
+ * The fraction of the time for optional jobs that the packages, containers and interop jobs may use together, if there
+ * are several.
  */
-const integrationShare = 0.4;
-/** The share of the optional time that changed deep tests must leave for the rotating shard. */
-const rotationShare = 0.15;
+const integrationFraction = 0.4;
+/** The fraction of the time for optional jobs that the deep tests affected by changes must leave for the rotation. */
+const rotationFraction = 0.15;
 
 /** Returns the selected jobs in order of priority, which is also the order in which they run. */
 export function selectJobs(candidates: readonly Candidate[], seed: number, budgetSeconds: number): SelectedJob[] {
-  const selected: SelectedJob[] = [];
+  const selectedJobs: SelectedJob[] = [];
   const add = (job: Candidate, reason: SelectedJob['reason'], limitSeconds: number): void => {
-    if (selected.some(({ id }) => id === job.id) || sumEstimates(selected) + job.estimatedSeconds > limitSeconds)
+    if (
+      selectedJobs.some(({ id }) => id === job.id) ||
+      sumEstimates(selectedJobs) + job.estimatedSeconds > limitSeconds
+    )
       return;
-    selected.push({ ...job, reason });
+    selectedJobs.push({ ...job, reason });
   };
 
   for (const job of candidates.filter(isRequired)) add(job, 'required', Infinity);
-  const optionalSeconds = budgetSeconds - sumEstimates(selected);
+  const optionalSeconds = budgetSeconds - sumEstimates(selectedJobs);
   const rotation = shuffle(
     candidates.filter((job) => !isRequired(job)),
     seed,
   );
-  const changed = (['direct', 'module'] as const).flatMap((level) => rotation.filter((job) => job.relevance === level));
+  const relevantJobs = (['direct', 'module'] as const).flatMap((level) =>
+    rotation.filter((job) => job.relevance === level),
+  );
 
   for (const job of rotation.slice(0, 1)) add(job, 'rotation', Infinity);
-  for (const job of changed.filter(isPlantJob)) add(job, 'changed', budgetSeconds);
-  for (const job of changed.filter(isIntegration)) {
-    const others = selected.filter((other) => isIntegration(other) && other.relevance !== 'none');
-    const isWithinShare = sumEstimates([...others, job]) <= integrationShare * optionalSeconds;
-    if (others.length === 0 || isWithinShare) add(job, 'changed', budgetSeconds);
+  for (const job of relevantJobs.filter(isPlantJob)) add(job, 'changed', budgetSeconds);
+  for (const job of relevantJobs.filter(isIntegrationJob)) {
+    const otherIntegrationJobs = selectedJobs.filter((other) => isIntegrationJob(other) && other.relevance !== 'none');
+    const isWithinFraction = sumEstimates([...otherIntegrationJobs, job]) <= integrationFraction * optionalSeconds;
+    if (otherIntegrationJobs.length === 0 || isWithinFraction) add(job, 'changed', budgetSeconds);
   }
-  for (const job of changed.filter(isDeepJob)) add(job, 'changed', budgetSeconds - rotationShare * optionalSeconds);
-  for (const job of rotation.filter(isIntegration))
-    if (!selected.some(isIntegration)) add(job, 'rotation', budgetSeconds);
+  for (const job of relevantJobs.filter(isDeepJob))
+    add(job, 'changed', budgetSeconds - rotationFraction * optionalSeconds);
+  for (const job of rotation.filter(isIntegrationJob))
+    if (!selectedJobs.some(isIntegrationJob)) add(job, 'rotation', budgetSeconds);
   for (const job of rotation.filter(isDeepJob)) add(job, 'rotation', budgetSeconds);
-  return selected;
+  return selectedJobs;
 }
 
 export const sumEstimates = (jobs: readonly Candidate[]): number =>
@@ -60,7 +68,7 @@ export const sumEstimates = (jobs: readonly Candidate[]): number =>
 
 const isRequired = ({ stage }: Job): boolean => stage === 'test' || stage === 'browser';
 const isDeepJob = ({ stage }: Job): boolean => stage === 'deep';
-const isIntegration = (job: Job): boolean => !isRequired(job) && !isDeepJob(job);
+const isIntegrationJob = (job: Job): boolean => !isRequired(job) && !isDeepJob(job);
 
 function shuffle(jobs: readonly Candidate[], seed: number): Candidate[] {
   return jobs

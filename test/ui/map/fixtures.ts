@@ -21,15 +21,19 @@ export function parseTestMap(text: string): ServiceMap {
   return { nodes, edges };
 }
 
-/** Creates a map of about `services` services in four layers, plus databases. Each service calls up to three others. */
-export function createLargeMap(services: number): ServiceMap {
+/**
+ * Creates a map of about `serviceCount` services in four layers, plus databases. Each service calls up to three others.
+ */
+export function createLargeMap(serviceCount: number): ServiceMap {
   const layers = [0.05, 0.25, 0.4, 0.3].map((fraction, layer) =>
-    Array.from({ length: Math.ceil(fraction * services) }, (_, index) => `service-${layer}-${index}`),
+    Array.from({ length: Math.ceil(fraction * serviceCount) }, (_, index) => `service-${layer}-${index}`),
   );
   const calls = layers.flatMap((layer, layerIndex) =>
     layer.flatMap((name, index) => {
-      const below = layers.slice(layerIndex + 1).flat();
-      const callees = [index, 3 * index + 1, 7 * index + 2].flatMap((target) => below[target % below.length] ?? []);
+      const downstreamServices = layers.slice(layerIndex + 1).flat();
+      const callees = [index, 3 * index + 1, 7 * index + 2].flatMap(
+        (target) => downstreamServices[target % downstreamServices.length] ?? [],
+      );
       const callers = layers[layerIndex - 1] ?? [];
       return [
         ...[...new Set(callees)].map((target) => `${name}>${target}:${100 * (index + 1)}`),

@@ -16,7 +16,7 @@ const startMs = 1_798_000_000_000;
 
 /** Returns the span columns of each of the four sample turns. */
 const createTurns = (form: SdkFormatName): SpanColumns[] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs }).allTurns().map(({ body }) => {
+  new ConversationGenerator(form, new SeededRandom(1), { startMs }).generateAllTurns().map(({ body }) => {
     const columns = new SpanColumns();
     columns.add(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
     return columns;

@@ -11,7 +11,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const field2Tag = 0x12;
 
 test('matches the server for randomly generated spans', () => {
-  const options = { nowMs: 1_800_000_000_000, services: 2, versionCount: 2, operations: 3, addresses: 40 };
+  const options = { nowMs: 1_800_000_000_000, serviceCount: 2, versionCount: 2, operationCount: 3, addressCount: 40 };
   const page = Buffer.from(randomExport(new SeededRandom(4), 3_000, options));
   const fields = new SpanFields();
   const addresses = new Set<string>();

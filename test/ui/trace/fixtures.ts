@@ -7,7 +7,7 @@ import { encodeAttribute } from '../../support/shop-model.ts';
 export interface SpanSpec {
   readonly id: number;
   readonly parent?: number;
-  /** Milliseconds since `originMs`. */
+  /** The start time, in milliseconds since `originMs`. `to` is the end time. */
   readonly from: number;
   readonly to: number;
   readonly service?: string;

@@ -7,7 +7,7 @@ import { deepTest } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { type CliResult, run } from '../../run-quorate.ts';
+import { type CliResult, runCli } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('archive-write', afterAll);
 const archive = join(directory, 'archive');
@@ -26,7 +26,7 @@ async function store(spans: number, { url } = node): Promise<void> {
 }
 
 const write = (to = archive, from = node): Promise<CliResult> =>
-  run(['archive', 'write', '--url', from.url, '--to', to]);
+  runCli(['archive', 'write', '--url', from.url, '--to', to]);
 const listFiles = (folder: string): string[] =>
   readdirSync(join(archive, folder), { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
 

@@ -7,12 +7,12 @@ import { silentLogger } from '../../../../src/common/logger.ts';
 import { listSubjectAltNames } from '../../../../src/platform/certificates.ts';
 import { CertificateFiles } from '../../../../src/platform/real/certificate-files.ts';
 import { realClock } from '../../../../src/platform/real/clock.ts';
-import { run } from '../../run-quorate.ts';
+import { runCli } from '../../run-quorate.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 
 const directory = createTestDirectory('certificates', afterAll);
 
-const create = (...args: string[]) => run(['certificates', 'create', ...args]);
+const create = (...args: string[]) => runCli(['certificates', 'create', ...args]);
 const readCertificate = (...path: string[]): X509Certificate =>
   new X509Certificate(readFileSync(join(directory, ...path)));
 

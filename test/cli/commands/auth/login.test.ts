@@ -8,7 +8,7 @@ import { TestNode } from '../../../api/test-node.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { IdentityProvider, UserAgent } from '../../../support/identity-provider.ts';
 import { type OidcFiles, writeOidcFiles } from '../../../support/oidc-files.ts';
-import { createCleanEnvironment, quorateExecutable, run } from '../../run-quorate.ts';
+import { createCleanEnvironment, quorateExecutable, runCli } from '../../run-quorate.ts';
 
 const environment = { XDG_STATE_HOME: createTestDirectory('login', afterAll) };
 let provider: IdentityProvider;
@@ -28,7 +28,7 @@ afterAll(async () => {
 });
 
 test('a user signs in, queries the cluster, and signs out', async () => {
-  const runStatus = (url: string) => run(['cluster', 'status', '--url', url], environment);
+  const runStatus = (url: string) => runCli(['cluster', 'status', '--url', url], environment);
   const before = await runStatus(node.url);
   expect([before.code, before.stderr]).toEqual([1, expect.stringContaining('`quorate login` signs people in')]);
 
@@ -53,12 +53,12 @@ test('a user signs in, queries the cluster, and signs out', async () => {
   // The session would be valid there too, but it is not sent to another address, which may be untrusted.
   expect((await runStatus(nodeWithoutOidc.url)).code).toBe(1);
 
-  expect((await run(['logout', '--url', node.url], environment)).stdout).toBe('ada@example.com is signed out.\n');
+  expect((await runCli(['logout', '--url', node.url], environment)).stdout).toBe('ada@example.com is signed out.\n');
   expect((await runStatus(node.url)).code).toBe(1);
-  expect((await run(['logout', '--url', node.url], environment)).stderr).toContain('Nobody is signed in at');
+  expect((await runCli(['logout', '--url', node.url], environment)).stderr).toContain('Nobody is signed in at');
 });
 
 test('reports that the cluster has no identity provider', async () => {
-  const { code, stderr } = await run(['login', '--url', nodeWithoutOidc.url], environment);
+  const { code, stderr } = await runCli(['login', '--url', nodeWithoutOidc.url], environment);
   expect([code, stderr]).toEqual([1, `Nobody can sign in at ${nodeWithoutOidc.url}: its nodes need --oidc.\n`]);
 });

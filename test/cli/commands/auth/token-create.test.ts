@@ -6,7 +6,7 @@ import { TestNode } from '../../../api/test-node.ts';
 import { sampleCases } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../../support/secrets.ts';
-import { run } from '../../run-quorate.ts';
+import { runCli } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('token', afterAll);
 const file = join(directory, 'ops.token');
@@ -14,7 +14,7 @@ let node: TestNode;
 let token: string;
 
 beforeAll(async () => {
-  const { stdout, stderr } = await run(['token', 'create', 'ops', '--roles', 'read,admin']);
+  const { stdout, stderr } = await runCli(['token', 'create', 'ops', '--roles', 'read,admin']);
   token = stdout.trim();
   writeFileSync(file, stdout);
   const entry = JSON.parse(/^\{.*\}$/m.exec(stderr)?.[0] ?? '') as object;
@@ -25,7 +25,7 @@ beforeAll(async () => {
 afterAll(async () => node.stop());
 
 test('the entry for --auth contains the hash, not the token', async () => {
-  const { stdout, stderr } = await run(['token', 'create', 'ops', '--roles', 'read']);
+  const { stdout, stderr } = await runCli(['token', 'create', 'ops', '--roles', 'read']);
   expect(stdout).toMatch(/^qrt_[\w-]{43}\n$/);
   expect(stdout.trim()).not.toBe(token);
   expect(stderr).not.toContain(stdout.trim());
@@ -36,7 +36,7 @@ test('the entry for --auth contains the hash, not the token', async () => {
 test('a mode switch reports the roles that it requires', async () => {
   const admin = join(directory, 'switch.token');
   writeFileSync(admin, deriveTestToken('switch'));
-  const { code, stderr } = await run(['cluster', 'mode', 'ap', '--url', node.url, '--token-file', admin]);
+  const { code, stderr } = await runCli(['cluster', 'mode', 'ap', '--url', node.url, '--token-file', admin]);
   expect([code, stderr]).toEqual([1, expect.stringContaining('(403): ')]);
   expect(stderr).toContain('A switch of the mode needs the roles read and admin.');
 });
@@ -55,9 +55,9 @@ test.each(
 )('%j sends the token from --token-file', async (command) => {
   const args = [...command, '--url', node.url];
   // Some commands fail after authentication, because the cluster has only one node.
-  expect((await run([...args, '--token-file', file])).stderr).not.toContain('(401)');
-  expect((await run(args, { QUORATE_TOKEN_FILE: file })).stderr).not.toContain('(401)');
-  const { code, stderr } = await run(args);
+  expect((await runCli([...args, '--token-file', file])).stderr).not.toContain('(401)');
+  expect((await runCli(args, { QUORATE_TOKEN_FILE: file })).stderr).not.toContain('(401)');
+  const { code, stderr } = await runCli(args);
   expect([code, stderr]).toEqual([1, expect.stringContaining('(401): this needs a token with the role')]);
   expect(stderr).toContain('Commands send the token of --token-file.');
 });
@@ -66,14 +66,14 @@ test('names an invalid token file without printing its contents', async () => {
   const invalidFile = join(directory, 'wrong');
   writeFileSync(invalidFile, `${token}\n${token}\n`);
   for (const path of [invalidFile, `${invalidFile}-missing`]) {
-    const { code, stderr } = await run(['cluster', 'status', '--url', node.url, '--token-file', path]);
+    const { code, stderr } = await runCli(['cluster', 'status', '--url', node.url, '--token-file', path]);
     expect([code, stderr]).toEqual([1, expect.stringContaining(`--token-file: the file ${path} `)]);
     expect(stderr).not.toContain('qrt_');
   }
 });
 
 test('rejects a token in a flag, where every user of the machine could see it', async () => {
-  const { code, stderr } = await run(['cluster', 'status', '--url', node.url, '--token', token]);
+  const { code, stderr } = await runCli(['cluster', 'status', '--url', node.url, '--token', token]);
   expect([code, stderr]).toEqual([1, expect.stringContaining('--token is not a setting of this command')]);
   expect(stderr).not.toContain(token);
 });

@@ -12,7 +12,7 @@ import { createTestDirectory } from '../../../support/fixtures.ts';
 import { findStoredKeywords } from '../../../support/stored-bytes.ts';
 import { trimLog } from '../../../support/trim-log.ts';
 import { createKeywordExport } from '../../../support/keyword-export.ts';
-import { type CliResult, run } from '../../run-quorate.ts';
+import { type CliResult, runCli } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('backup-deletions', afterAll);
 const data = join(directory, 'n1');
@@ -31,7 +31,7 @@ async function deleteTrace({ url }: TestNode, traceId: string): Promise<void> {
   expect((await fetch(`${url}/api/v1/deletions`, { method: 'POST', headers, body })).status).toBe(200);
 }
 
-const backUp = (to: string, { url } = node): Promise<CliResult> => run(['backup', '--url', url, '--to', to]);
+const backUp = (to: string, { url } = node): Promise<CliResult> => runCli(['backup', '--url', url, '--to', to]);
 
 /** Copies a backup that predates the deletion. The second of its two files contains the trace. */
 function copyOldBackup(name: string): string {
@@ -74,12 +74,12 @@ deepTest('detects a corrupt deletion list before a restore needs it', async () =
   expect((await backUp(backup)).code).toBe(0);
   corruptFile(join(backup, 'deletions'));
   const advice = expect.stringMatching(/deletions is damaged.*Delete that file/);
-  expect(await run(['backup', 'verify', backup])).toMatchObject({ code: 1, stdout: advice });
+  expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 1, stdout: advice });
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: advice });
 });
 
 deepTest('names the flag if the deletion list cannot be written', async () => {
-  const outcome = await run(['deletions', '--export', join(directory, 'none/list'), '--url', node.url]);
+  const outcome = await runCli(['deletions', '--export', join(directory, 'none/list'), '--url', node.url]);
   expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/cannot be written .*--export/) });
 });
 
@@ -95,7 +95,7 @@ test('purges the trace even if the backup cannot be extended because the deletio
   expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([survivorWord]);
 
   const restored = join(directory, 'restored');
-  expect((await run(['restore', '--from', backup, '--data', restored])).code).toBe(0);
+  expect((await runCli(['restore', '--from', backup, '--data', restored])).code).toBe(0);
   const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());
   await store(restoredNode, deletedId, secret);
@@ -108,7 +108,7 @@ test('a cluster that was restored to an earlier entry still removes its deleted 
   const [backup, restored] = [copyOldBackup('diverged'), join(directory, 'earlier')];
   // The last entry of the first file, which contains the trace `keptId`.
   const until = String((await listBackupFiles(backup))[0]?.last);
-  expect((await run(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
+  expect((await runCli(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
   const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());
   await store(restoredNode, '4'.repeat(32), 'later');
@@ -118,7 +118,7 @@ test('a cluster that was restored to an earlier entry still removes its deleted 
     stderr: expect.stringContaining('another entry'),
   });
   expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([secret]);
-  expect((await run(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
+  expect((await runCli(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
 });
 
 test('backs up a node whose release does not support deletions', async () => {
@@ -132,7 +132,7 @@ test('backs up a node whose release does not support deletions', async () => {
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());
   const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  expect(await run(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
+  expect(await runCli(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
 });
 
 test('purges nothing from the backup of another cluster', async () => {

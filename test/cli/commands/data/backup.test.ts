@@ -10,7 +10,7 @@ import { sampleCases } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { type CliResult, run } from '../../run-quorate.ts';
+import { type CliResult, runCli } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('backup', afterAll);
 const backup = join(directory, 'backup');
@@ -32,7 +32,7 @@ async function store({ url }: TestNode): Promise<string> {
 const hasTrace = async ({ url }: TestNode, traceId: string): Promise<boolean> =>
   (await fetch(`${url}/api/v1/traces/${traceId}`)).status === 200;
 
-const backUp = (from: TestNode): Promise<CliResult> => run(['backup', '--url', from.url, '--to', backup]);
+const backUp = (from: TestNode): Promise<CliResult> => runCli(['backup', '--url', from.url, '--to', backup]);
 /** Resolves once the Raft log contains everything that the node has acknowledged. */
 async function waitForReplication({ url }: TestNode): Promise<void> {
   await expect
@@ -48,7 +48,7 @@ const getLastBackupIndex = (): number => Number(readdirSync(backup).toSorted().a
 
 async function startRestored(name: string, ...until: readonly string[]): Promise<TestNode> {
   const data = join(directory, name);
-  expect(await run(['restore', '--from', backup, '--data', data, ...until])).toMatchObject({ code: 0, stderr: '' });
+  expect(await runCli(['restore', '--from', backup, '--data', data, ...until])).toMatchObject({ code: 0, stderr: '' });
   const restoredNode = await TestNode.start({}, data);
   onTestFinished(async () => restoredNode.stop());
   return restoredNode;
@@ -78,7 +78,7 @@ test('backups are incremental, and a restore can stop at any entry', async () =>
   expect((await backUp(past)).stderr).toMatch(
     /has another entry \d+ than the backup in .*: it belongs to another cluster/,
   );
-  expect((await run(['backup', 'verify', backup])).code).toBe(0);
+  expect((await runCli(['backup', 'verify', backup])).code).toBe(0);
 });
 
 test.each(
@@ -102,7 +102,7 @@ test.each(
     [['backup', 'verify', join(directory, 'nowhere')], /cannot be read/],
   ]),
 )('rejects %j', async (args, message) => {
-  expect(await run(args)).toMatchObject({ code: 1, stderr: expect.stringMatching(message) });
+  expect(await runCli(args)).toMatchObject({ code: 1, stderr: expect.stringMatching(message) });
 });
 
 test('rejects a concurrent backup to the same directory', async () => {
@@ -118,7 +118,7 @@ test.each(
   ]),
 )('rejects %s as the backup directory', async (_label, target, message) => {
   writeFileSync(join(directory, 'file'), 'old');
-  const { code, stderr } = await run(['backup', '--url', node.url, '--to', join(directory, target)]);
+  const { code, stderr } = await runCli(['backup', '--url', node.url, '--to', join(directory, target)]);
   expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(message) });
   expect(stderr).not.toMatch(/Another|--data/);
 });
@@ -137,7 +137,7 @@ test.each(
     ['--ca-file', quoted],
     ['--certificate', join(directory, 'none')],
   ])) {
-    const { stderr } = await run([...command.filter((word) => word !== undefined), '--url', node.url, flag, file]);
+    const { stderr } = await runCli([...command.filter((word) => word !== undefined), '--url', node.url, flag, file]);
     expect(stderr).toMatch(new RegExp(`^${flag}: the file ${file}`));
   }
 });

@@ -10,7 +10,7 @@ import { ImportRun } from '../../../../src/cli/import/import-run.ts';
 import { readTrace } from '../../../../src/otlp/read-trace.ts';
 import { encodeExportResponse } from '../../../../src/otlp/responses.ts';
 import { deepTest } from '../../../support/depth.ts';
-import { createCleanEnvironment, quorateExecutable, run } from '../../run-quorate.ts';
+import { createCleanEnvironment, quorateExecutable, runCli } from '../../run-quorate.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 
 const directory = createTestDirectory('import', afterAll);
@@ -83,13 +83,13 @@ test('a killed import resumes from its checkpoint, but sends everything to a dif
   await once(child, 'close');
 
   const [sameCluster, otherCluster] = [await startMockCluster(), await startMockCluster(() => 200, 'c2')];
-  const resumed = await run(['import', file, '--url', sameCluster.url], { XDG_STATE_HOME: stateDirectory });
+  const resumed = await runCli(['import', file, '--url', sameCluster.url], { XDG_STATE_HOME: stateDirectory });
   expect(resumed).toMatchObject({ code: 0, stderr: '' });
   expect(resumed.stdout).toMatch(/An import that was stopped had sent the others\.\n$/);
   expect(sameCluster.exports.flat()).not.toContain('s0');
   expect(new Set([...stalled.exports.flat(), ...sameCluster.exports.flat()])).toEqual(new Set(names));
   expect(listCheckpoints()).toEqual([]);
-  const full = await run(['import', file, '--url', otherCluster.url], { XDG_STATE_HOME: stateDirectory });
+  const full = await runCli(['import', file, '--url', otherCluster.url], { XDG_STATE_HOME: stateDirectory });
   expect(full.stdout).toBe(`12 spans of 12 traces were sent to ${otherCluster.url}.\n`);
 });
 const listCheckpoints = (): string[] => {
@@ -126,7 +126,7 @@ test('a resumed import fails if the interrupted one skipped something', async ()
   const { size: bytes, mtimeMs: changedAtMs } = statSync(path);
   vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   await new ImportRun(url, 'c1').importFiles([{ path, bytes, changedAtMs, isFile: true }]);
-  const { code, stdout } = await run(['import', path, '--url', url], { XDG_STATE_HOME: stateDirectory });
+  const { code, stdout } = await runCli(['import', path, '--url', url], { XDG_STATE_HOME: stateDirectory });
   expect([code, stdout]).toEqual([1, expect.stringContaining('interrupted import skipped')]);
 });
 
@@ -135,7 +135,9 @@ test('waits for a busy cluster, and reports rejected spans and unreadable files'
   const good = writeExportFile('good.json', ['a', 'odd', 'b']);
   const bad = join(directory, 'bad.json');
   writeFileSync(bad, '{"resourceSpans":[{"reso');
-  const { code, stdout, stderr } = await run(['import', bad, good, '--url', url], { XDG_STATE_HOME: stateDirectory });
+  const { code, stdout, stderr } = await runCli(['import', bad, good, '--url', url], {
+    XDG_STATE_HOME: stateDirectory,
+  });
   expect(exports.flat()).toEqual(['a', 'odd', 'b']);
   expect(stdout).toBe(`2 spans of 3 traces were sent to ${url}.\nRejected: 1 span, because it is odd.\n`);
   expect(stderr).toBe(
@@ -147,7 +149,8 @@ test('waits for a busy cluster, and reports rejected spans and unreadable files'
 deepTest('reports a usage error before sending anything', async () => {
   const { url, exports } = await startMockCluster();
   const file = writeExportFile('one.json', ['a']);
-  const getStderr = async (...args: string[]): Promise<string> => (await run(['import', ...args, '--url', url])).stderr;
+  const getStderr = async (...args: string[]): Promise<string> =>
+    (await runCli(['import', ...args, '--url', url])).stderr;
   expect(await getStderr(file, 'none.json')).toBe('There is no file none.json. Nothing was sent.\n');
   expect(await getStderr()).toMatch(/^A file is missing\./);
   expect(await getStderr(file, '--from', url)).toMatch(/^Traces come either from files or from --from URL\./);

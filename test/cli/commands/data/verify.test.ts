@@ -22,7 +22,7 @@ import { applyDamage, type FileDamage } from '../../../platform/damage/file-dama
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { QuorateClient } from '../../../support/quorate-client.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { run } from '../../run-quorate.ts';
+import { runCli } from '../../run-quorate.ts';
 
 let root = '';
 let intact = '';
@@ -122,7 +122,7 @@ async function changeEntry(index: number, change: (record: Uint8Array) => Uint8A
 describe('verify --data', () => {
   it('finds nothing in an intact directory, both in process and from the command line (invariant X8)', async () => {
     expect(await listFindings()).toEqual([]);
-    const { code, stdout } = await run(['verify', '--data', data]);
+    const { code, stdout } = await runCli(['verify', '--data', data]);
     expect(stdout).toMatch(/entries 1 to 102, 100 blocks, \d+ bytes; index up to 102: sound\.\n$/);
     expect(code).toBe(0);
     expect(readdirSync(root).toSorted()).toEqual(['data', 'whole']);
@@ -132,7 +132,7 @@ describe('verify --data', () => {
     const node = await TestNode.start({}, data);
     try {
       // Use a child process, because the lock excludes only other processes.
-      const { code, stderr } = await run(['verify', '--data', data]);
+      const { code, stderr } = await runCli(['verify', '--data', data]);
       expect(stderr).toMatch(/^A node runs on .*`quorate verify --url http:\/\/HOST:4318`/);
       expect(code).toBe(1);
     } finally {
@@ -266,12 +266,12 @@ describe('verify --data', () => {
 
   it('prints a line for each finding, or JSON, and exits 1', async () => {
     corruptFile('log', '.ldb', 'flip');
-    const table = await run(['verify', '--data', data]);
+    const table = await runCli(['verify', '--data', data]);
     expect(table.code).toBe(1);
     expect(table.stdout).toMatch(
       /: 2 findings\.\n\nPART +WHERE +WHAT\nfiles +log\/\d+\.ldb .*\nlog +entry \d+ .*\n\nStart this node while .*\n$/,
     );
-    const json = await run(['verify', '--json', '--data', data]);
+    const json = await runCli(['verify', '--json', '--data', data]);
     expect(json.code).toBe(1);
     const { sound, findings: listed } = JSON.parse(json.stdout) as { sound: boolean; findings: unknown[] };
     expect([sound, listed.length]).toEqual([false, 2]);
@@ -289,7 +289,7 @@ describe('reindex', () => {
     const node = await TestNode.start({}, data, logger);
     const client = new QuorateClient({ id: 'n1', url: node.url });
     for (const { traceId, spanIds } of traces)
-      expect((await client.spanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
+      expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
     client.close();
     await node.stopAndKeepData();
     expect(lines.filter((line) => line.includes('rebuilt'))).toEqual([]);
@@ -297,7 +297,7 @@ describe('reindex', () => {
 
   it('rebuilds a corrupt index, and the next start uses it', async () => {
     corruptFile('index', 'MANIFEST', 'flip');
-    const { code, stdout } = await run(['reindex', '--data', data]);
+    const { code, stdout } = await runCli(['reindex', '--data', data]);
     expect(stdout).toMatch(/^The index of .* is complete, up to log entry 10[12]\. Start the node\.\n$/);
     expect(code).toBe(0);
     expect(await listFindings()).toEqual([]);

@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createGap } from '../../../../src/api/deletion/gaps.ts';
 import type { Deletion, DeletionResult } from '../../../../src/common/api-types.ts';
-import { type CliResult, run } from '../../run-quorate.ts';
+import { type CliResult, runCli } from '../../run-quorate.ts';
 
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '4bf92f3577b34da6a3ce929d0e0e4737'];
 const deletedMs = Date.UTC(2026, 10, 25, 13, 52);
@@ -50,7 +50,7 @@ async function handleRequest(request: IncomingMessage, response: ServerResponse)
     response.end(JSON.stringify(request.method === 'GET' && path.endsWith('s') ? { deletions: [deletion] } : result));
 }
 
-const runQuorate = (...args: string[]): Promise<CliResult> => run(args, { QUORATE_URL: url, TZ: 'UTC' });
+const runQuorate = (...args: string[]): Promise<CliResult> => runCli(args, { QUORATE_URL: url, TZ: 'UTC' });
 
 describe('quorate trace delete', () => {
   it('reports the matches, and deletes nothing without --confirm', async () => {

@@ -4,7 +4,7 @@ import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { deepTest, sampleCases } from '../../../support/depth.ts';
-import { createCleanEnvironment, type CliResult, quorateExecutable, run } from '../../run-quorate.ts';
+import { createCleanEnvironment, type CliResult, quorateExecutable, runCli } from '../../run-quorate.ts';
 
 const startMs = Date.UTC(2026, 10, 25, 13, 52, 7, 123);
 const toNanos = (ms: number): string => `${ms}000000`;
@@ -69,7 +69,7 @@ async function startMockNode(
 }
 
 const search = (url: string, ...args: string[]): Promise<CliResult> =>
-  run(['trace', 'search', ...args], { QUORATE_URL: url, TZ: 'UTC' });
+  runCli(['trace', 'search', ...args], { QUORATE_URL: url, TZ: 'UTC' });
 
 describe('quorate trace search', () => {
   it('prints a row for each trace, and the range that was searched', async () => {
@@ -336,7 +336,7 @@ describe('quorate services', () => {
 
   it('prints rates, errors and durations, with the busiest service first', async () => {
     const { url, requests } = await startMockNode([], { '/api/v1/services': respond });
-    const { code, stdout } = await run(['services', '--url', url]);
+    const { code, stdout } = await runCli(['services', '--url', url]);
     expect(code).toBe(0);
     expect(requests[0]).toMatch(/^\/api\/v1\/services\?from=[\dT:.-]+Z&to=[\dT:.-]+Z$/);
     expect(`\n${stdout}`).toBe(`
@@ -348,7 +348,7 @@ cart         0.01       -  1.05 ms  1.05 ms  1.05 ms   █
 
   deepTest('prints the operations of one service as JSON', async () => {
     const { url, requests } = await startMockNode([], { '/api/v1/services/a%2Fb/red': respond });
-    const { stdout } = await run(['services', 'a/b', '--json', '--last', '2h', '--url', url]);
+    const { stdout } = await runCli(['services', 'a/b', '--json', '--last', '2h', '--url', url]);
     expect(requests[0]).toContain('?by=operation&from=');
     expect(JSON.parse(stdout)).toMatchObject({ lastMs: 7_200_000, operations: [{ calls: 39_600 }, { name: 'cart' }] });
   });
