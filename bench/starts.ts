@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { LocalCluster } from '../cluster/local-cluster.ts';
-import { currentProgram } from '../cluster/local-process.ts';
+import { currentProgramPath } from '../cluster/local-process.ts';
 import { parsePositiveInteger } from './harness/command-line.ts';
 import { readCpuUs, readMemoryMiB } from './harness/measure.ts';
 import { summarizeRounds } from './harness/statistics.ts';
@@ -41,7 +41,7 @@ async function measureStartup(program: string, dataDir: string): Promise<Startup
   }
 }
 
-const programs = { 'the sources': currentProgram, 'a package': join(directory, 'bin/quorate') };
+const programs = { 'the sources': currentProgramPath, 'a package': join(directory, 'bin/quorate') };
 const results = Object.entries(programs).map(([name, program]) => ({ name, program, starts: [] as StartupCost[] }));
 try {
   // Round 0 warms the caches and is discarded.

@@ -38,11 +38,11 @@ function parseIntegerFlag(name: string, text: string, min: number, max: number):
  * expire.
  */
 async function createNodeCertificates(ids: readonly string[], dataDir: string): Promise<string> {
-  const certificatesDir = join(dataDir, 'certificates');
-  await createCertificates({ ca: certificatesDir, nodes: new Map(ids.map((id) => [id, []])), clients: [] });
+  const certificateDir = join(dataDir, 'certificates');
+  await createCertificates({ ca: certificateDir, nodes: new Map(ids.map((id) => [id, []])), clients: [] });
   // This process must trust the CA, because it polls the nodes for readiness.
-  setDefaultCACertificates([...getCACertificates(), readFileSync(join(certificatesDir, 'ca.crt'), 'utf8')]);
-  return certificatesDir;
+  setDefaultCACertificates([...getCACertificates(), readFileSync(join(certificateDir, 'ca.crt'), 'utf8')]);
+  return certificateDir;
 }
 
 /** Runs several clusters behind a gateway. */
@@ -65,8 +65,8 @@ async function runCells(
         `Port ${port} is in use by another program. Stop that program, or choose another --base-port.`,
       );
   const cells = await LocalCells.prepare({
-    data: dataDir,
-    nodes: nodeIdsByCell,
+    dataDir,
+    nodeIdsByCell,
     basePort,
     environment: readSharedSettings(),
     onLine: printLine,
@@ -152,22 +152,22 @@ async function main(): Promise<void> {
   const basePort = parseIntegerFlag('base-port', flags['base-port'], 1, 65_535 - 10 * (nodeCount ?? 3));
   const dataDir = resolve(flags.data);
   const layout = await resolveClusterLayout(dataDir, nodeCount, basePort);
-  const certificates = flags.tls === true ? await createNodeCertificates(layout.ids, dataDir) : null;
-  const accessFlags = certificates === null ? '' : ` --ca-file ${join(certificates, 'ca.crt')}`;
+  const certificateDir = flags.tls === true ? await createNodeCertificates(layout.ids, dataDir) : null;
+  const accessFlags = certificateDir === null ? '' : ` --ca-file ${join(certificateDir, 'ca.crt')}`;
   return runNodes({
     ...layout,
     environment: (id) => ({
       ...readSharedSettings(),
       ...(flags.mode === undefined ? {} : { QUORATE_MODE: flags.mode }),
-      ...(certificates === null
+      ...(certificateDir === null
         ? {}
-        : { QUORATE_TLS: join(certificates, id), QUORATE_PEER_TLS: join(certificates, id) }),
+        : { QUORATE_TLS: join(certificateDir, id), QUORATE_PEER_TLS: join(certificateDir, id) }),
     }),
-    describe: async (cluster) => `${formatNodeTable(cluster.nodes)}
+    formatReadyMessage: async (cluster) => `${formatNodeTable(cluster.nodes)}
 
 The cluster is ready. Ctrl-C stops it and keeps the data.
 
-${await formatQuickStart(cluster, accessFlags)}${formatTrustInstructions(certificates, cluster)}`,
+${await formatQuickStart(cluster, accessFlags)}${formatTrustInstructions(certificateDir, cluster)}`,
   });
 }
 

@@ -10,9 +10,9 @@ import { LocalCluster, type LocalClusterOptions, assignPorts } from './local-clu
 import { LocalGateway } from './local-gateway.ts';
 
 export interface LocalCellsOptions extends Pick<LocalClusterOptions, 'environment'> {
-  readonly data: string;
+  readonly dataDir: string;
   /** The node IDs of each cell. */
-  readonly nodes: readonly (readonly string[])[];
+  readonly nodeIdsByCell: readonly (readonly string[])[];
   /** The gateway's gRPC port. Its HTTP port is the next one. */
   readonly basePort: number;
   /** Receives each output line. `id` is, for example, `c1 n2` or `gateway`. */
@@ -33,22 +33,28 @@ export class LocalCells {
   }
 
   /** Creates the clusters and the gateway, without starting them. */
-  static async prepare({ data, nodes, basePort, environment = {}, onLine }: LocalCellsOptions): Promise<LocalCells> {
+  static async prepare({
+    dataDir,
+    nodeIdsByCell,
+    basePort,
+    environment = {},
+    onLine,
+  }: LocalCellsOptions): Promise<LocalCells> {
     const reportExit = (id: string, exitStatus: string): void =>
       void process.stdout.write(`${id} stopped by itself (${exitStatus}). All others go on.\n`);
     const clusters = await Promise.all(
-      nodes.map((ids, index) =>
+      nodeIdsByCell.map((ids, index) =>
         LocalCluster.prepare({
           environment,
           nodes: ids,
-          data: join(data, `c${index + 1}`),
+          data: join(dataDir, `c${index + 1}`),
           basePort: getCellBasePort(basePort, index),
           onLine: (id, line) => onLine(`c${index + 1} ${id}`, line),
           onUnexpectedExit: ({ id }, exitStatus) => reportExit(`c${index + 1} ${id}`, exitStatus),
         }),
       ),
     );
-    const cellsFile = join(data, 'cells.json');
+    const cellsFile = join(dataDir, 'cells.json');
     const gateway = new LocalGateway({
       id: 'gateway',
       backendFlags: ['--cells', cellsFile],
@@ -100,7 +106,7 @@ To let c1 take no more exports, give it the state "read" in ${this.#cellsFile}`;
 }
 
 /** Returns all ports that the gateway and these nodes need. */
-export function listCellPorts(basePort: number, nodes: readonly (readonly string[])[]): number[] {
-  const nodePorts = nodes.flatMap((ids, index) => assignPorts(getCellBasePort(basePort, index), ids));
+export function listCellPorts(basePort: number, nodeIdsByCell: readonly (readonly string[])[]): number[] {
+  const nodePorts = nodeIdsByCell.flatMap((ids, index) => assignPorts(getCellBasePort(basePort, index), ids));
   return [basePort, basePort + 1, ...nodePorts.flatMap(({ grpc, http, peer }) => [grpc, http, peer])];
 }

@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { CommandError } from '../src/cli/command.ts';
 
-const commandSucceeds = (command: string, ...args: readonly string[]): boolean => spawnSync(command, args).status === 0;
+const tryCommand = (command: string, ...args: readonly string[]): boolean => spawnSync(command, args).status === 0;
 
 /** Compose is either a Docker plugin or, as on Debian, a standalone command. */
 function findComposeCommand(): [string, ...string[]] {
-  if (commandSucceeds('docker', 'compose', 'version')) return ['docker', 'compose'];
-  if (commandSucceeds('docker-compose', 'version')) return ['docker-compose'];
+  if (tryCommand('docker', 'compose', 'version')) return ['docker', 'compose'];
+  if (tryCommand('docker-compose', 'version')) return ['docker-compose'];
   throw new CommandError(
     '--docker needs Docker Compose. Install it (on Debian: docker-compose), or leave out --docker to run the nodes as processes.',
   );
@@ -17,12 +17,12 @@ function findComposeCommand(): [string, ...string[]] {
 
 /** Resolves when all containers have stopped. Throws CommandError. */
 export async function runContainers(): Promise<void> {
-  if (!commandSucceeds('docker', 'info'))
+  if (!tryCommand('docker', 'info'))
     throw new CommandError(
       'No Docker engine answers. Start Docker (`docker info` says what is wrong), or leave out --docker to run the nodes as processes.',
     );
   const image = process.env['QUORATE_IMAGE'] ?? 'quorate';
-  if (!commandSucceeds('docker', 'image', 'inspect', image))
+  if (!tryCommand('docker', 'image', 'inspect', image))
     throw new CommandError(`There is no image ${image}. Run \`make image\` first.`);
   const [command, ...args] = findComposeCommand();
   process.stdout.write(

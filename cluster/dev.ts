@@ -47,7 +47,7 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
       ...(mode !== null && { QUORATE_MODE: mode }),
     },
     shouldRestartKilledNodes: true,
-    describe: async (cluster) =>
+    formatReadyMessage: async (cluster) =>
       `${nodeCountPhrases[nodeCount] ?? `${nodeCount} nodes are`} running. Press Ctrl-C to stop. The traces stay in ${data}.
 
 ${await formatQuickStart(cluster)}`,

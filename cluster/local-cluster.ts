@@ -26,8 +26,9 @@ export interface LocalClusterOptions extends Pick<
   readonly basePort?: number;
   readonly wrapper?: (id: string) => readonly string[];
   /**
-   * Returns the address that node `from` should use for node `to`, which listens on `address`, for example that of a
-   * proxy. A node advertises the address that it is given for itself, and its peers try that address first.
+   * Returns the address that node `from` should use to reach node `to`, which listens on `address`. A test can return
+   * the address of a proxy. If `from` equals `to`, the result is the address that the node advertises, which its peers
+   * try first.
    */
   readonly mapPeerAddress?: (from: string, to: string, address: string) => Promise<string>;
 }
@@ -119,9 +120,9 @@ export class LocalCluster {
 
   /** Throws if there is no node with this ID. */
   node(id: string): LocalNode {
-    const match = this.nodes.find((node) => node.id === id);
-    if (match === undefined) throw new Error(`there is no node ${id}`);
-    return match;
+    const matchingNode = this.nodes.find((node) => node.id === id);
+    if (matchingNode === undefined) throw new Error(`there is no node ${id}`);
+    return matchingNode;
   }
 
   /** Starts every node that is not running, and resolves when all are ready. */

@@ -51,20 +51,22 @@ export function deriveMembers(directories: readonly DataDirectoryInfo[]): LocalM
   };
 }
 
-/** Reads every data directory in `data`. Rejects if a node is running on one. */
-export async function readDataDirectories(data: string): Promise<DataDirectoryInfo[]> {
-  const names = existsSync(data) ? readdirSync(data) : [];
-  const ids = names.filter((id) => existsSync(join(data, id, 'hard-state')) && existsSync(join(data, id, 'log')));
-  return Promise.all(ids.map((id) => readDataDirectory(id, join(data, id))));
+/** Reads every data directory in `parentDir`. Rejects if a node is running on one. */
+export async function readDataDirectories(parentDir: string): Promise<DataDirectoryInfo[]> {
+  const names = existsSync(parentDir) ? readdirSync(parentDir) : [];
+  const ids = names.filter(
+    (id) => existsSync(join(parentDir, id, 'hard-state')) && existsSync(join(parentDir, id, 'log')),
+  );
+  return Promise.all(ids.map((id) => readDataDirectory(id, join(parentDir, id))));
 }
 
 async function readDataDirectory(id: string, dataDir: string): Promise<DataDirectoryInfo> {
   const { disk } = await openRealPlatform({ dataDir });
   // Open the log first, because its lock detects a running node.
-  const log = await disk.openKeyValue('log');
+  const logStore = await disk.openKeyValue('log');
   try {
     const state = await readStoredHardState(disk);
-    const record = await log.get(baseKey);
+    const record = await logStore.get(baseKey);
     const base = record === undefined ? null : decodeBaseRecord(record);
     const baseConfiguration = base && { index: base.configurationIndex, configuration: base.configuration };
     const hardStateConfiguration = state?.configuration ?? null;
@@ -77,6 +79,6 @@ async function readDataDirectory(id: string, dataDir: string): Promise<DataDirec
           : baseConfiguration,
     };
   } finally {
-    await log.close();
+    await logStore.close();
   }
 }

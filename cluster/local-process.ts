@@ -10,7 +10,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** The `quorate` command of this checkout or package. */
-export const currentProgram = join(import.meta.dirname, '../bin/quorate');
+export const currentProgramPath = join(import.meta.dirname, '../bin/quorate');
 const maxLastLines = 20;
 const readyPollIntervalMs = 50;
 const stopTimeoutMs = 10_000;
@@ -36,7 +36,7 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
   readonly grpc: string;
   readonly options: Options;
   /** The executable for the next start. */
-  program = currentProgram;
+  program = currentProgramPath;
   /** Additional environment variables for the next start. */
   environment: Readonly<Record<string, string>>;
   #process: ChildProcess | null = null;
@@ -145,8 +145,8 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
 
   /** Resolves with the first recent or future line that contains `text`. Rejects if the process exits first. */
   async waitForLine(text: string): Promise<string> {
-    const existing = this.#lastLines.find((line) => line.includes(text));
-    if (existing !== undefined) return existing;
+    const existingLine = this.#lastLines.find((line) => line.includes(text));
+    if (existingLine !== undefined) return existingLine;
     return new Promise((resolve, reject) => {
       const waiter = (line: string): void => {
         if (!line.includes(text)) return;
@@ -199,7 +199,7 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
     }
   }
 
-  /** For use in an exit handler, which cannot wait. */
+  /** Sends SIGKILL and returns immediately. Use it in an exit handler, which cannot wait. */
   killWithoutWaiting(): void {
     this.#isStopping = true;
     this.#signal('SIGKILL');

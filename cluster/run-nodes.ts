@@ -55,7 +55,7 @@ export async function resolveClusterLayout(
   data: string,
   nodeCount: number | null,
   basePort: number,
-): Promise<Pick<RunOptions, 'data' | 'ids' | 'members' | 'basePort'>> {
+): Promise<Pick<RunNodesOptions, 'data' | 'ids' | 'members' | 'basePort'>> {
   const members = await readMembers(data, nodeCount);
   const ids = members?.ids ?? createNodeIds(nodeCount ?? 3);
   for (const [index, ports] of assignPorts(basePort, ids).entries()) {
@@ -69,12 +69,12 @@ export async function resolveClusterLayout(
   return { data, ids, members, basePort };
 }
 
-/** Returns the members of the cluster in `data`, or null if there is none yet. */
-export async function readMembers(data: string, nodeCount: number | null): Promise<LocalMembers | null> {
-  const directories = await readDataDirectories(data).catch((error: unknown) => {
+/** Returns the members of the cluster in `dataDir`, or null if there is none yet. */
+export async function readMembers(dataDir: string, nodeCount: number | null): Promise<LocalMembers | null> {
+  const directories = await readDataDirectories(dataDir).catch((error: unknown) => {
     if (!(error instanceof DiskError && error.code === 'locked')) throw error;
     throw new CommandError(
-      `A node is running on the data in ${data}. Press Ctrl-C where that cluster runs, or choose another --data and --base-port.`,
+      `A node is running on the data in ${dataDir}. Press Ctrl-C where that cluster runs, or choose another --data and --base-port.`,
     );
   });
   const members = deriveMembers(directories);
@@ -82,11 +82,11 @@ export async function readMembers(data: string, nodeCount: number | null): Promi
   const { ids, idsWithData } = members;
   if (nodeCount !== null && nodeCount !== ids.length)
     throw new CommandError(
-      `${data} holds a cluster of ${ids.length} (${ids.join(', ')}). Leave out --nodes to start it, or choose another --data. ${getManualPagePath('members')} explains how to add and remove nodes.`,
+      `${dataDir} holds a cluster of ${ids.length} (${ids.join(', ')}). Leave out --nodes to start it, or choose another --data. ${getManualPagePath('members')} explains how to add and remove nodes.`,
     );
   if (idsWithData.length > 0) return members;
   throw new CommandError(
-    `${data} holds no data of the members of its cluster (${ids.join(', ')}). Put their directories back, or choose another --data.`,
+    `${dataDir} holds no data of the members of its cluster (${ids.join(', ')}). Put their directories back, or choose another --data.`,
   );
 }
 
@@ -125,21 +125,21 @@ async function restartKilledNode(node: LocalNode, cluster: LocalCluster, isShutt
   process.stdout.write(`${node.id} is back.${killCommand === null ? '' : ` The leader now:  ${killCommand}`}\n`);
 }
 
-export interface RunOptions extends Pick<LocalClusterOptions, 'environment' | 'listenHost'> {
+export interface RunNodesOptions extends Pick<LocalClusterOptions, 'environment' | 'listenHost'> {
   readonly data: string;
   readonly ids: readonly string[];
   /** The result of `readMembers` for `data`. */
   readonly members: LocalMembers | null;
   readonly basePort: number;
   /** Returns the text to print once the nodes are ready. */
-  readonly describe: (cluster: LocalCluster) => Promise<string>;
+  readonly formatReadyMessage: (cluster: LocalCluster) => Promise<string>;
   readonly shouldRestartKilledNodes?: boolean;
   /** Called once the nodes are ready, to start background work. */
   readonly onReady?: (cluster: LocalCluster) => void;
 }
 
 /** Starts the nodes, runs them until Ctrl-C, stops them, and exits the process. Rejects if a node fails to start. */
-export async function runNodes(options: RunOptions): Promise<never> {
+export async function runNodes(options: RunNodesOptions): Promise<never> {
   const { data, ids, members, basePort, environment = {}, listenHost } = options;
   let [isServing, isStopping] = [false, false];
   const cluster = await LocalCluster.prepare({
@@ -180,7 +180,7 @@ export async function runNodes(options: RunOptions): Promise<never> {
       isServing = true;
       const text =
         members === null || canServe
-          ? await options.describe(cluster)
+          ? await options.formatReadyMessage(cluster)
           : `${formatNodeTable(startedNodes)}\n\n${formatLostQuorumInstructions(members, cluster)}`;
       process.stdout.write(`\n${text}\n\n`);
       for (const node of startedNodes) if (!nodesWithData.includes(node)) void reportWhenRecovered(node);

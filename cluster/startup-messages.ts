@@ -48,16 +48,16 @@ export async function getKillLeaderCommand(cluster: LocalCluster): Promise<strin
 
 /** Lists the web UI and commands to copy. `accessFlags` are the flags that a command needs to reach the nodes. */
 export async function formatQuickStart(cluster: LocalCluster, accessFlags = ''): Promise<string> {
-  const [first] = cluster.nodes;
-  const http = first?.http;
-  const url = http === 'http://localhost:4318' ? '' : ` --url ${http}`;
+  const [firstNode] = cluster.nodes;
+  const http = firstNode?.http;
+  const urlFlag = http === 'http://localhost:4318' ? '' : ` --url ${http}`;
   const killCommand = await getKillLeaderCommand(cluster);
   const lines = [
     ['Web UI', `${http}/`],
     ['Send', `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${http}/v1/traces`],
-    ['', `export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf   # gRPC is at ${first?.grpc}`],
+    ['', `export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf   # gRPC is at ${firstNode?.grpc}`],
     ['', 'export OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
-    ['Find', `${programName} trace search${url}${accessFlags}`],
+    ['Find', `${programName} trace search${urlFlag}${accessFlags}`],
     ...(killCommand === null
       ? []
       : [['Break it', `${killCommand}   # the leader. Nothing that was acknowledged is lost`]]),
@@ -66,14 +66,14 @@ export async function formatQuickStart(cluster: LocalCluster, accessFlags = ''):
 }
 
 /** Explains how to make clients trust the nodes' CA. */
-export function formatTrustInstructions(certificates: string | null, { nodes }: LocalCluster): string {
-  if (certificates === null) return '';
-  const ca = join(certificates, 'ca.crt');
+export function formatTrustInstructions(certificateDir: string | null, { nodes }: LocalCluster): string {
+  if (certificateDir === null) return '';
+  const caPath = join(certificateDir, 'ca.crt');
   return `
 
-Clients must trust ${ca}, for example:
-  export OTEL_EXPORTER_OTLP_CERTIFICATE=${ca}
-  ${programName} cluster status --ca-file ${ca} --url ${nodes[0]?.http}`;
+Clients must trust ${caPath}, for example:
+  export OTEL_EXPORTER_OTLP_CERTIFICATE=${caPath}
+  ${programName} cluster status --ca-file ${caPath} --url ${nodes[0]?.http}`;
 }
 
 /**

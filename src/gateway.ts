@@ -166,7 +166,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       },
     },
   });
-  const close = async (): Promise<void> => {
+  const closeServers = async (): Promise<void> => {
     await Promise.all([httpServer.close(), grpcServer.close()]);
     await Promise.all([json.close(), signalProxy.close(), cells.close()]);
   };
@@ -185,12 +185,12 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       },
       stop: async () => {
         for (const file of watchedFiles) file.close();
-        await close();
+        await closeServers();
         options.audit.flush();
       },
     };
   } catch (error) {
-    await close();
+    await closeServers();
     throw error;
   }
 }

@@ -97,8 +97,8 @@ async function startOnPlatform(
   platform: Platform,
   { config, logger, signal }: { config: NodeConfig; logger: Logger; signal: AbortSignal | undefined },
 ): Promise<RunningNode> {
-  const resources = await openApiResources(config, platform.clock, logger);
-  const { metrics, peerTls, tls, warnings, watchedFiles } = resources;
+  const apiResources = await openApiResources(config, platform.clock, logger);
+  const { metrics, peerTls, tls, warnings, watchedFiles } = apiResources;
   const self = asNodeId(config.id);
   const transport = new TcpTransport({
     self,
@@ -112,7 +112,7 @@ async function startOnPlatform(
   });
   const redactor = config.redaction && new Redactor(config.redaction);
   const { promise: failed, resolve: fail } = Promise.withResolvers<Error>();
-  // Null while the store is opening, when this node cannot be the leader.
+  // Null while the store is opening. Until then, this node cannot be the leader.
   let openedStore: TraceStore | null = null;
   const getLeaderTerm = (): Term | null => {
     const status = openedStore?.cluster.replicaStatus;
@@ -142,7 +142,7 @@ async function startOnPlatform(
   });
   openedStore = store;
   await removeTemporaryArchiveFiles(config.data, logger);
-  const api = await startNodeApi(config, { platform, logger, resources, store, redactor }).catch(
+  const api = await startNodeApi(config, { platform, logger, resources: apiResources, store, redactor }).catch(
     async (error: unknown) => {
       await store.close();
       throw error;
@@ -165,7 +165,8 @@ async function startOnPlatform(
     },
     stop: async () => {
       for (const file of watchedFiles) file.close();
-      // Transfer leadership first, so that no harm is done if the process is killed during a slow shutdown.
+      // Transfer leadership first, so that the cluster already has a new leader if this process is killed during a slow
+      // shutdown.
       await store.prepareToStop();
       await api.close();
       await store.close();

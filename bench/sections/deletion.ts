@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import type { DeletionPreview, Deletion } from '../../src/common/api-types.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 import { createSmallExport } from '../../test/support/otlp-workload.ts';
@@ -57,7 +57,7 @@ export async function measureDeletion(testbed: Testbed, traceCount: number): Pro
   const startedMs = Date.now();
   const args = ['trace', 'delete', '--where', userFilter, '--confirm', `${traceCount}`, '--url', client.url];
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
-  await promisify(execFile)(currentProgram, args, { env });
+  await promisify(execFile)(currentProgramPath, args, { env });
   const hiddenMs = Date.now();
   logProgress('waiting until all disks are clean');
   const fetchDeletion = async (): Promise<Deletion> =>

@@ -6,47 +6,47 @@ const BYTES = 2;
 const FIXED32 = 5;
 
 /** An encoded field or message. Concatenate the fields of a message in field number order, as standard encoders do. */
-export type Encoded = Buffer;
+export type EncodedProtobuf = Buffer;
 
-export function varintField(field: number, value: number): Encoded {
-  return Buffer.from([...encodeVarint(field * 8 + VARINT), ...encodeVarint(value)]);
+export function varintField(fieldNumber: number, value: number): EncodedProtobuf {
+  return Buffer.from([...encodeVarint(fieldNumber * 8 + VARINT), ...encodeVarint(value)]);
 }
 
-export function fixed32Field(field: number, value: number): Encoded {
-  const tag = encodeVarint(field * 8 + FIXED32);
+export function fixed32Field(fieldNumber: number, value: number): EncodedProtobuf {
+  const tag = encodeVarint(fieldNumber * 8 + FIXED32);
   const out = Buffer.alloc(tag.length + 4);
   out.set(tag);
   out.writeUInt32LE(value, tag.length);
   return out;
 }
 
-export function fixed64Field(field: number, value: bigint): Encoded {
+export function fixed64Field(fieldNumber: number, value: bigint): EncodedProtobuf {
   const out = Buffer.alloc(9);
-  out[0] = field * 8 + FIXED64;
+  out[0] = fieldNumber * 8 + FIXED64;
   out.writeBigUInt64LE(value, 1);
   return out;
 }
 
-export function doubleField(field: number, value: number): Encoded {
+export function doubleField(fieldNumber: number, value: number): EncodedProtobuf {
   const out = Buffer.alloc(9);
-  out[0] = field * 8 + FIXED64;
+  out[0] = fieldNumber * 8 + FIXED64;
   out.writeDoubleLE(value, 1);
   return out;
 }
 
 /** Encodes a string, bytes, or an already encoded message. */
-export function bytesField(field: number, value: string | Uint8Array): Encoded {
+export function bytesField(fieldNumber: number, value: string | Uint8Array): EncodedProtobuf {
   const content = typeof value === 'string' ? Buffer.from(value) : value;
-  return Buffer.concat([bytesHeader(field, content.length), content]);
+  return Buffer.concat([bytesHeader(fieldNumber, content.length), content]);
 }
 
-export function messageField(field: number, parts: readonly Encoded[]): Encoded {
-  return bytesField(field, Buffer.concat(parts));
+export function messageField(fieldNumber: number, parts: readonly EncodedProtobuf[]): EncodedProtobuf {
+  return bytesField(fieldNumber, Buffer.concat(parts));
 }
 
 /** Encodes the tag and the length that precede the content of a bytes field. */
-export function bytesHeader(field: number, contentBytes: number): Encoded {
-  return Buffer.from([...encodeVarint(field * 8 + BYTES), ...encodeVarint(contentBytes)]);
+export function bytesHeader(fieldNumber: number, contentBytes: number): EncodedProtobuf {
+  return Buffer.from([...encodeVarint(fieldNumber * 8 + BYTES), ...encodeVarint(contentBytes)]);
 }
 
 function encodeVarint(value: number): number[] {

@@ -1,7 +1,7 @@
 /** Generates a steady load of traces from the sample shop, so that the UI has something to show. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Encoded } from './protobuf-writer.ts';
-import { type Call, encodeSampleExport, type SampleShop, type SampleSpans } from './sample-traces.ts';
+import type { EncodedProtobuf } from './protobuf-writer.ts';
+import { type SampleCall, encodeSampleExport, type SampleShop, type SampleSpans } from './sample-traces.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import type { SupportAgent } from './support-agent.ts';
 
@@ -9,7 +9,10 @@ const exportsPerSecond = 5;
 const tracesPerAgentTrace = 50;
 
 /** Rejects with the response's status and body if the node does not accept the spans. */
-export async function sendSpans(url: string, spansByService: ReadonlyMap<string, readonly Encoded[]>): Promise<void> {
+export async function sendSpans(
+  url: string,
+  spansByService: ReadonlyMap<string, readonly EncodedProtobuf[]>,
+): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
   const response = await fetch(`${url}/v1/traces`, {
     method: 'POST',
@@ -43,7 +46,7 @@ export async function runSteadyLoad(
   { urls, tracesPerSecond, agent, onFailure }: SteadyLoadOptions,
 ): Promise<never> {
   let traceCount = 0;
-  const nextTrace = (): Call => {
+  const nextTrace = (): SampleCall => {
     traceCount += 1;
     if (agent !== undefined && traceCount % tracesPerAgentTrace === 1) return agent.nextTurn();
     return random.below(3) === 0 ? shop.createCheckoutTrace() : shop.createProductTrace();

@@ -1,51 +1,51 @@
 /** Generates the traces of a small web shop, and very large traces, for demonstrating and testing the UI. */
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from './protobuf-writer.ts';
+import { bytesField, type EncodedProtobuf, fixed64Field, messageField, varintField } from './protobuf-writer.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import { encodeAttribute, spanKindCodes } from './span-fields.ts';
 
 /** A span of a sample trace, with its child spans in `calls`. */
-export interface Call {
+export interface SampleCall {
   readonly service: string;
   readonly name: string;
   readonly kind: number;
   /** The self time, which excludes child calls. */
   readonly selfMs: number;
-  readonly calls?: readonly Call[];
+  readonly calls?: readonly SampleCall[];
   readonly attributes?: Readonly<Record<string, string | number | boolean>>;
   /** The error message, if the call failed. */
   readonly failure?: string;
 }
 
 /** Encoded spans, by service. */
-export type SampleSpans = Map<string, Encoded[]>;
+export type SampleSpans = Map<string, EncodedProtobuf[]>;
 
 export interface SampleShop {
   /** Generates an order. Some orders are slow, with many small queries, and some fail. */
-  readonly createCheckoutTrace: (isDeclined?: boolean) => Call;
-  readonly createProductTrace: () => Call;
+  readonly createCheckoutTrace: (isDeclined?: boolean) => SampleCall;
+  readonly createProductTrace: () => SampleCall;
   /** Generates a tree of `spanCount` calls among twelve services. */
-  readonly createLargeTrace: (spanCount: number) => Call;
-  /** Adds the spans of a trace that ends at `endMs`, and returns its id. */
-  readonly encodeTrace: (root: Call, endMs: number, spansByService: SampleSpans) => string;
+  readonly createLargeTrace: (spanCount: number) => SampleCall;
+  /** Adds the spans of a trace that ends at `endMs` to `spansByService`, and returns the trace ID. */
+  readonly encodeTrace: (root: SampleCall, endMs: number, spansByService: SampleSpans) => string;
 }
 
 export function createSampleShop(random: SeededRandom): SampleShop {
-  const createSqlCall = (statement: string, medianMs: number, pool = 'main'): Call => ({
+  const createSqlCall = (statement: string, medianMs: number, pool = 'main'): SampleCall => ({
     service: 'postgres',
     name: statement,
     kind: spanKindCodes.server,
     selfMs: random.logNormal(medianMs, 0.4),
     attributes: { 'db.system': 'postgresql', 'db.statement': `${statement} WHERE id = $1`, 'db.pool': pool },
   });
-  const repeat = (count: number, make: () => Call): Call[] => Array.from({ length: count }, make);
+  const repeat = (count: number, make: () => SampleCall): SampleCall[] => Array.from({ length: count }, make);
 
-  function createCheckoutTrace(isDeclined = random.below(12) === 0): Call {
+  function createCheckoutTrace(isDeclined = random.below(12) === 0): SampleCall {
     const isSlow = random.below(10) === 0;
     const failureFields = isDeclined ? { failure: 'card declined' } : {};
     // Correlate the pool with slowness, so that nearly all slow orders share this attribute.
     const pool = isSlow === random.below(12) > 0 ? 'orders' : 'main';
     const user = `u${random.below(4_000)}`;
-    const payment: Call = {
+    const payment: SampleCall = {
       service: 'payment',
       name: 'Charge',
       kind: spanKindCodes.server,
@@ -97,7 +97,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
     };
   }
 
-  function createProductTrace(): Call {
+  function createProductTrace(): SampleCall {
     return {
       service: 'frontend',
       name: 'GET /products/{id}',
@@ -117,7 +117,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
     };
   }
 
-  function createLargeTrace(spanCount: number): Call {
+  function createLargeTrace(spanCount: number): SampleCall {
     const services =
       'frontend checkout cart payment inventory shipping ledger auth email recommend worker postgres'.split(' ');
     const names = [
@@ -133,9 +133,9 @@ export function createSampleShop(random: SeededRandom): SampleShop {
       'Render',
     ];
     let remaining = spanCount - 1;
-    const createSubtree = (depth: number, service: string): Call => {
+    const createSubtree = (depth: number, service: string): SampleCall => {
       const count = depth > 10 ? 0 : Math.min(remaining, depth === 0 ? spanCount : random.below(depth < 4 ? 22 : 5));
-      const calls: Call[] = [];
+      const calls: SampleCall[] = [];
       for (let index = 0; index < count && remaining > 0; index += 1) {
         remaining -= 1;
         calls.push(createSubtree(depth + 1, random.below(4) === 0 ? service : random.pickSkewed(services)));
@@ -161,38 +161,38 @@ export function createSampleShop(random: SeededRandom): SampleShop {
     return { ...createSubtree(0, 'frontend'), name: 'POST /orders' };
   }
 
-  function encodeTrace(root: Call, endMs: number, spansByService: SampleSpans): string {
+  function encodeTrace(root: SampleCall, endMs: number, spansByService: SampleSpans): string {
     const traceId = random.bytes(16);
     const toNs = (ms: number): bigint => BigInt(Math.round(ms * 1e3)) * 1_000n;
-    const getDurationMs = (call: Call): number =>
+    const getDurationMs = (call: SampleCall): number =>
       call.selfMs + (call.calls ?? []).reduce((sum, child) => sum + getDurationMs(child), 0);
-    const encodeCall = (call: Call, parent: Uint8Array | null, startMs: number): number => {
-      const id = random.bytes(8);
+    const encodeCall = (call: SampleCall, parentSpanId: Uint8Array | null, startMs: number): number => {
+      const spanId = random.bytes(8);
       const { calls = [], attributes = {}, failure } = call;
       let cursorMs = startMs + call.selfMs / 2;
-      for (const child of calls) cursorMs = encodeCall(child, id, cursorMs);
-      const doneMs = cursorMs + call.selfMs / 2;
+      for (const child of calls) cursorMs = encodeCall(child, spanId, cursorMs);
+      const callEndMs = cursorMs + call.selfMs / 2;
       const event = messageField(11, [
-        fixed64Field(1, toNs(doneMs)),
+        fixed64Field(1, toNs(callEndMs)),
         bytesField(2, 'exception'),
         encodeAttribute(3, 'exception.message', failure ?? ''),
         encodeAttribute(3, 'exception.type', 'UpstreamError'),
       ]);
       const span = messageField(2, [
         bytesField(1, traceId),
-        bytesField(2, id),
-        ...(parent === null ? [] : [bytesField(4, parent)]),
+        bytesField(2, spanId),
+        ...(parentSpanId === null ? [] : [bytesField(4, parentSpanId)]),
         bytesField(5, call.name),
         varintField(6, call.kind),
         fixed64Field(7, toNs(startMs)),
-        fixed64Field(8, toNs(doneMs)),
+        fixed64Field(8, toNs(callEndMs)),
         ...Object.entries(attributes).map(([key, value]) => encodeAttribute(9, key, value)),
         ...(failure === undefined ? [] : [event, messageField(15, [bytesField(2, failure), varintField(3, 2)])]),
       ]);
       const serviceSpans = spansByService.get(call.service) ?? [];
       spansByService.set(call.service, serviceSpans);
       serviceSpans.push(span);
-      return doneMs;
+      return callEndMs;
     };
     encodeCall(root, null, endMs - getDurationMs(root));
     return traceId.toString('hex');
@@ -201,26 +201,26 @@ export function createSampleShop(random: SeededRandom): SampleShop {
   return { createCheckoutTrace, createProductTrace, createLargeTrace, encodeTrace };
 }
 
-const resources = new Map<string, Encoded>();
-function encodeResource(service: string): Encoded {
+const encodedResources = new Map<string, EncodedProtobuf>();
+function encodeResource(service: string): EncodedProtobuf {
   const encoded =
-    resources.get(service) ??
+    encodedResources.get(service) ??
     messageField(1, [
       encodeAttribute(1, 'service.name', service),
       encodeAttribute(1, 'service.version', '2.4.1'),
       encodeAttribute(1, 'host.name', `${service}-7c9f`),
     ]);
-  resources.set(service, encoded);
+  encodedResources.set(service, encoded);
   return encoded;
 }
 
 /** Encodes the spans as a protobuf ExportTraceServiceRequest. */
-export function encodeSampleExport(spansByService: ReadonlyMap<string, readonly Encoded[]>): Buffer {
+export function encodeSampleExport(spansByService: ReadonlyMap<string, readonly EncodedProtobuf[]>): Buffer {
   return Buffer.concat(
-    [...spansByService].map(([service, spanCount]) =>
+    [...spansByService].map(([service, serviceSpans]) =>
       messageField(1, [
         encodeResource(service),
-        messageField(2, [messageField(1, [bytesField(1, 'shop')]), ...spanCount]),
+        messageField(2, [messageField(1, [bytesField(1, 'shop')]), ...serviceSpans]),
       ]),
     ),
   );

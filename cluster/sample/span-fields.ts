@@ -1,26 +1,29 @@
 /** Protobuf encodings of span attributes and span kinds in OTLP. */
-import { bytesField, doubleField, type Encoded, messageField, varintField } from './protobuf-writer.ts';
+import { bytesField, doubleField, type EncodedProtobuf, messageField, varintField } from './protobuf-writer.ts';
 
 /** The values of opentelemetry.proto.trace.v1.Span.SpanKind. */
 export const spanKindCodes = { internal: 1, server: 2, client: 3, producer: 4, consumer: 5 } as const;
 
 export type AttributeValue = string | number | boolean | { readonly double: number };
 
-const encodedAttributes = new Map<string, Encoded>();
+const encodedAttributes = new Map<string, EncodedProtobuf>();
 
-/**
- * Encodes a KeyValue as field number `field` of the enclosing message. Set `shouldCache` only for values that recur.
- */
-export function encodeAttribute(field: number, key: string, value: AttributeValue, shouldCache = false): Encoded {
-  const cacheKey = shouldCache ? `${field} ${key} ${typeof value} ${JSON.stringify(value)}` : '';
+/** Encodes a KeyValue as field `fieldNumber` of the enclosing message. Set `shouldCache` only for values that recur. */
+export function encodeAttribute(
+  fieldNumber: number,
+  key: string,
+  value: AttributeValue,
+  shouldCache = false,
+): EncodedProtobuf {
+  const cacheKey = shouldCache ? `${fieldNumber} ${key} ${typeof value} ${JSON.stringify(value)}` : '';
   const cached = encodedAttributes.get(cacheKey);
   if (cached !== undefined) return cached;
-  const encoded = messageField(field, [bytesField(1, key), messageField(2, [encodeAnyValue(value)])]);
+  const encoded = messageField(fieldNumber, [bytesField(1, key), messageField(2, [encodeAnyValue(value)])]);
   if (shouldCache) encodedAttributes.set(cacheKey, encoded);
   return encoded;
 }
 
-function encodeAnyValue(value: AttributeValue): Encoded {
+function encodeAnyValue(value: AttributeValue): EncodedProtobuf {
   switch (typeof value) {
     case 'string':
       return bytesField(1, value);

@@ -3,7 +3,7 @@
  * contains the customer's question, the tool call, and the failed payment beneath it. Its spans follow the
  * OpenTelemetry GenAI conventions.
  */
-import type { Call, SampleShop } from './sample-traces.ts';
+import type { SampleCall, SampleShop } from './sample-traces.ts';
 import type { SeededRandom } from './seeded-random.ts';
 import { spanKindCodes } from './span-fields.ts';
 
@@ -25,14 +25,14 @@ interface ToolUse {
   readonly args: object;
   readonly result: object;
   /** The call to the shop that the tool makes. */
-  readonly shopCall: Call;
+  readonly shopCall: SampleCall;
 }
 
 export class SupportAgent {
   readonly #shop: Pick<SampleShop, 'createCheckoutTrace' | 'createProductTrace'>;
   readonly #random: SeededRandom;
   #conversationCount = 0;
-  #remainingTurns: (() => Call)[] = [];
+  #remainingTurns: (() => SampleCall)[] = [];
 
   constructor(shop: Pick<SampleShop, 'createCheckoutTrace' | 'createProductTrace'>, random: SeededRandom) {
     this.#shop = shop;
@@ -40,37 +40,37 @@ export class SupportAgent {
   }
 
   /** Returns the trace of the next turn. */
-  nextTurn(): Call {
+  nextTurn(): SampleCall {
     if (this.#remainingTurns.length === 0) this.#remainingTurns = this.#planConversation();
-    return (this.#remainingTurns.shift() as () => Call)();
+    return (this.#remainingTurns.shift() as () => SampleCall)();
   }
 
-  #planConversation(): (() => Call)[] {
+  #planConversation(): (() => SampleCall)[] {
     const isDeclined = this.#conversationCount % conversationsPerDecline === 0;
     this.#conversationCount += 1;
-    const order = 4_000 + this.#random.below(5_000);
+    const orderNumber = 4_000 + this.#random.below(5_000);
     const item = this.#random.pick(products);
-    const conversation = new Conversation(`c-${order}`, this.#random);
+    const conversation = new Conversation(`c-${orderNumber}`, this.#random);
     const findOrder = {
       tool: 'find_order',
-      args: { order },
-      result: { order, item },
+      args: { order: orderNumber },
+      result: { order: orderNumber, item },
       shopCall: this.#shop.createProductTrace(),
     };
     const placeOrder = (card: string, shouldFail: boolean): ToolUse => ({
       tool: 'place_order',
       args: { item, card },
-      result: { order: order + 1, state: 'paid' },
+      result: { order: orderNumber + 1, state: 'paid' },
       shopCall: this.#shop.createCheckoutTrace(shouldFail),
     });
-    const confirmation = `Done: the ${item} is on its way. Your order has the number ${order + 1}.`;
-    const createFirstTurn = (): Call =>
+    const confirmation = `Done: the ${item} is on its way. Your order has the number ${orderNumber + 1}.`;
+    const createFirstTurn = (): SampleCall =>
       conversation.addTurn(
-        `Please send me the same as in my order ${order}, and take the same card.`,
+        `Please send me the same as in my order ${orderNumber}, and take the same card.`,
         [findOrder, placeOrder('the same', isDeclined)],
         isDeclined ? `I found the ${item}, but the bank declined your card. Do you have another one?` : confirmation,
       );
-    const createSecondTurn = (): Call =>
+    const createSecondTurn = (): SampleCall =>
       isDeclined
         ? conversation.addTurn('Yes, take my new card.', [placeOrder('new', false)], confirmation)
         : conversation.addTurn('Thanks!', [], 'You are welcome.');
@@ -91,7 +91,7 @@ class Conversation {
     this.#random = random;
   }
 
-  addTurn(question: string, toolUses: readonly ToolUse[], reply: string): Call {
+  addTurn(question: string, toolUses: readonly ToolUse[], reply: string): SampleCall {
     this.#history.push({ role: 'user', parts: [{ type: 'text', content: question }] });
     const calls = toolUses.flatMap((use) => this.#callTool(use));
     return {
@@ -104,12 +104,12 @@ class Conversation {
     };
   }
 
-  #callTool({ tool, args, result, shopCall }: ToolUse): Call[] {
+  #callTool({ tool, args, result, shopCall }: ToolUse): SampleCall[] {
     const id = `call_${this.#random.bytes(4).toString('hex')}`;
     const modelCall = this.#callModel({ type: 'tool_call', id, name: tool, arguments: args });
     const { failure } = shopCall;
     this.#history.push({ role: 'tool', parts: [{ type: 'tool_call_response', id, response: failure ?? result }] });
-    const toolCall: Call = {
+    const toolCall: SampleCall = {
       service,
       name: `execute_tool ${tool}`,
       kind: spanKindCodes.internal,
@@ -127,10 +127,10 @@ class Conversation {
     return [modelCall, toolCall];
   }
 
-  #callModel(reply: object): Call {
+  #callModel(reply: object): SampleCall {
     const message: Message = { role: 'assistant', parts: [reply] };
     const [inputTokens, outputTokens] = [estimateTokens(this.#history), estimateTokens([message])];
-    const call: Call = {
+    const call: SampleCall = {
       service,
       name: `chat ${model}`,
       kind: spanKindCodes.client,

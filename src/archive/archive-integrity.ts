@@ -182,7 +182,7 @@ export class ArchiveIntegrity {
     const file = this.#filesByKey.get(name);
     if (file === undefined || this.#faults.get(name)?.fault.problem === fault.problem) return;
     const backoff = new Backoff(minRecheckDelayMs, maxRecheckDelayMs);
-    const recheckAtMs = platform.clock.monotonicMs() + backoff.next();
+    const recheckAtMs = platform.clock.monotonicMs() + backoff.nextDelayMs();
     this.#faults.set(name, { file, fault, backoff, recheckAtMs });
     logger.error({ file: name, problem: fault.problem, reason: fault.reason }, 'an archive file failed verification');
     if (this.#cancelRecheck === null) this.#scheduleRecheck();
@@ -198,7 +198,7 @@ export class ArchiveIntegrity {
   async #recheck(): Promise<void> {
     const nowMs = this.#node.context.platform.clock.monotonicMs();
     const dueFaults = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
-    for (const tracked of dueFaults) tracked.recheckAtMs = nowMs + tracked.backoff.next();
+    for (const tracked of dueFaults) tracked.recheckAtMs = nowMs + tracked.backoff.nextDelayMs();
     await this.#verifyAll(dueFaults);
     this.#scheduleRecheck();
   }

@@ -118,7 +118,7 @@ export class ArchivePurger {
           'deleted traces are still in the archive: it is tried again',
         );
       this.#failure = message;
-      this.#retryAtMs = this.#nowMs + this.#backoff.next();
+      this.#retryAtMs = this.#nowMs + this.#backoff.nextDelayMs();
       return null;
     }
   }

@@ -193,7 +193,7 @@ export class Archive {
 
   async #submitChange(change: ArchiveChange): Promise<void> {
     const group = this.#node.requireGroup();
-    await group.requests.requestChange<ArchiveChangeResult>(
+    await group.requestRouter.requestChange<ArchiveChangeResult>(
       {
         executeLocally: () => proposeArchiveChange(this.#node, this.#archiver, change),
         createMessage: (requestId) => ({ kind: 'change-archive', requestId, change }),

@@ -163,7 +163,7 @@ export class Archiver {
     if (
       nextDueRange !== null ||
       nextIndex === undefined ||
-      this.#node.context.entries.getRepairError(nextIndex) === null
+      this.#node.context.logReader.getRepairError(nextIndex) === null
     )
       return nextDueRange;
     return { first: asIndex(this.#archivedTo + 1), last: nextIndex };
@@ -238,7 +238,7 @@ export class Archiver {
         { error: error.message, place: this.#options.location },
         'the archive cannot be written: it is tried again, and nothing expires until then',
       );
-    return this.#backoff.next();
+    return this.#backoff.nextDelayMs();
   }
 
   get #groupIfLeader(): LogGroup | null {
@@ -576,10 +576,10 @@ export class Archiver {
 
   /** Waits for the repair of a corrupt entry, but only until a deadline, because no node may have a good copy. */
   async #readEntries(first: LogIndex, last: LogIndex): Promise<readonly Entry[]> {
-    const { entries, platform } = this.#node.context;
+    const { logReader, platform } = this.#node.context;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    return entries.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
-      if (entries.getRepairError(first) === null) throw error;
+    return logReader.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
+      if (logReader.getRepairError(first) === null) throw error;
       throw new Error(
         `log entry ${first} is damaged, and no node has sent a copy: start all nodes, or give up what is not archived up to there with \`quorate archive skip\``,
       );

@@ -50,7 +50,7 @@ export class StatePublisher {
       const { message } = toError(error);
       if (message !== this.#failure) logger.warn({ error: message }, 'failed to publish state to the archive');
       this.#failure = message;
-      this.#retryAtMs = platform.clock.monotonicMs() + this.#backoff.next();
+      this.#retryAtMs = platform.clock.monotonicMs() + this.#backoff.nextDelayMs();
     }
   }
 

@@ -122,7 +122,7 @@ export interface UsageResponse {
   readonly deferredTraces?: readonly string[];
   /** The totals across all values. */
   readonly overTime: UsageSeries;
-  /** The time in nanoseconds from which the numbers are complete, or null if all are. */
+  /** The numbers cover all calls since this time, in nanoseconds. Null if they cover the whole requested range. */
   readonly searchedTo: string | null;
   /** True if some values were omitted. */
   readonly more?: true;
@@ -212,15 +212,15 @@ export interface GroupsResponse {
   readonly others: GroupStatistics | null;
   readonly without: GroupStatistics | null;
   readonly counted: CountAccuracy;
-  /** The time from which the numbers are complete, or null if all are. */
+  /** The numbers cover all spans since this time. Null if they cover the whole requested range. */
   readonly summarisedFrom: number | null;
   /** True if a group may contain more spans than reported. */
   readonly more?: true;
 }
 
 /**
- * An alternative explanation that most calls in a change share: an attribute or a calling service. Exactly one of the
- * two is set.
+ * An alternative explanation of a detected change: an attribute or a calling service that most of the affected calls
+ * share. Exactly one of the two is set.
  */
 export interface ChangeAlternative {
   readonly attribute: { readonly key: string; readonly value: string } | null;
@@ -321,7 +321,7 @@ export interface DeletionGap {
   readonly cell?: string;
 }
 
-/** Releases before 0.7.0 omit both fields. */
+/** Whether a deletion reached every match. Releases before 0.7.0 omit both fields. */
 export interface DeletionCoverage {
   /** True if no gap has `mayRemainReadable`. */
   readonly complete: boolean;
@@ -344,7 +344,10 @@ export interface DeletionPreview extends Partial<DeletionCoverage> {
   readonly unfinished?: {
     readonly traces: number;
     readonly cells: readonly string[];
-    /** The trace count that the interrupted request confirmed: the traces that it deleted plus the current matches. */
+    /**
+     * The trace count that was confirmed for the interrupted deletion: the traces that it has deleted, plus the current
+     * matches.
+     */
     readonly confirm: number;
   };
 }
@@ -359,7 +362,7 @@ export interface DeletionPreviewChunk extends DeletionPreview {
   readonly searchedTo: string | null;
 }
 
-/** A deletion and its progress. */
+/** A deletion and its progress. `deletion` is its ID, and `traces` and `spans` are counts. */
 export interface Deletion {
   readonly deletion: number;
   /** Set only by a gateway with several cells, each of which numbers its deletions independently. */

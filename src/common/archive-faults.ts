@@ -47,7 +47,10 @@ export const deduplicateFaults = (faults: Iterable<FileFault>): readonly FileFau
   ...new Map(Array.from(faults, (fault) => [fault.name, fault])).values(),
 ];
 
-/** The name of a held copy ends with its trace ID, which only clients that may list holds are allowed to see. */
+/**
+ * Masks the trace ID in the name of a file that holds a trace under legal hold. Only clients that may list holds are
+ * allowed to see that ID.
+ */
 export const maskHeldTraceId = (fault: FileFault): FileFault => {
   const mask = (text: string): string => text.replaceAll(/-[\da-f]{32}\./g, '-*.');
   return { ...fault, name: mask(fault.name), reason: mask(fault.reason) };

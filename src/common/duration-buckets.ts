@@ -4,7 +4,7 @@
  */
 
 /** The number of bits after a duration's most significant bit that select its bucket. */
-const fineBits = 4;
+const subBucketBits = 4;
 /** The last bucket also holds all longer durations. */
 export const fineBucketCount = 1_024;
 
@@ -17,16 +17,16 @@ export function toFineBucket(ns: number): number {
   const octave = Math.floor(Math.log2(value));
   // `Math.log2` rounds up for values just below a power of two.
   const exponent = 2 ** octave > value ? octave - 1 : octave;
-  const subBucket = Math.floor((value / 2 ** exponent - 1) * 2 ** fineBits);
-  return Math.min(fineBucketCount - 1, ((exponent + 1) << fineBits) | subBucket);
+  const subBucket = Math.floor((value / 2 ** exponent - 1) * 2 ** subBucketBits);
+  return Math.min(fineBucketCount - 1, ((exponent + 1) << subBucketBits) | subBucket);
 }
 
 /** Returns the bucket's inclusive upper bound. Its lower bound is at least 16/17 of that. */
 export function getBucketUpperBoundNs(bucket: number): number {
-  const octave = bucket >>> fineBits;
+  const octave = bucket >>> subBucketBits;
   if (octave === 0) return 1;
-  return Math.ceil(2 ** (octave - 1) * (1 + ((bucket & 15) + 1) / 2 ** fineBits));
+  return Math.ceil(2 ** (octave - 1) * (1 + ((bucket & 15) + 1) / 2 ** subBucketBits));
 }
 
 /** Returns the power-of-two bucket that contains a fine bucket. */
-export const toCoarseBucket = (bucket: number): number => bucket >>> fineBits;
+export const toCoarseBucket = (bucket: number): number => bucket >>> subBucketBits;

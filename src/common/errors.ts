@@ -39,8 +39,8 @@ export const errorCodes = {
 export type ErrorCode = keyof typeof errorCodes;
 
 /**
- * Returns the statuses with which an export is rejected. Many exporters drop their spans after 429 or
- * RESOURCE_EXHAUSTED, but retry after 503 or UNAVAILABLE.
+ * Returns the HTTP and gRPC statuses with which an export is rejected. `overloaded` is reported as `unavailable`,
+ * because many exporters drop their spans after 429 or RESOURCE_EXHAUSTED, but retry after 503 or UNAVAILABLE.
  */
 export const getExportStatuses = (code: ErrorCode): { readonly http: number; readonly grpc: number } =>
   errorCodes[code === 'overloaded' ? 'unavailable' : code];
@@ -89,7 +89,9 @@ export class QuorateError extends Error {
 export const badRequest = (message: string, options: QuorateErrorOptions = {}): QuorateError =>
   new QuorateError('bad-request', message, options);
 
-/** Creates the error for a state that only a bug in Quorate can cause, which the operator can only report. */
+/**
+ * Creates the error for a state that only a bug in Quorate can cause. Its message asks the operator to report the bug.
+ */
 export function createBugError(description: string): Error {
   return new Error(`${description}. This is a bug in Quorate: please report it, with the log of this node.`);
 }

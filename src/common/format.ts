@@ -32,7 +32,10 @@ export function formatLongDuration(seconds: number): string {
 /** Minimum number of calls that make a meaningful baseline. */
 export const minBaselineCalls = 20;
 
-/** Rounds down, so that it never overstates. Example: `slower than 98 % of 4,987 such calls in that hour` */
+/**
+ * Formats the percentile rank of a duration, rounded down so that it is never overstated. Example:
+ * `slower than 98 % of 4,987 such calls in that hour`
+ */
 export function formatPercentileRank(shorterCount: number, totalCount: number): string {
   const perMille = Math.floor((1_000 * shorterCount) / Math.max(1, totalCount));
   const percent = perMille >= 990 ? perMille / 10 : Math.floor(perMille / 10);

@@ -3,7 +3,8 @@
  * them all into lib/ with the bundled code.
  */
 const isBuilt = !import.meta.url.endsWith('.ts');
-const resolveFile = (source: string, built: string): URL => new URL(isBuilt ? built : source, import.meta.url);
+const resolveFile = (sourcePath: string, builtPath: string): URL =>
+  new URL(isBuilt ? builtPath : sourcePath, import.meta.url);
 
 export const jsonWorkerUrl = resolveFile('../api/json/json-worker.ts', 'json-worker.js');
 export const verifyWorkerUrl = resolveFile('../cli/commands/data/verify-worker.ts', 'verify-worker.js');
@@ -12,7 +13,7 @@ export const summarizeWasmUrl = resolveFile('../store/blocks/wasm/summarise.wasm
 export const archiveWriterUrl = resolveFile('../archive/process/writing-worker.ts', 'archive-writer.js');
 export const parquetWasmUrl = resolveFile('../../node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm', 'parquet.wasm');
 export const duckDbWorkerUrl = resolveFile('../archive/process/duckdb-worker.ts', 'duckdb-worker.js');
-/** The npm package omits this library, because it is large and the package serves all platforms. */
+/** The native DuckDB library. The npm package omits it, because the library is large and platform-specific. */
 export const duckDbBindingUrl = resolveFile(
   `../../node_modules/@duckdb/node-bindings-${process.platform}-${process.arch}/duckdb.node`,
   'duckdb/duckdb.node',

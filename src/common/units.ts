@@ -13,6 +13,6 @@ export const nsPerSecond = 1_000_000_000n;
 export const nsPerMinute = 60n * nsPerSecond;
 export const nsPerHour = 60n * nsPerMinute;
 
-/** For durations, which are held as numbers. */
+/** The same factors as numbers, for durations, which are not bigints. */
 export const nsPerUsNumber = 1_000;
 export const nsPerMsNumber = 1_000_000;

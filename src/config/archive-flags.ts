@@ -9,13 +9,13 @@ export interface ArchiveConfig {
   /** Interval between archive files. */
   readonly everyMs: number;
   /**
-   * Retention of traces that involve a service, where `*` matches all other services. If empty, traces are kept
-   * forever.
+   * How long to keep the traces that involve each service. The service `*` matches all other services. If the list is
+   * empty, traces are kept forever.
    */
   readonly keep: readonly { readonly service: string; readonly days: number }[];
   /** Whether to record the hashes that proofs need. */
   readonly proofs?: boolean;
-  /** The path of the executable; null selects the bundled library, or else the executable on the PATH. */
+  /** The path of the DuckDB executable. Null selects the bundled library, or else the executable on the PATH. */
   readonly duckdb: string | null;
 }
 
@@ -23,8 +23,11 @@ export interface ArchiveConfig {
 export function parseKeepRules(text: string): ArchiveConfig['keep'] | InvalidValue {
   const rules = text.split(',').map((rule) => {
     const separator = rule.lastIndexOf('=');
-    const age = parseDurationMs(rule.slice(separator + 1).trim());
-    return { service: rule.slice(0, Math.max(0, separator)).trim(), days: typeof age === 'number' ? age / dayMs : 0 };
+    const ageMs = parseDurationMs(rule.slice(separator + 1).trim());
+    return {
+      service: rule.slice(0, Math.max(0, separator)).trim(),
+      days: typeof ageMs === 'number' ? ageMs / dayMs : 0,
+    };
   });
   const areValid = rules.every(({ service, days }) => service !== '' && Number.isInteger(days) && days > 0);
   const areDistinct = new Set(rules.map(({ service }) => service)).size === rules.length;

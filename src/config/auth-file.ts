@@ -16,7 +16,7 @@ export interface Identity extends Permissions {
 }
 
 /** The ingest rate limit of a client name, measured after decompression. */
-export interface ByteLimit {
+export interface IngestRateLimit {
   readonly bytesPerSecond: number;
   /** The capacity of the token bucket. */
   readonly burstBytes: number;
@@ -31,7 +31,7 @@ export interface AuthFile {
   /** The permissions of users that an identity provider authenticates (`people` in the file). */
   readonly userRules: readonly UserRule[];
   /** Keyed by client name. A name without an entry has no limit. */
-  readonly byteLimits: ReadonlyMap<string, ByteLimit>;
+  readonly byteLimits: ReadonlyMap<string, IngestRateLimit>;
 }
 
 /** Bounds metric cardinality, because each name has its own series. */
@@ -45,7 +45,7 @@ export const parseAuthFile = (text: string): AuthFile => parseJsonFile(text, dec
 
 function decodeAuthFile(value: unknown): AuthFile {
   const file = expectObject(value, 'the file', ['tokens', 'certificates', 'anonymous', 'people']);
-  const byteLimits = new Map<string, ByteLimit>();
+  const byteLimits = new Map<string, IngestRateLimit>();
   /** Parses a list of clients, keyed by the credential in their field `credentialKey`. */
   const parseClients = (
     listName: string,
@@ -71,7 +71,7 @@ function decodeAuthFile(value: unknown): AuthFile {
   const certificates = parseClients('certificates', 'san', parseSan);
   const anonymous = { name: anonymousName, roles: parseRoles(file['anonymous'] ?? [], 'anonymous'), services: null };
   const userRules = parseUserRules(file['people'] ?? []);
-  // Guards against reloading a file that an editor has only partly written.
+  // Reject a file without clients, which may be one that an editor has only partly written.
   if (tokens.size + certificates.size + userRules.length + anonymous.roles.size === 0)
     throw new ConfigError('the file lets nobody in: give it a token');
   return { tokens, certificates, anonymous, userRules, byteLimits };
@@ -101,7 +101,7 @@ export const invalidClientNameMessage = `must be 1 to 63 letters, digits, dots, 
 export const isClientName = (name: unknown): name is string =>
   typeof name === 'string' && /^[\w.-]{1,63}$/.test(name) && name !== anonymousName;
 
-function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string): ByteLimit | null {
+function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string): IngestRateLimit | null {
   const readBytes = (key: string): number | null => {
     const value = entry[key];
     if (value === undefined) return null;
@@ -120,8 +120,8 @@ function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string):
 
 /** Entries with the same name share one limit, which only one of them needs to specify. */
 function addByteLimit(
-  limits: Map<string, ByteLimit>,
-  { name, limit, path }: { readonly name: string; readonly limit: ByteLimit | null; readonly path: string },
+  limits: Map<string, IngestRateLimit>,
+  { name, limit, path }: { readonly name: string; readonly limit: IngestRateLimit | null; readonly path: string },
 ): void {
   if (limit === null) return;
   const { bytesPerSecond, burstBytes } = limits.get(name) ?? limit;

@@ -20,7 +20,8 @@ export interface CellConfig {
 }
 
 /**
- * Reserved because the Quorate-Partial header lists these keywords alongside the names of cells that did not respond.
+ * Cell names that are reserved, because the Quorate-Partial header lists these keywords alongside the names of cells
+ * that did not respond.
  */
 const reservedNames = ['page', 'expired', 'search', 'time'];
 const weightRange = { min: 0.001, max: 1_000_000 };
@@ -39,7 +40,7 @@ function decodeCells(value: unknown): readonly CellConfig[] {
       if (earlier.urls.some((url) => urls.includes(url)))
         throw new ConfigError(`cells[${index}] has an address that a cell before it has, too: remove one of them`);
     }
-  // Guards against reloading a file that an editor has only partly written.
+  // Reject a file without a writable cell, which may be one that an editor has only partly written.
   if (!cells.some(({ state }) => state === 'write'))
     throw new ConfigError(`no cell takes exports: give one the state "write", for example ${example}`);
   return cells;

@@ -18,15 +18,15 @@ export interface Permissions {
 /** Throws ConfigError with a message that starts with `path`. */
 export function parsePermissions(entry: Readonly<Record<string, unknown>>, path: string): Permissions {
   const { services } = entry;
-  const granted = parseRoles(entry['roles'], `${path}.roles`);
-  if (services === undefined) return { roles: granted, services: null };
+  const grantedRoles = parseRoles(entry['roles'], `${path}.roles`);
+  if (services === undefined) return { roles: grantedRoles, services: null };
   const list = expectList(services, `${path}.services`);
   const names = list.filter((service) => typeof service === 'string');
   if (names.length === 0 || names.length < list.length)
     throw new ConfigError(`${path}.services must be a list of names such as ["cart"]: leave it out to allow all`);
-  if (!granted.has('read'))
+  if (!grantedRoles.has('read'))
     throw new ConfigError(`${path} has services, which limit what it reads, without the role read`);
-  return { roles: granted, services: new Set(names) };
+  return { roles: grantedRoles, services: new Set(names) };
 }
 
 /** Throws ConfigError. */
@@ -34,7 +34,7 @@ export function parseRoles(value: unknown, path: string): ReadonlySet<GrantedRol
   const names = expectList(value ?? null, path).flatMap((item) =>
     typeof item === 'string' ? item.split(',') : [item],
   );
-  const granted = names.map((item) => roles.find((role) => role === String(item).trim().toLowerCase()));
-  if (granted.includes(undefined)) throw new ConfigError(`${path} can have ${roles.join(', ')}, and nothing else`);
-  return new Set(granted.filter((role) => role !== undefined));
+  const grantedRoles = names.map((item) => roles.find((role) => role === String(item).trim().toLowerCase()));
+  if (grantedRoles.includes(undefined)) throw new ConfigError(`${path} can have ${roles.join(', ')}, and nothing else`);
+  return new Set(grantedRoles.filter((role) => role !== undefined));
 }

@@ -24,10 +24,10 @@ import { parseArchiveLocation } from './archive-flags.ts';
 import { parseDirectory } from './tls-flags.ts';
 
 /** The settings of all commands, used to recognize boolean flags and environment variables. */
-const tables: Settings[] = [devSettings, nodeSettings, gatewaySettings];
+const settingTables: Settings[] = [devSettings, nodeSettings, gatewaySettings];
 
 function registerTable<const Table extends Settings>(settings: Table): Table {
-  tables.push(settings);
+  settingTables.push(settings);
   return settings;
 }
 
@@ -536,7 +536,7 @@ export const certificateSettings = registerTable({
  * value for `quorate start`, but not for a search.
  */
 export const isBooleanFlag = (argument: string, command: string | undefined): boolean =>
-  (command === 'start' ? [nodeSettings as Settings] : tables).some(
+  (command === 'start' ? [nodeSettings as Settings] : settingTables).some(
     (settings) => argument.startsWith('--') && settings[argument.slice(2)]?.placeholder === '',
   );
 
@@ -545,7 +545,7 @@ export const isBooleanFlag = (argument: string, command: string | undefined): bo
  * program.
  */
 export const listVariableWarnings = (environment: SettingSources['environment']): string[] =>
-  describeUnknownVariables(Object.keys(environment), [...tables.flatMap(Object.keys), 'config']);
+  describeUnknownVariables(Object.keys(environment), [...settingTables.flatMap(Object.keys), 'config']);
 
 /** The values that a command receives. A setting that is unset and has no default is null. */
 export type ResolvedSettings<Table extends Settings> = {

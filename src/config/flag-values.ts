@@ -89,7 +89,7 @@ const durationUnits = [
 ] as const;
 const maxDurationMs = 36_500 * dayMs;
 
-/** `M` is not accepted, because it could mean months. */
+/** The accepted duration units. `M` is not among them, because it could mean months. */
 const durationUnitPatterns: readonly (readonly [word: RegExp, ms: number])[] = [
   [/^(?:w|weeks?)$/i, 7 * dayMs],
   [/^(?:d|days?)$/i, dayMs],
@@ -130,10 +130,10 @@ export function parseTime(text: string): string | InvalidValue {
     .slice(1, time.length - zone.length)
     .trim()
     .replace(',', '.');
-  const ms = Date.parse(`${day}T${timeOfDay}${offset}`);
-  return Number.isNaN(ms)
+  const timeMs = Date.parse(`${day}T${timeOfDay}${offset}`);
+  return Number.isNaN(timeMs)
     ? new InvalidValue('is not a time. Use an age, for example 90m, or a time, for example "2026-12-21 13:52"')
-    : new Date(ms).toISOString();
+    : new Date(timeMs).toISOString();
 }
 
 /** The inverse of `parseDurationMs`. Uses the largest unit that divides the value exactly. */
@@ -288,10 +288,10 @@ export function parseUrl(input: string): string | InvalidValue {
   // Also accept HOST:PORT, as the node flags do.
   const [host = ''] = input.split('/');
   const text = parseHostPort(host) === null ? input : `http://${input}`;
-  const invalid = new InvalidValue('is not an HTTP address. Use for example http://127.0.0.1:4318');
-  if (!URL.canParse(text)) return invalid;
+  const invalidUrlError = new InvalidValue('is not an HTTP address. Use for example http://127.0.0.1:4318');
+  if (!URL.canParse(text)) return invalidUrlError;
   const { protocol } = new URL(text);
-  return protocol === 'http:' || protocol === 'https:' ? text.replace(/\/+$/, '') : invalid;
+  return protocol === 'http:' || protocol === 'https:' ? text.replace(/\/+$/, '') : invalidUrlError;
 }
 
 /** Compiles a glob that matches whole names, in which `*` matches any characters. */

@@ -34,7 +34,7 @@ export interface GatewayConfig {
   readonly grpc: Address;
   readonly corsOrigins: readonly string[];
   /** Approximate time after which clients are asked to reconnect. */
-  readonly connectionAgeMs: number;
+  readonly maxConnectionAgeMs: number;
   /** Path of the `--auth` file, or null if the gateway does not authenticate clients. */
   readonly auth: string | null;
   /** Path of the `--oidc` file, or null if there are no identity providers. */
@@ -168,7 +168,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
       headers: { metrics: values['metrics-headers'] ?? {}, logs: values['logs-headers'] ?? {} },
     },
     corsOrigins: values['cors-origins'] ?? [],
-    connectionAgeMs: resolveMaxConnectionAgeMs(values),
+    maxConnectionAgeMs: resolveMaxConnectionAgeMs(values),
     auth: values.auth ?? null,
     oidc: values.oidc ?? null,
     tls: resolveClientTls(values),

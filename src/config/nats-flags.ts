@@ -21,7 +21,7 @@ const defaultPort = '4222';
 /** Rejects URLs with credentials, because other users can see the flags of a process. */
 function parseServers(text: string): Servers | InvalidValue {
   // Throw, because the error for an `InvalidValue` would quote the password. Test for `@` rather than parse the URL,
-  // because a password with special characters makes it invalid.
+  // because a password with special characters makes the URL invalid.
   if (text.includes('@'))
     throw new ConfigError(
       '--nats holds a user, password or token, which others could read in the list of processes. Write USER:PASSWORD into a file, and use --nats-credentials FILE.',

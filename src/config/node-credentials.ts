@@ -37,7 +37,7 @@ export interface NodeCredentials {
 export function readNodeCredentials({ flags, environment, readFile }: SettingSources): NodeCredentials {
   const credentialFlags = Object.fromEntries(Object.keys(credentialSettings).map((name) => [name, flags[name]]));
   const { values } = readSettings(credentialSettings, { flags: credentialFlags, environment, readFile });
-  const { 'token-file': tokenFile, 'ca-file': caFile, certificate } = values;
+  const { 'token-file': tokenFile, 'ca-file': caFile, certificate: certificateDir } = values;
   const readText = (name: string, file: string): string => {
     try {
       return readFile(file).trim();
@@ -52,7 +52,7 @@ export function readNodeCredentials({ flags, environment, readFile }: SettingSou
     throw new ConfigError(
       `--token-file: the file ${tokenFile} does not hold one token and nothing else. Write the token there alone, without quotes.`,
     );
-  /** Checks the format, because Windows exports certificates as DER by default. */
+  /** Reads a file and checks that it is PEM, because Windows exports certificates as DER by default. */
   const readPem = (name: string, file: string): string => {
     const text = readText(name, file);
     if (text.includes('-----BEGIN ')) return text;
@@ -60,11 +60,13 @@ export function readNodeCredentials({ flags, environment, readFile }: SettingSou
       `--${name}: the file ${file} is not PEM, which begins with -----BEGIN. Give a PEM file: \`openssl x509 -inform der -in FILE\` makes one from a binary certificate.`,
     );
   };
-  const readCertificateFile = (name: string): string => readPem('certificate', join(certificate ?? '', name));
+  const readCertificateFile = (name: string): string => readPem('certificate', join(certificateDir ?? '', name));
   return {
     token,
     ca: caFile === undefined ? null : readPem('ca-file', caFile),
     certificate:
-      certificate === undefined ? null : { cert: readCertificateFile('tls.crt'), key: readCertificateFile('tls.key') },
+      certificateDir === undefined
+        ? null
+        : { cert: readCertificateFile('tls.crt'), key: readCertificateFile('tls.key') },
   };
 }

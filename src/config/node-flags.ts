@@ -77,7 +77,7 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   /** The origins that CORS allows. `*` allows every origin. */
   readonly corsOrigins: readonly string[];
   /** Approximate time after which clients are asked to reconnect. */
-  readonly connectionAgeMs: number;
+  readonly maxConnectionAgeMs: number;
   /** TLS for client connections, or null for plaintext. */
   readonly tls: ClientTlsConfig | null;
   /** Mutual TLS between nodes, or null for unauthenticated plaintext. */
@@ -374,7 +374,7 @@ const loggingSettings = {
   },
 } as const satisfies Settings;
 
-/** If several settings are invalid, the first in this order is reported. */
+/** The settings of a node. If several are invalid, the first in this order is reported. */
 export const nodeSettings = {
   ...bootstrapSettings,
   ...addressSettings,
@@ -510,7 +510,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     grpc,
     peer,
     corsOrigins: values['cors-origins'] ?? [],
-    connectionAgeMs: resolveMaxConnectionAgeMs(values),
+    maxConnectionAgeMs: resolveMaxConnectionAgeMs(values),
     tls: resolveClientTls(values),
     peerTls: resolvePeerTls(values),
     nats: resolveNatsConfig(values),
@@ -553,7 +553,10 @@ function resolveArchiveConfig({
   throw new ConfigError(`--archive is missing. ${orphanFlag} has no effect without it: give --archive, too.`);
 }
 
-/** Without the roles in the `--auth` file, users who sign in would have no permissions. */
+/**
+ * Throws ConfigError if `--oidc` is set without `--auth`, because users who sign in get their permissions from the
+ * `--auth` file.
+ */
 export function rejectOidcWithoutAuth({
   auth,
   oidc,

@@ -134,7 +134,10 @@ export function readSettings<Table extends Settings>(
   return { values: values as SettingValues<Table>, origins };
 }
 
-/** If an environment file starts with a byte order mark, the mark becomes part of the name of its first variable. */
+/**
+ * Reads the environment variable of a setting. Also tries the name with a leading byte order mark, which the first
+ * variable of an environment file may have.
+ */
 function readVariable(environment: SettingSources['environment'], name: string): string | undefined {
   const variable = toVariableName(name);
   const text = environment[variable] ?? environment[`\uFEFF${variable}`];

@@ -95,8 +95,8 @@ export function resolvePeerTls(values: TlsValues): PeerTlsConfig | null {
 }
 
 /**
- * Rejects flags that depend on the absent `requiredFlag`, because they would suggest a protection that is not in
- * effect.
+ * Rejects flags that depend on the absent `requiredFlag`. Ignoring them would let the operator assume a protection that
+ * is not in effect.
  */
 function rejectOrphanFlags(
   values: Partial<TlsValues>,

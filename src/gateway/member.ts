@@ -271,7 +271,7 @@ export class Member {
       // just be busy, so wait for a second failed probe.
       if (this.#isDown || this.#options.hasHealthyPeer(this)) this.#resetPools(toError(error));
       if (!this.#isDown) this.#markDown(toError(error));
-      return this.#probeBackoff.next();
+      return this.#probeBackoff.nextDelayMs();
     } finally {
       cancelTimer();
     }

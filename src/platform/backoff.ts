@@ -12,13 +12,13 @@ export class Backoff {
     this.#delayMs = minMs;
   }
 
-  /** The delay that the next call of `next` returns. */
+  /** The delay that the next call of `nextDelayMs` returns. */
   get delayMs(): number {
     return this.#delayMs;
   }
 
   /** Returns the current delay, and increases it for the following attempt. */
-  next(): number {
+  nextDelayMs(): number {
     const delayMs = this.#delayMs;
     this.#delayMs = Math.min(this.#factor * delayMs, this.#maxMs);
     return delayMs;

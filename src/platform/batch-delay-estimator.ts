@@ -7,7 +7,8 @@ import { limits } from '../common/limits.ts';
 import type { Clock } from './clock.ts';
 
 /**
- * The number of recent rounds to consider. Random arrivals are sometimes timely, but rarely this many times in a row.
+ * The number of recent rounds to consider. A round lasts from an acknowledgement until all its senders have sent again.
+ * Unrelated senders can complete one round quickly by chance, but rarely this many in a row.
  */
 const historyLength = 4;
 
@@ -45,7 +46,10 @@ export class BatchDelayEstimator {
     return this.#clock.monotonicMs() - this.#acknowledgedAtMs;
   }
 
-  /** The time that senders have to send again: twice the recent maximum, or 0 if they have been too slow. */
+  /**
+   * How long a batch waits for the senders to send again: twice their longest recent round trip, or 0 if they have been
+   * too slow.
+   */
   get timeoutMs(): number {
     const longestMs = Math.max(...this.#roundTripsMs);
     if (longestMs > limits.returnMsMax) return 0;

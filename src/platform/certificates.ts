@@ -30,7 +30,10 @@ const verificationErrors: Readonly<Record<string, string>> = {
   INVALID_PURPOSE: 'it is made for another purpose (its extended key usage)',
   CERT_SIGNATURE_FAILURE: 'its signature is wrong',
 };
-/** The fallback: a chain that does not end at a trusted root yields one of many codes, depending on what was sent. */
+/**
+ * The description for all other codes. A chain that does not end at a trusted root yields one of many codes, depending
+ * on which certificates the peer sent.
+ */
 const untrustedIssuerMessage = 'it is not signed by an authority (CA) that this side trusts';
 
 /** Returns a clause that completes the message `the certificate is refused: ...`. */

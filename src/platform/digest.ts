@@ -8,16 +8,16 @@ export function crc32(bytes: Uint8Array, seed = 0): number {
 }
 
 /** The length of a truncated digest from `sha256`. */
-export const digestBytes = 16;
+export const digestSizeBytes = 16;
 
 /** The first 128 bits of SHA-256. */
 export function sha256(bytes: Uint8Array): Uint8Array {
-  return hash('sha256', bytes, 'buffer').subarray(0, digestBytes);
+  return hash('sha256', bytes, 'buffer').subarray(0, digestSizeBytes);
 }
 
 /** `sha256` in hex. For short inputs it is much faster than formatting the bytes, because it allocates no buffer. */
 export function sha256Hex(bytes: Uint8Array): string {
-  return hash('sha256', bytes, 'hex').slice(0, 2 * digestBytes);
+  return hash('sha256', bytes, 'hex').slice(0, 2 * digestSizeBytes);
 }
 
 /** The untruncated SHA-256 of the concatenated parts, for proofs that must resist collision attacks. */

@@ -6,7 +6,7 @@ interface PendingRequest<Context> {
   readonly context: Context;
 }
 
-export class PendingRequests<Context = void> {
+export class PendingRequestTable<Context = void> {
   readonly #requests = new Map<number, PendingRequest<Context>>();
   #lastId = 0;
 
@@ -14,7 +14,7 @@ export class PendingRequests<Context = void> {
     return this.#requests.size;
   }
 
-  /** Calls `send` with a new ID. The caller vouches for the type of the response. */
+  /** Registers a request, and calls `send` with its new ID. The type of the response is not checked at run time. */
   add<Result>(send: (id: number) => void, context: Context): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#lastId += 1;
@@ -29,7 +29,7 @@ export class PendingRequests<Context = void> {
   }
 
   /** Removes a request for the caller to settle. Returns undefined if it is no longer pending. */
-  take(id: number): PendingRequest<Context> | undefined {
+  remove(id: number): PendingRequest<Context> | undefined {
     const request = this.#requests.get(id);
     this.#requests.delete(id);
     return request;

@@ -10,9 +10,9 @@ export interface SlotFile {
   /** Returns all slots in order. A slot that was never written reads as zeros. */
   read(): Promise<Uint8Array[]>;
   /**
-   * Writes consecutive slots, starting at `first`, in one synced write, and resolves once they are durable. `bytes`
+   * Writes consecutive slots, starting at `firstSlot`, in one synced write, and resolves once they are durable. `bytes`
    * must be a whole number of slots, and writes must not overlap in time. A failure is permanent (rule A5).
    */
-  write(first: number, bytes: Uint8Array): Promise<void>;
+  write(firstSlot: number, bytes: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }

@@ -37,10 +37,10 @@ export function* snappyDecompressInto(block: Uint8Array, raw: Uint8Array): Gener
   const rawBytes = raw.length;
   let { dataOffset: position } = parseSnappyHeader(block);
   let outputOffset = 0;
-  let nextYieldAt = yieldIntervalBytes;
+  let nextYieldOffset = yieldIntervalBytes;
   while (position < block.length) {
-    if (outputOffset >= nextYieldAt) {
-      nextYieldAt = outputOffset + yieldIntervalBytes;
+    if (outputOffset >= nextYieldOffset) {
+      nextYieldOffset = outputOffset + yieldIntervalBytes;
       yield;
     }
     const tag = block[position] as number;

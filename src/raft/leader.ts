@@ -366,7 +366,7 @@ export class Leader {
    * Queues a ReadIndex request. It is confirmed once a majority has echoed a heartbeat round that is sent after this
    * call.
    */
-  read(requestId: string, from: ReplicaId): void {
+  enqueueRead(requestId: string, from: ReplicaId): void {
     const { log, term } = this.#context;
     const hasCommittedInTerm = log.termAt(log.commit) === term;
     if (!this.#readQueue.add(requestId, from, hasCommittedInTerm ? log.commit : null))

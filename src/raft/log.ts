@@ -260,8 +260,8 @@ export class RaftLog {
     this.#truncations.push({ sequence: this.#sequence + 1, from: asIndex(1) });
     // The first configuration is committed, even if its index was beyond the end of this log.
     const [committed] = this.#configurations;
-    const isNewer = committed !== undefined && committed.index > configurationIndex;
-    this.#configurations = [isNewer ? committed : { index: configurationIndex, configuration }];
+    const isNewerThanBase = committed !== undefined && committed.index > configurationIndex;
+    this.#configurations = [isNewerThanBase ? committed : { index: configurationIndex, configuration }];
     this.formatLevels.installSnapshot(formatLevel);
     this.#setBase(base, true);
   }

@@ -374,7 +374,7 @@ export class Raft {
   readIndex(requestId: string): void {
     switch (this.#role.name) {
       case 'leader':
-        this.#role.leaderState.read(requestId, this.#options.self);
+        this.#role.leaderState.enqueueRead(requestId, this.#options.self);
         return;
       case 'follower':
         if (this.#role.leader !== null) {
@@ -620,7 +620,7 @@ export class Raft {
   }
 
   #onReadIndex(message: ReadIndex): void {
-    if (this.#role.name === 'leader') this.#role.leaderState.read(message.requestId, message.from);
+    if (this.#role.name === 'leader') this.#role.leaderState.enqueueRead(message.requestId, message.from);
     else this.#respondToRead(message, null);
   }
 

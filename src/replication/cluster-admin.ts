@@ -81,13 +81,13 @@ export class ClusterAdmin {
 
   /** The number of corrupt entries that await repair, and the number repaired since startup. */
   get logRepairs(): { readonly damaged: number; readonly repaired: number } {
-    const { corruptCount, repairedCount } = this.#node.context.entries;
+    const { corruptCount, repairedCount } = this.#node.context.logReader;
     return { damaged: corruptCount, repaired: repairedCount };
   }
 
   /** The scrub's progress since startup, or null until the cluster is bootstrapped. */
   get scrubStatus(): ScrubStatus | null {
-    return this.#node.group?.scrub.status ?? null;
+    return this.#node.group?.scrubber.status ?? null;
   }
 
   get health(): HealthStatus {
@@ -227,10 +227,10 @@ export class ClusterAdmin {
       throw new QuorateError('overloaded', 'this node is computing another digest: retry later');
     this.#isComputingDigest = true;
     try {
-      const { platform, log, entries } = this.#node.context;
+      const { platform, log, logReader } = this.#node.context;
       const base = log.base?.position ?? emptyLog;
       const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-      const logHash = index <= base.index ? base.hash : (await entries.read(index, deadlineMs)).hash;
+      const logHash = index <= base.index ? base.hash : (await logReader.read(index, deadlineMs)).hash;
       const digest = await indexer.digest(base.index, index);
       const { count: references, rollupDigest: rowsDigest } = digest;
       return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };

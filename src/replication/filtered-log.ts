@@ -14,7 +14,7 @@ import type { Platform } from '../platform/platform.ts';
 
 export interface FilteredLogOptions {
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
-  readonly entries: Pick<LogReader, 'read' | 'readRange'>;
+  readonly logReader: Pick<LogReader, 'read' | 'readRange'>;
   /** Returns the deleted traces, or null if this node has no log yet. */
   readonly getTombstones: () => TombstoneSet | null;
 }
@@ -28,12 +28,12 @@ export class FilteredLog {
 
   /** See `LogReader.read`. */
   async read(index: LogIndex, deadlineMs?: number, limiter?: Limiter): Promise<Entry> {
-    return this.filter(await this.#options.entries.read(index, deadlineMs, limiter));
+    return this.filter(await this.#options.logReader.read(index, deadlineMs, limiter));
   }
 
   /** See `LogReader.readRange`. */
   async readRange(first: LogIndex, last: LogIndex, maxBytes: number, deadlineMs?: number): Promise<Entry[]> {
-    const entries = await this.#options.entries.readRange(first, last, maxBytes, deadlineMs);
+    const entries = await this.#options.logReader.readRange(first, last, maxBytes, deadlineMs);
     if (this.tombstones === null) return entries;
     const filteredEntries: Entry[] = [];
     for (const entry of entries) filteredEntries.push(await this.filter(entry));
@@ -56,7 +56,7 @@ export class FilteredLog {
    * so its blocks need no filtering.
    */
   getTraceReader(traceId: Uint8Array): Pick<LogReader, 'read'> | null {
-    return this.tombstones?.has(traceId) === true ? null : this.#options.entries;
+    return this.tombstones?.has(traceId) === true ? null : this.#options.logReader;
   }
 
   /** Null if no trace has ever been deleted. */

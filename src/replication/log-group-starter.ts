@@ -28,7 +28,7 @@ export class LogGroupStarter {
   readonly #context: NodeContext;
   readonly #options: LogGroupStarterOptions;
   readonly #broadcastReport: () => void;
-  #exportQueue: LogGroupOptions['exports'] = { isOverloaded: false };
+  #exportQueue: LogGroupOptions['exportQueue'] = { isOverloaded: false };
   #group: LogGroup | null = null;
   #bootstrapper: Bootstrapper | null = null;
   /** A running or finished bootstrap or repair. */
@@ -49,7 +49,7 @@ export class LogGroupStarter {
   /** The reason why there is no group yet. */
   get notReadyReason(): string {
     if (this.#bootstrapper !== null) return this.#bootstrapper.notReadyReason;
-    return this.#context.entries.corruptCount > 0
+    return this.#context.logReader.corruptCount > 0
       ? 'this node gets a damaged log entry from another node'
       : 'this node is starting';
   }
@@ -76,7 +76,7 @@ export class LogGroupStarter {
    * Starts the group, or prepares to bootstrap. Call it before this node connects to its peers. Resolves with an error
    * if a corrupt entry must be repaired first.
    */
-  async start(exportQueue: LogGroupOptions['exports']): Promise<CorruptEntryError | null> {
+  async start(exportQueue: LogGroupOptions['exportQueue']): Promise<CorruptEntryError | null> {
     this.#exportQueue = exportQueue;
     await this.#resumeBootstrap();
     const { base } = this.#context.log;
@@ -182,13 +182,13 @@ export class LogGroupStarter {
    * entry even if its own replica is not running.
    */
   async #repairAndStart(corruption: CorruptEntryError): Promise<void> {
-    const { log, entries, link } = this.#context;
+    const { log, logReader, link } = this.#context;
     const { commit } = this.#hardState;
-    entries.setRaftState({ committed: () => commit, termAt: () => undefined });
+    logReader.setRaftState({ committed: () => commit, termAt: () => undefined });
     let termRuns: readonly TermRun[] | CorruptEntryError = corruption;
     while (termRuns instanceof CorruptEntryError) {
       const offeredBase = new Promise<LogBase>((resolve) => link.register({ trimmed: ({ base }) => resolve(base) }));
-      const result = await Promise.race([entries.read(termRuns.index), offeredBase]);
+      const result = await Promise.race([logReader.read(termRuns.index), offeredBase]);
       // If the entry has expired in the meantime, this node no longer needs it.
       if ('position' in result) await log.adoptBase(result);
       termRuns = await findTermRuns(log);
@@ -198,7 +198,7 @@ export class LogGroupStarter {
 
   async #startGroup(termRuns: readonly TermRun[]): Promise<void> {
     const { consumers = [] } = this.#options;
-    const options = { terms: termRuns, consumers, exports: this.#exportQueue, broadcastReport: this.#broadcastReport };
+    const options = { termRuns, consumers, exportQueue: this.#exportQueue, broadcastReport: this.#broadcastReport };
     this.#group = await LogGroup.start(this.#context, options);
     // The node may have been stopped in the meantime, before there was a group to stop.
     if (this.#stopped) return this.#group.stop();

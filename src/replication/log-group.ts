@@ -64,12 +64,12 @@ export interface NodeContext {
   readonly retention: RetentionLimits;
   readonly formats: FormatRange;
   readonly self: ReplicaId;
-  readonly boot: BootId;
+  readonly bootId: BootId;
   readonly diskMonitor: DiskSpaceMonitor;
   readonly log: BlockLog;
   readonly hardState: HardStateFile;
   /** The log as stored, which may contain deleted traces. Code that serves clients must read `filteredLog` instead. */
-  readonly entries: LogReader;
+  readonly logReader: LogReader;
   readonly filteredLog: FilteredLog;
   readonly archiveJournal: ArchiveJournal;
   readonly tombstoneJournal: TombstoneJournal;
@@ -82,11 +82,11 @@ export interface NodeContext {
 }
 
 export interface LogGroupOptions {
-  readonly terms: readonly TermRun[];
+  readonly termRuns: readonly TermRun[];
   /** Log consumers in addition to the built-in ones. */
   readonly consumers: readonly LogConsumer[];
   /** Reports whether exports are backlogged, in which case the scrub pauses. */
-  readonly exports: { readonly isOverloaded: boolean };
+  readonly exportQueue: { readonly isOverloaded: boolean };
   /** Sends this node's status report to all peers immediately. */
   readonly broadcastReport: () => void;
 }
@@ -100,7 +100,7 @@ export class LogGroup {
   readonly leadership: LeadershipManager;
   readonly leaderHealth: LeaderHealthMonitor;
   readonly expiry: ExpiryCoordinator;
-  readonly scrub: Scrubber;
+  readonly scrubber: Scrubber;
   readonly localWrites: LocalWriteService;
   readonly metadata: LogMetadataTracker;
   readonly tombstoneTracker: TombstoneTracker;
@@ -112,7 +112,7 @@ export class LogGroup {
   readonly stopCoordinator: StopCoordinator;
   readonly history: ClusterHistory;
   readonly #context: NodeContext;
-  readonly requests: LeaderRequestRouter;
+  readonly requestRouter: LeaderRequestRouter;
   readonly #consumers: readonly LogConsumer[];
   /** The commit index in the hard state when this group started. */
   readonly #initialCommit: LogIndex;
@@ -120,7 +120,7 @@ export class LogGroup {
 
   private constructor(
     context: NodeContext,
-    { exports, broadcastReport }: LogGroupOptions,
+    { exportQueue, broadcastReport }: LogGroupOptions,
     components: Pick<
       LogGroup,
       | 'replica'
@@ -151,25 +151,25 @@ export class LogGroup {
     this.#consumers = consumers;
     this.#initialCommit = context.hardState.state?.commit ?? emptyLog.index;
     const sharedDeps = { ...context, ...platform, replica };
-    const requests = new LeaderRequestRouter(sharedDeps);
-    this.requests = requests;
-    this.membership = new MembershipManager({ ...sharedDeps, localWrites, requests });
-    this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata, requests });
-    this.leadership = new LeadershipManager({ ...sharedDeps, requests });
+    const requestRouter = new LeaderRequestRouter(sharedDeps);
+    this.requestRouter = requestRouter;
+    this.membership = new MembershipManager({ ...sharedDeps, localWrites, requestRouter });
+    this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata, requestRouter });
+    this.leadership = new LeadershipManager({ ...sharedDeps, requestRouter });
     const { leadership } = this;
     this.stopCoordinator = new StopCoordinator({
       ...sharedDeps,
       leadership,
-      requests,
+      requestRouter,
       isReady: () => this.notReadyReason === null,
       broadcastReport,
     });
     this.leaderHealth = new LeaderHealthMonitor({ ...sharedDeps, leadership, expiry });
-    this.scrub = Scrubber.start({
+    this.scrubber = Scrubber.start({
       ...context,
       index,
       getAppliedIndex: () => replica.status.applied,
-      isBusy: () => exports.isOverloaded || log.stagedBytes > limits.scrubYieldBytes,
+      isBusy: () => exportQueue.isOverloaded || log.stagedBytes > limits.scrubYieldBytes,
       bytesPerSecond: limits.scrubBytesPerSecond,
       passDelayMs: limits.scrubRestMs,
     });
@@ -201,7 +201,7 @@ export class LogGroup {
   }
 
   static async start(context: NodeContext, options: LogGroupOptions): Promise<LogGroup> {
-    const { platform, logger, limits, retention, log, hardState, entries, diskMonitor } = context;
+    const { platform, logger, limits, retention, log, hardState, logReader, diskMonitor } = context;
     const metadata = new LogMetadataTracker();
     metadata.merge(log.base?.facts);
     metadata.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
@@ -210,7 +210,7 @@ export class LogGroup {
     const index = await TraceIndexer.open({
       platform,
       log,
-      entries,
+      entries: logReader,
       logger,
       incarnation: hardState.state?.incarnation ?? '',
       flushEntries: limits.indexFlushEntries,
@@ -266,7 +266,7 @@ export class LogGroup {
       computeEntryTimeMs: (previousMs) => expiry.computeEntryTimeMs(previousMs),
       canAcceptBlocks: () => group?.leaderHealth.canAcceptBlocks ?? false,
     });
-    for (const { index: hole, reason } of log.opened.holes) entries.reportCorruption(hole, reason);
+    for (const { index: hole, reason } of log.opened.holes) logReader.reportCorruption(hole, reason);
     const components = {
       index,
       localWrites,
@@ -478,16 +478,16 @@ export class LogGroup {
     this.#isShuttingDown = true;
     this.replica.stop();
     for (const consumer of this.#consumers) consumer.stop?.();
-    this.scrub.stop();
+    this.scrubber.stop();
     this.purger.stop();
     this.expiry.stop();
-    this.requests.close();
+    this.requestRouter.close();
   }
 
   async close(): Promise<void> {
     this.stop();
     await this.replica.idle();
-    await this.scrub.idle();
+    await this.scrubber.idle();
     await this.purger.idle();
     await this.expiry.idle();
     for (const consumer of this.#consumers) await consumer.close();

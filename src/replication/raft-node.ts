@@ -93,17 +93,17 @@ export class RaftNode {
       sendFetch: (peer: NodeId, ref: EntryRef) => link.send(peer, { kind: 'fetch', ...ref }),
     };
     const purge = (entry: Entry): Promise<Entry | null> => this.#purgeFetchedEntry(entry);
-    const entries = new LogReader({ log, clock, logger, ...peerAccess, purge, fatal });
+    const logReader = new LogReader({ log, clock, logger, ...peerAccess, purge, fatal });
     const archiveJournal = new ArchiveJournal({ log, clock, ...peerAccess });
     const tombstoneJournal = new TombstoneJournal({ log, clock, ...peerAccess });
     link.register({
       fetch: (ref, from) => void this.#serveEntry(from.node, ref),
       fetched: ({ entry }, from) => {
-        entries.receive(from.node, entry);
+        logReader.receive(from.node, entry);
         archiveJournal.receive(entry);
         tombstoneJournal.receive(entry);
       },
-      lacking: (ref, from) => entries.handleFetchMiss(from.node, ref),
+      lacking: (ref, from) => logReader.handleFetchMiss(from.node, ref),
       report: (report, from) => peers.recordReport(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
     this.ackLatency = new AckLatencyTracker(clock);
@@ -114,12 +114,12 @@ export class RaftNode {
       retention: options.retention ?? { ageMs: null, bytes: null },
       formats: options.formats ?? supportedFormatLevels,
       self: toReplicaId(node, incarnation),
-      boot: asBootId(Buffer.from(random.bytes(16)).toString('hex')),
+      bootId: asBootId(Buffer.from(random.bytes(16)).toString('hex')),
       diskMonitor,
       log,
       hardState,
-      entries,
-      filteredLog: new FilteredLog({ platform, entries, getTombstones: () => this.#tombstones }),
+      logReader,
+      filteredLog: new FilteredLog({ platform, logReader, getTombstones: () => this.#tombstones }),
       archiveJournal,
       tombstoneJournal,
       transport,
@@ -150,7 +150,7 @@ export class RaftNode {
   }
 
   /** Connects to the other nodes. On failure, closes the node and rejects with a message for the operator. */
-  async start(exportQueue: LogGroupOptions['exports']): Promise<void> {
+  async start(exportQueue: LogGroupOptions['exportQueue']): Promise<void> {
     try {
       const corruption = await this.#starter.start(exportQueue);
       this.#updatePeers();
@@ -244,12 +244,12 @@ export class RaftNode {
   /** The identity that this node presents on every peer connection. */
   get hello(): Hello {
     const { node, httpUrl, address } = this.#options;
-    const { self, boot, hardState, addresses, formats } = this.context;
+    const { self, bootId, hardState, addresses, formats } = this.context;
     return {
       protocol: protocolVersion,
       node,
       replica: self,
-      boot,
+      boot: bootId,
       clusterId: this.#starter.clusterId,
       founded: this.group !== null,
       hardStateCounter: hardState.initialCounter,
@@ -288,8 +288,8 @@ export class RaftNode {
    * that the entry is committed, because the peer requests it by hash.
    */
   async #serveEntry(node: NodeId, ref: EntryRef): Promise<void> {
-    const { log, entries, link } = this.context;
-    const entry = await entries.handleFetch(ref).catch(this.#fatal);
+    const { log, logReader, link } = this.context;
+    const entry = await logReader.handleFetch(ref).catch(this.#fatal);
     if (entry === undefined || this.#stopped) return;
     const { base } = log;
     if (entry === null && base !== null && ref.index <= base.position.index) link.send(node, { kind: 'trimmed', base });
@@ -361,12 +361,12 @@ export class RaftNode {
   };
 
   #stop(): void {
-    const { diskMonitor, entries } = this.context;
+    const { diskMonitor, logReader } = this.context;
     this.#stopped = true;
     this.#cancelPoll();
     diskMonitor.stop();
     this.#starter.stop();
-    entries.close();
+    logReader.close();
   }
 
   /**
@@ -385,12 +385,12 @@ export class RaftNode {
    * an unknown outcome.
    */
   async close(): Promise<void> {
-    const { log, hardState, entries, diskMonitor } = this.context;
+    const { log, hardState, logReader, diskMonitor } = this.context;
     await this.prepareToStop();
     this.#stop();
     await this.#options.transport.close();
     await this.#starter.close();
-    await entries.idle();
+    await logReader.idle();
     await diskMonitor.idle();
     await log.close();
     await hardState.close();

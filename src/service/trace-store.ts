@@ -110,12 +110,12 @@ export class TraceStore {
   #lookupCount = 0;
 
   private constructor(node: RaftNode, { redactor = null, archive = null, archiveReader = null }: TraceStoreOptions) {
-    const { platform, self, boot, limits } = node.context;
+    const { platform, self, bootId, limits } = node.context;
     this.id = toNodeId(self);
     this.#node = node;
     this.#ingest = new IngestBatcher({
       ...platform,
-      bootId: boot,
+      bootId,
       limits,
       redactor,
       getTombstones: () => (node.group?.tombstones.isEmpty === false ? node.group.tombstones : null),

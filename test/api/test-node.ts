@@ -41,7 +41,7 @@ export class TestNode {
       toolPorts = {},
       serviceGraph = false,
       selfTraces = null,
-      connectionAgeMs = 300_000,
+      maxConnectionAgeMs = 300_000,
       nats = null,
       prices = null,
       archive = null,
@@ -55,7 +55,7 @@ export class TestNode {
           | 'http'
           | 'oidc'
           | 'audit'
-          | 'connectionAgeMs'
+          | 'maxConnectionAgeMs'
           | 'nats'
           | 'prices'
           | 'tls'
@@ -83,7 +83,7 @@ export class TestNode {
         grpc: ephemeralAddress,
         peer: ephemeralAddress,
         corsOrigins: [shopOrigin],
-        connectionAgeMs,
+        maxConnectionAgeMs,
         auth,
         oidc,
         audit,

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
@@ -10,7 +10,7 @@ const shop = createSampleShop(new SeededRandom(5));
 let node: TestNode;
 let browser: TestBrowser;
 
-const createOrder = (bankMs: number, queries: number): Call => ({
+const createOrder = (bankMs: number, queries: number): SampleCall => ({
   service: 'till',
   name: 'Pay',
   kind: 2,

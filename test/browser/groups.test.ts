@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
@@ -11,7 +11,7 @@ const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
 let node: TestNode;
 let browser: TestBrowser;
 
-const createOffersCall = (tenant: string): Call => ({
+const createOffersCall = (tenant: string): SampleCall => ({
   service: 'loans',
   name: 'GET /offers',
   kind: 2,

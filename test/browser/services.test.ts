@@ -3,7 +3,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { spanKindCodes } from '../support/shop-model.ts';
 import { exportSpans } from './fixtures.ts';
@@ -14,7 +14,7 @@ const arabic = 'خدمة الدفع';
 let browser: TestBrowser;
 const nodes: TestNode[] = [];
 
-async function startNodeWith(...roots: readonly Call[]): Promise<TestNode> {
+async function startNodeWith(...roots: readonly SampleCall[]): Promise<TestNode> {
   const node = await TestNode.start();
   nodes.push(node);
   const spans: SampleSpans = new Map();
@@ -24,7 +24,12 @@ async function startNodeWith(...roots: readonly Call[]): Promise<TestNode> {
   return node;
 }
 
-const createServerCall = (service: string, name: string, calls: readonly Call[] = [], failure?: string): Call => ({
+const createServerCall = (
+  service: string,
+  name: string,
+  calls: readonly SampleCall[] = [],
+  failure?: string,
+): SampleCall => ({
   service,
   name,
   kind: spanKindCodes.server,
@@ -32,7 +37,7 @@ const createServerCall = (service: string, name: string, calls: readonly Call[] 
   calls,
   ...(failure === undefined ? {} : { failure }),
 });
-const createOrder = (failure?: string): Call =>
+const createOrder = (failure?: string): SampleCall =>
   createServerCall('web', 'POST /order', [
     createServerCall('cart', 'GetCart'),
     createServerCall('bank', 'Debit', [], failure),

@@ -1,6 +1,6 @@
 /** Tests how the UI identifies traces that are slow relative to their operation. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -10,7 +10,7 @@ const shop = createSampleShop(new SeededRandom(12));
 let node: TestNode;
 let browser: TestBrowser;
 
-const createCall = (name: string, selfMs: number, card: string): Call => ({
+const createCall = (name: string, selfMs: number, card: string): SampleCall => ({
   ...{ service: 'till', name, kind: 2, selfMs },
   calls: [{ service: 'bank', name: 'Debit', kind: 2, selfMs: 1, attributes: { card } }],
 });

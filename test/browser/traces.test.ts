@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
@@ -11,7 +11,7 @@ let node: TestNode;
 let browser: TestBrowser;
 
 /** Creates a call of this duration. Calls over one second fail, and all slow calls use a different card. */
-const createCall = (selfMs: number): Call => ({
+const createCall = (selfMs: number): SampleCall => ({
   service: 'till',
   name: `Pay ${selfMs}`,
   kind: 2,

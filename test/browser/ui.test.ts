@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
-import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
@@ -11,7 +11,7 @@ let node: TestNode;
 let browser: TestBrowser;
 
 /** Exports the traces, and returns their IDs. */
-async function exportTraces(...roots: readonly Call[]): Promise<string[]> {
+async function exportTraces(...roots: readonly SampleCall[]): Promise<string[]> {
   const spans: SampleSpans = new Map();
   const ids = roots.map((root, index) => shop.encodeTrace(root, Date.now() - index * 1_000, spans));
   await exportSpans(node.url, spans);
@@ -46,7 +46,7 @@ test('opens a trace when a traceparent is pasted into the search box', async () 
 });
 
 test('searches, opens a trace, selects the failed span, finds text and goes back by keyboard', async () => {
-  const failed: Call = { service: 'bank', name: 'Debit', kind: 2, selfMs: 20, failure: 'no money' };
+  const failed: SampleCall = { service: 'bank', name: 'Debit', kind: 2, selfMs: 20, failure: 'no money' };
   await exportTraces({ service: 'till', name: 'Pay', kind: 2, selfMs: 5, calls: [failed] });
   const page = await browser.open(`${node.url}/ui/`);
   await page.keyboard.press('/');
@@ -85,7 +85,7 @@ test('copies a link to a span and opens the keyboard help with the mouse', async
 });
 
 test('shares the selection between the flame graph and the waterfall', async () => {
-  const query: Call = { service: 'db', name: 'SELECT', kind: 3, selfMs: 20 };
+  const query: SampleCall = { service: 'db', name: 'SELECT', kind: 3, selfMs: 20 };
   const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, selfMs: 5, calls: [query] });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').nth(1).waitFor();

@@ -31,7 +31,7 @@ export class TestGateway {
         grpc: ephemeralAddress,
         corsOrigins: [],
         signals: { metrics: null, logs: null },
-        connectionAgeMs: 300_000,
+        maxConnectionAgeMs: 300_000,
         auth: null,
         oidc: null,
         tls: null,

@@ -4,7 +4,7 @@ import { globSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { type CliResult, runCli } from '../cli/run-quorate.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { type SmallExport, createSmallExport } from '../support/otlp-workload.ts';
@@ -50,7 +50,7 @@ test('rejects a manually rewritten 0.5.0 file after the upgrade, and serves it o
   await promisify(execFile)(duckdb, ['-c', sql]);
   renameSync(`${path}.new`, path);
 
-  node.program = currentProgram;
+  node.program = currentProgramPath;
   await node.start();
   await eventually('the format level rises', async () => (await fetchStatus()).formatLevel >= 5);
   const mentionsFile = expect.stringContaining(file) as string;

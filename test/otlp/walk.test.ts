@@ -10,7 +10,7 @@ import {
   fixed64Field,
   messageField,
   varintField,
-  type Encoded,
+  type EncodedProtobuf,
 } from '../support/protobuf-writer.ts';
 import {
   listAcceptedSpans,
@@ -213,11 +213,12 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       keyBytesMax: 200,
       valueBytesMax: 300,
     };
-    const attribute = (number: number, key = 'k', value = 'v'): Encoded =>
+    const attribute = (number: number, key = 'k', value = 'v'): EncodedProtobuf =>
       messageField(number, [bytesField(1, key), bytesField(2, bytesField(1, value))]);
-    const repeat = (count: number, field: Encoded): Encoded[] => Array.from({ length: count }, () => field);
+    const repeat = (count: number, field: EncodedProtobuf): EncodedProtobuf[] =>
+      Array.from({ length: count }, () => field);
     const long = 'y'.repeat(150);
-    const rows: [string, SpanRejectionReason, (excess: number) => Encoded][] = [
+    const rows: [string, SpanRejectionReason, (excess: number) => EncodedProtobuf][] = [
       ['short attributes', 'attributes', (excess) => encodeSpanFields(...repeat(3 + excess, attribute(9)))],
       ['long attributes', 'attributes', (excess) => encodeSpanFields(...repeat(3 + excess, attribute(9, 'k', long)))],
       [
@@ -353,7 +354,7 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
   test('rejects spans once the copies of a resource for each scope far exceed the request size', () => {
     const resource = messageField(1, [bytesField(99, Buffer.alloc(100_000))]);
     const scope = messageField(2, [bytesField(3, 'u'), bytesField(2, good)]);
-    const scopes = (count: number): Encoded[] => Array.from({ length: count }, () => scope);
+    const scopes = (count: number): EncodedProtobuf[] => Array.from({ length: count }, () => scope);
     // The first MiB is always allowed, regardless of the request size.
     expect(walkTestExport(messageField(1, [resource, ...scopes(10)]), { ...limits, sharedRatioMax: 1 }).spanCount).toBe(
       10,

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { Backoff } from '../../src/platform/backoff.ts';
 
-const takeDelays = (backoff: Backoff, count: number): number[] => Array.from({ length: count }, () => backoff.next());
+const takeDelays = (backoff: Backoff, count: number): number[] =>
+  Array.from({ length: count }, () => backoff.nextDelayMs());
 
 test('doubles the delay up to the maximum', () => {
   expect(takeDelays(new Backoff(100, 500), 5)).toEqual([100, 200, 400, 500, 500]);

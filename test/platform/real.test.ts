@@ -180,7 +180,7 @@ describe('behavior outside the conformance suites', () => {
     const other = createServer().listen(0, '127.0.0.53');
     await once(other, 'listening');
     const { port } = other.address() as AddressInfo;
-    const network = new RealPipeNetwork({ localAddresses: () => ['127.0.0.1'] });
+    const network = new RealPipeNetwork({ getLocalAddresses: () => ['127.0.0.1'] });
     const listener = await network.listen({ host: allInterfaces, port }, (pipe) => pipe.close());
     (await network.connect({ host: '127.0.0.1', port }, { timeoutMs: hangTimeoutMs })).close();
     await expect(network.listen({ host: allInterfaces, port }, () => undefined)).rejects.toThrow('EADDRINUSE');

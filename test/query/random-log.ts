@@ -12,7 +12,13 @@ import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { generateExport } from '../fuzz/generate-export.ts';
 import { encodeStoredSpans } from '../fuzz/stored-spans.ts';
 import { simCodec } from '../sim/platform/codec.ts';
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
+import {
+  bytesField,
+  type EncodedProtobuf,
+  fixed64Field,
+  messageField,
+  varintField,
+} from '../support/protobuf-writer.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
 import { parseNaiveSpans, type NaiveSpan } from './naive-search.ts';
@@ -116,7 +122,7 @@ export class RandomLog {
     return request;
   }
 
-  #createTypicalExport(): Encoded {
+  #createTypicalExport(): EncodedProtobuf {
     const random = this.#random;
     const name = random.pick([...services, invalidUtf8]);
     const service = random.below(12) === 0 ? [] : [encodeKeyValue(1, 'service.name', bytesField(1, name))];
@@ -128,10 +134,10 @@ export class RandomLog {
     return messageField(1, [resource, messageField(2, [scope, ...spans])]);
   }
 
-  #createSpan(): Encoded {
+  #createSpan(): EncodedProtobuf {
     const random = this.#random;
     const startNs = this.#pickStartNs();
-    const optional = (...fields: Encoded[]): Encoded[] => (random.below(3) === 0 ? fields : []);
+    const optional = (...fields: EncodedProtobuf[]): EncodedProtobuf[] => (random.below(3) === 0 ? fields : []);
     return messageField(2, [
       bytesField(1, random.pickSkewed(this.#traceIds)),
       // Some clients use the same span ID for both sides of a call.
@@ -179,7 +185,7 @@ export class RandomLog {
   }
 }
 
-function encodeKeyValue(field: number, key: string | Uint8Array, value: Encoded): Encoded {
+function encodeKeyValue(field: number, key: string | Uint8Array, value: EncodedProtobuf): EncodedProtobuf {
   return messageField(field, [bytesField(1, key), bytesField(2, value)]);
 }
 

@@ -99,7 +99,7 @@ class Follower {
           formatLevelWritten: 1,
         });
       const { clock } = platform;
-      const entries = new LogReader({
+      const logReader = new LogReader({
         log,
         clock,
         logger: silentLogger,
@@ -111,12 +111,12 @@ class Follower {
       this.replica = await Replica.start({
         ...platform,
         self: n2,
-        boot: asBootId('b1'),
+        bootId: asBootId('b1'),
         logger: silentLogger,
         log,
-        entries,
+        logReader,
         hardState,
-        terms: await log.readTermRuns(),
+        termRuns: await log.readTermRuns(),
         computeEntryTimeMs: () => 0,
         consumers: [{ ...createTestConsumer(() => undefined), applied: log.base?.position.index ?? emptyLog.index }],
         metadata: new LogMetadataTracker(),

@@ -54,7 +54,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
           },
         };
   const { platform } = machine;
-  const filteredLog = new FilteredLog({ platform, entries: log, getTombstones: () => null });
+  const filteredLog = new FilteredLog({ platform, logReader: log, getTombstones: () => null });
   const context = { log, filteredLog, platform, limits } as unknown as NodeContext;
   const noUnpurgedBlocks = { listBlocksForReads: async () => [] };
   const group = {

@@ -4,7 +4,13 @@ import type { MapEdge } from '../../src/common/api-types.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { ServiceMapResult } from '../../src/query/analysis/service-map-builder.ts';
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
+import {
+  bytesField,
+  type EncodedProtobuf,
+  fixed64Field,
+  messageField,
+  varintField,
+} from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
 import { type ClusterNode, StoreCluster } from './store-cluster.ts';
@@ -40,7 +46,7 @@ const sent = Array.from({ length: 400 }, () => ({
 }));
 const calls = sent.filter(({ startNs }) => startNs >= time.fromNs && startNs <= time.toNs);
 
-const encodeSpan = (service: string, fields: readonly Encoded[]): Encoded =>
+const encodeSpan = (service: string, fields: readonly EncodedProtobuf[]): EncodedProtobuf =>
   messageField(1, [
     messageField(1, [encodeAttribute(1, 'service.name', service)]),
     messageField(2, [messageField(2, fields)]),

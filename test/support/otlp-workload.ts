@@ -6,7 +6,7 @@
  * span is sent twice and the load generator stays cheap.
  */
 import { bytesField, bytesHeader, fixed32Field, fixed64Field, messageField, varintField } from './protobuf-writer.ts';
-import type { Encoded } from './protobuf-writer.ts';
+import type { EncodedProtobuf } from './protobuf-writer.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { encodeAttribute, spanKindCodes, createShopServices } from './shop-model.ts';
 import type { Service } from './shop-model.ts';
@@ -132,8 +132,8 @@ function applyMask(view: DataView, start: number, words: readonly number[]): voi
 
 interface EncodedSpan extends PatchOffsets {
   readonly bytes: Buffer;
-  readonly resource: Encoded;
-  readonly scope: Encoded;
+  readonly resource: EncodedProtobuf;
+  readonly scope: EncodedProtobuf;
 }
 
 const createPatchOffsets = (): PatchOffsets => ({
@@ -232,9 +232,9 @@ function generateSpan(
   const { required, optional } = operation.generateAttributes(random, failed);
   const optionalAttributes = optional.slice(0, Math.floor((optional.length + 1) * random.fraction() ** 3));
   const offsets = createPatchOffsets();
-  const parts: Encoded[] = [];
+  const parts: EncodedProtobuf[] = [];
   let length = 0;
-  const append = (part: Encoded): number => {
+  const append = (part: EncodedProtobuf): number => {
     parts.push(part);
     length += part.length;
     return length;
@@ -285,10 +285,10 @@ const hasLowCardinality = (key: string): boolean => !highCardinalityKeys.has(key
 
 /** Groups spans by resource and scope, as a collector does. */
 function packBatch(spans: readonly EncodedSpan[]): Batch {
-  const resources = new Map<Encoded, Map<Encoded, EncodedSpan[]>>();
+  const resources = new Map<EncodedProtobuf, Map<EncodedProtobuf, EncodedSpan[]>>();
   for (const span of spans) {
     let scopes = resources.get(span.resource);
-    if (scopes === undefined) resources.set(span.resource, (scopes = new Map<Encoded, EncodedSpan[]>()));
+    if (scopes === undefined) resources.set(span.resource, (scopes = new Map<EncodedProtobuf, EncodedSpan[]>()));
     const scopeSpans = scopes.get(span.scope);
     if (scopeSpans === undefined) scopes.set(span.scope, [span]);
     else scopeSpans.push(span);
@@ -301,7 +301,7 @@ function packBatch(spans: readonly EncodedSpan[]): Batch {
     position += part.length;
   };
   const getFieldSize = (contentBytes: number): number => bytesHeader(2, contentBytes).length + contentBytes;
-  const getScopeSize = (scope: Encoded, groupSpans: readonly EncodedSpan[]): number =>
+  const getScopeSize = (scope: EncodedProtobuf, groupSpans: readonly EncodedSpan[]): number =>
     groupSpans.reduce((sum, { bytes }) => sum + getFieldSize(bytes.length), scope.length);
   for (const [resource, scopes] of resources) {
     let contentBytes = resource.length;

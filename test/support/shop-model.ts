@@ -4,7 +4,7 @@
  */
 import { encodeAttribute, type AttributeValue, spanKindCodes } from '../../cluster/sample/span-fields.ts';
 import { bytesField, messageField } from './protobuf-writer.ts';
-import type { Encoded } from './protobuf-writer.ts';
+import type { EncodedProtobuf } from './protobuf-writer.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 export { encodeAttribute, spanKindCodes };
@@ -15,7 +15,7 @@ type Attributes = readonly (readonly [key: string, value: AttributeValue])[];
 export interface Operation {
   readonly name: string;
   readonly kind: number;
-  readonly scope: Encoded;
+  readonly scope: EncodedProtobuf;
   /** Returns seven attributes that are always present, and up to five optional ones. */
   readonly generateAttributes: (
     random: SeededRandom,
@@ -27,7 +27,7 @@ export interface Operation {
 export interface Service {
   readonly name: string;
   /** One encoded Resource per running instance. */
-  readonly instances: readonly Encoded[];
+  readonly instances: readonly EncodedProtobuf[];
   readonly operations: readonly Operation[];
   readonly calls: readonly string[];
 }
@@ -79,13 +79,13 @@ const browsers = [
 const tiers = ['free', 'basic', 'gold'];
 const countries = ['DE', 'US', 'FR', 'IT', 'NL', 'PL', 'JP', 'BR'];
 
-const scopeCache = new Map<string, Encoded>();
+const scopeCache = new Map<string, EncodedProtobuf>();
 
 /**
  * Encodes an InstrumentationScope. Returns the same buffer for the same name, because spans are grouped by the identity
  * of that buffer.
  */
-function getScope(name: string, version: string): Encoded {
+function getScope(name: string, version: string): EncodedProtobuf {
   const encoded = scopeCache.get(name) ?? messageField(1, [bytesField(1, name), bytesField(2, version)]);
   scopeCache.set(name, encoded);
   return encoded;
@@ -233,7 +233,7 @@ function createPublishOperation(service: string, resourceName: string): Operatio
   };
 }
 
-function encodeResource(random: SeededRandom, service: string, language: string, instance: number): Encoded {
+function encodeResource(random: SeededRandom, service: string, language: string, instance: number): EncodedProtobuf {
   const pod = `${service}-${randomHex(random, 5)}-${randomHex(random, 3)}`;
   return messageField(1, [
     encodeAttribute(1, 'service.name', service),

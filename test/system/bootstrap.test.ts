@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 
@@ -116,7 +116,7 @@ describe('cluster/bootstrap', () => {
 it('`quorate dev` restarts a killed node, as documented in docs/install.md', async () => {
   const data = createTestDirectory('dev');
   const args = ['dev', '--base-port', String(await findFreeBasePort()), '--data', data];
-  const running = new BootstrapProcess(args, { NODE_OPTIONS: `--import=${loader}` }, currentProgram);
+  const running = new BootstrapProcess(args, { NODE_OPTIONS: `--import=${loader}` }, currentProgramPath);
   bootstrap = running;
   await running.waitForOutput(/Three nodes are running/);
   process.kill(running.nodePids[0] ?? 0, 'SIGKILL');

@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
@@ -164,7 +164,7 @@ test('deletes a trace stored by release a611b5d after an upgrade, and leaves all
 
   for (const node of cluster.nodes) {
     expect(await node.stop()).toBe('exit code 0');
-    node.program = currentProgram;
+    node.program = currentProgramPath;
     await node.start();
   }
   const isLevelRaised = async (): Promise<boolean> => {

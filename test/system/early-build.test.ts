@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
@@ -104,7 +104,7 @@ test('preserves everything that 0.2.0-dev stored, byte for byte, after all nodes
   await nodes[2]?.kill();
   for (const node of nodes) {
     await node.stop();
-    node.program = currentProgram;
+    node.program = currentProgramPath;
   }
   // Interrupt the first starts at random points.
   for (const node of nodes) {
@@ -147,20 +147,20 @@ test('0.2.0-dev and this version report that they cannot form a cluster, and a n
   const message =
     /runs Quorate 0\.2\.0-dev, which cannot be in one cluster with Quorate \S+: stop all nodes, then start/;
   await n3.stop();
-  n3.program = currentProgram;
+  n3.program = currentProgramPath;
   await n3.start({ ready: false });
   expect(await n3.waitForLine('0.2.0-dev')).toMatch(message);
   await send(n1);
   await send(n2);
 
   await n2.stop();
-  n2.program = currentProgram;
+  n2.program = currentProgramPath;
   await n2.start();
   await n3.waitUntilReady();
   expect(await n1.exited).toBe('exit code 1');
   expect(n1.lastLines.at(-1)).toMatch(message);
   await send(n3);
-  n1.program = currentProgram;
+  n1.program = currentProgramPath;
   await n1.start();
   const client = new QuorateClient({ id: 'n1', url: n1.http });
   onTestFinished(() => client.close());

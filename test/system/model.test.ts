@@ -1,6 +1,6 @@
 /** A few sequences of the model-based system test (docs/testing.md). `make model` runs any number of them. */
 import { expect, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { installDuckDb } from '../model/programs.ts';
 import { runSequence } from '../model/sequence.ts';
 
@@ -8,7 +8,7 @@ import { runSequence } from '../model/sequence.ts';
 const seeds = [1, 3, 5];
 
 test.each(seeds)('the deployment matches the model throughout sequence %i', async (seed) => {
-  const programs = { quorate: process.env['PROGRAM'] || currentProgram, duckdb: await installDuckDb() };
+  const programs = { quorate: process.env['PROGRAM'] || currentProgramPath, duckdb: await installDuckDb() };
   const { failure } = await runSequence(seed, { programs });
   if (failure !== null) expect.fail(failure);
 });

@@ -5,7 +5,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -55,7 +55,7 @@ test.each<Release>(['0.5.0', '0.7.0'])(
     const before = computeChecksums();
     expect(Object.keys(before).length).toBeGreaterThan(1);
 
-    node.program = currentProgram;
+    node.program = currentProgramPath;
     await node.start();
     expect(await runCli(['trace', 'get', oldTraceId, '--url', client.url])).toMatchObject({ code: 0, stderr: '' });
     expect((await runCli(['trace', 'holds', '--url', client.url])).stdout).toContain('case 12');

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';
@@ -69,7 +69,7 @@ test('a 0.3.1 data directory verifies before and after the upgrade, even with mo
   };
   await verify();
 
-  node.program = currentProgram;
+  node.program = currentProgramPath;
   await node.start();
   await send(createWideExport(random, startMs));
   await eventually(
@@ -110,7 +110,7 @@ test('counts stay complete while a 0.3.1 cluster is upgraded under load and its 
   for (const node of cluster.nodes) {
     await eventually('more acks', async () => acked > 50, waitOptions);
     expect(await node.stop()).toBe('exit code 0');
-    node.program = currentProgram;
+    node.program = currentProgramPath;
     await node.start();
     await eventually(`${node.id} counts all`, () => countsAllAcked(cluster.client(node.id)), waitOptions);
   }

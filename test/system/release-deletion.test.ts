@@ -1,6 +1,6 @@
 /** Traces deleted by Quorate 0.6.0 stay deleted after an upgrade, and the blocks that it rewrote remain readable. */
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -24,7 +24,7 @@ test('a deletion made by 0.6.0 stays in effect after the upgrade', async () => {
   expect(await node.stop()).toBe('exit code 0');
   expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
 
-  node.program = currentProgram;
+  node.program = currentProgramPath;
   await node.start();
   expect((await client.export(createKeywordExport(deleted, 'Ada'))).detail).toMatch(/^200 .*deleted/s);
   expect([await client.fetchSpanIds(deleted), await client.fetchSpanIds(kept)]).toEqual([[], [kept.slice(16)]]);

@@ -4,7 +4,7 @@
  * format level.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -40,7 +40,7 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     };
 
     const [first = '', second = '', last = ''] = await listLeaderLast();
-    for (const id of [first, second]) await restartAs(id, currentProgram);
+    for (const id of [first, second]) await restartAs(id, currentProgramPath);
     // Run the mixed cluster under both an old and a new leader.
     await eventually('a leader that runs this version', async () => {
       const leader = await cluster.leader();
@@ -54,7 +54,7 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     if (release === '0.2.0') expect((await switchToAp(second)).status).toBe(409);
     for (const id of [second, first]) await restartAs(id, oldProgram);
     await traffic.waitForAcks(100);
-    for (const id of await listLeaderLast()) await restartAs(id, currentProgram);
+    for (const id of await listLeaderLast()) await restartAs(id, currentProgramPath);
     await eventually(`format level ${supportedFormatLevels.newest} on every node`, async () => {
       const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
       return states.every(

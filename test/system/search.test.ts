@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient, type SearchPage } from '../support/quorate-client.ts';
@@ -115,7 +115,7 @@ test(
     expect((await first.export(body)).outcome).toBe('ok');
 
     for (const node of cluster.nodes) await node.stop();
-    for (const node of cluster.nodes) node.program = currentProgram;
+    for (const node of cluster.nodes) node.program = currentProgramPath;
     await Promise.all(cluster.nodes.map((node) => node.start()));
     const initialResults = await searchAllPages(first, 'service:payment error');
     expect(initialResults.length).toBeGreaterThan(20);

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { LocalNode } from '../../cluster/local-node.ts';
-import { currentProgram } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import { limits } from '../../src/common/limits.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 
@@ -58,7 +58,7 @@ describe('quorate start', () => {
 
   const pinnedNode = join(import.meta.dirname, '../../node_modules/.bin/node');
   it.each([
-    ['bin/quorate', currentProgram, []],
+    ['bin/quorate', currentProgramPath, []],
     ['the command of the image', join(import.meta.dirname, '../../src/cli/quorate.ts'), [pinnedNode]],
   ])(
     '%s stops on SIGTERM as PID 1 of a container, even while it is still loading',

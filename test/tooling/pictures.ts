@@ -13,7 +13,7 @@ import { ConversationGenerator } from '../support/agents/conversation-generator.
 import { TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { sendSpans, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
-import { type Call, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { edgeCaseTraces, sendEdgeCaseTrace, generateManyServicesTrace } from './edge-case-traces.ts';
 
@@ -62,7 +62,7 @@ async function capture(name: string, url: string, text: RegExp, ...keys: readonl
   console.log(`${name}: ${url} ${keys.join(' ')}`);
 }
 
-async function sendTrace(url: string, call: Call): Promise<string> {
+async function sendTrace(url: string, call: SampleCall): Promise<string> {
   const sampleSpans: SampleSpans = new Map();
   const id = shop.encodeTrace(call, Date.now(), sampleSpans);
   await sendSpans(url, sampleSpans);

@@ -3,14 +3,14 @@
  * body is read, and is charged its actual size afterward. A compressed request can therefore make the balance negative,
  * in which case the client is rejected until the bucket has refilled.
  */
-import type { ByteLimit } from '../../config/auth-file.ts';
+import type { IngestRateLimit } from '../../config/auth-file.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 
 export class TokenBucket {
   readonly #clientName: string;
   readonly #clock: Clock;
-  #limit: ByteLimit | null = null;
+  #limit: IngestRateLimit | null = null;
   /** Bytes that the client may send now. Negative if it is in debt. */
   #availableBytes = 0;
   #lastRefillMs = 0;
@@ -25,7 +25,7 @@ export class TokenBucket {
   }
 
   /** Null means unlimited. Changing an existing limit does not refill the bucket. */
-  set limit(limit: ByteLimit | null) {
+  set limit(limit: IngestRateLimit | null) {
     if (limit !== null && this.#limit === null) {
       this.#availableBytes = limit.burstBytes;
       this.#lastRefillMs = this.#clock.monotonicMs();

@@ -6,7 +6,7 @@ import { Worker } from 'node:worker_threads';
 import { createBugError, toError, QuorateError } from '../../common/errors.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { jsonWorkerUrl } from '../../common/program-files.ts';
-import { PendingRequests } from '../../platform/pending-requests.ts';
+import { PendingRequestTable } from '../../platform/pending-requests.ts';
 import {
   type JsonChunk,
   type DecodeLimits,
@@ -26,7 +26,7 @@ const youngGenerationMb = 3;
 
 export class JsonThread {
   readonly #worker: Worker;
-  readonly #pendingRequests = new PendingRequests();
+  readonly #pendingRequests = new PendingRequestTable();
   #lastStreamId = 0;
   #activeStreamCount = 0;
   #failure: Error | null = null;
@@ -122,7 +122,7 @@ export class JsonThread {
   }
 
   #receive(message: JsonWorkerResponse): void {
-    const request = this.#pendingRequests.take(message.requestId);
+    const request = this.#pendingRequests.remove(message.requestId);
     if (message.kind !== 'failed') request?.resolve(message);
     else if (message.name === 'JsonError') request?.reject(new JsonError(message.message, message.field));
     else request?.reject(new Error(message.message));

@@ -13,7 +13,7 @@ import { getOpenFileLimit } from '../../platform/real/open-files.ts';
 import type { HttpServer } from '../server.ts';
 import type { Random } from '../../platform/random.ts';
 
-type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'connectionAgeMs'>;
+type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'maxConnectionAgeMs'>;
 
 export interface ServerDeps extends Pick<
   ServerOptions,
@@ -32,7 +32,7 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
     limits: config.limits,
     corsOrigins: config.corsOrigins,
     maxConnections: Math.floor((getOpenFileLimit() * fixedLimits.connectionsPercentMax) / 100),
-    getMaxConnectionAgeMs: () => addJitter(config.connectionAgeMs, random),
+    getMaxConnectionAgeMs: () => addJitter(config.maxConnectionAgeMs, random),
     ports: { http: config.http.port, grpc: config.grpc.port },
   };
 }

@@ -11,7 +11,7 @@ import {
   listSkippedFiles,
 } from '../../common/archive-faults.ts';
 import { type ErrorCode, toError, QuorateError } from '../../common/errors.ts';
-import { PendingRequests } from '../../platform/pending-requests.ts';
+import { PendingRequestTable } from '../../platform/pending-requests.ts';
 
 type ToWorker<Request> =
   | { readonly kind: 'request'; readonly id: number; readonly request: Request }
@@ -58,7 +58,7 @@ const heapLimitMb = 96;
 export class WorkerClient<Request, Source = never> {
   listener: ArchiveListener | null = null;
   readonly #options: WorkerClientOptions;
-  readonly #pendingRequests = new PendingRequests<RequestOptions<Source>>();
+  readonly #pendingRequests = new PendingRequestTable<RequestOptions<Source>>();
   #child: ChildProcess | null = null;
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -111,7 +111,7 @@ export class WorkerClient<Request, Source = never> {
   #receive(child: ChildProcess, message: FromWorker<Source>): void {
     if (message.kind === 'event') return this.listener?.(message.event);
     if (message.kind === 'pull') return void this.#sendInput(child, message.id, message.source);
-    const request = this.#pendingRequests.take(message.id);
+    const request = this.#pendingRequests.remove(message.id);
     if (request === undefined) return;
     if (message.kind === 'result') request.resolve(message.result);
     else if (message.faults.length > 0) request.reject(new ArchiveFileError(message.faults));
@@ -124,7 +124,7 @@ export class WorkerClient<Request, Source = never> {
       const input = await this.#pendingRequests.get(id)?.context.readInput?.(source);
       if (this.#pendingRequests.get(id) !== undefined) this.#send(child, { kind: 'input', id, input });
     } catch (error) {
-      this.#pendingRequests.take(id)?.reject(toError(error));
+      this.#pendingRequests.remove(id)?.reject(toError(error));
       // The worker would wait for its input forever.
       if (child === this.#child) void this.stop('the log could not be read');
     }

@@ -152,7 +152,7 @@ export class SpanSender {
       if (performance.now() - startMs > maxOutageMs)
         throw new CommandError(`${reason.replace(/\.$/, '')}. Run the same command again later: it goes on here.`);
       onWait(reason);
-      await delay(backoff.next());
+      await delay(backoff.nextDelayMs());
     }
   }
 

@@ -68,7 +68,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
       this.totalDroppedCount += 1;
       return;
     }
-    this.#add(fields);
+    this.#enqueueRecord(fields);
     this.#flushing ??= this.#flush();
     if (this.#bufferedBytes > maxBatchBytes && !this.isFailing) this.#wake();
   }
@@ -92,14 +92,14 @@ export class AuditFile implements Pick<Logger, 'info'> {
     this.#flushing = null;
   }
 
-  #sleep(ms: number): Promise<void> {
+  #sleep(durationMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#options.clock.after(ms, resolve);
+    const cancel = this.#options.clock.after(durationMs, resolve);
     this.#wake = resolve;
     return promise.finally(cancel);
   }
 
-  #add(fields: object): void {
+  #enqueueRecord(fields: object): void {
     const { clock, node } = this.#options;
     this.#enqueue(Buffer.from(`${JSON.stringify({ time: new Date(clock.nowMs()).toISOString(), node, ...fields })}\n`));
   }
@@ -115,7 +115,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
     let unwritten: Uint8Array = bytes;
     this.#buffer = [];
     try {
-      await this.#append(bytes, (written) => (unwritten = unwritten.subarray(written)));
+      await this.#append(bytes, (writtenBytes) => (unwritten = unwritten.subarray(writtenBytes)));
       if (this.#lastError !== '') logger.info({ file: this.#path }, 'the audit is written again');
       this.#lastError = '';
     } catch (error) {
@@ -130,13 +130,13 @@ export class AuditFile implements Pick<Logger, 'info'> {
     this.#bufferedBytes -= bytes.length - unwritten.length;
     if (unwritten.length > 0) this.#buffer.unshift(unwritten);
     else if (this.#unreportedDropCount > 0) {
-      this.#add({ audit: 'missing', lines: this.#unreportedDropCount });
+      this.#enqueueRecord({ audit: 'missing', lines: this.#unreportedDropCount });
       this.#unreportedDropCount = 0;
     }
   }
 
   /** Reports progress through `onWritten`, because a full disk may accept only some of the bytes. */
-  async #append(bytes: Uint8Array, onWritten: (written: number) => void = () => undefined): Promise<void> {
+  async #append(bytes: Uint8Array, onWritten: (writtenBytes: number) => void = () => undefined): Promise<void> {
     const file = await open(this.#path, 'a', 0o600);
     try {
       for (let offset = 0; offset < bytes.length;) {

@@ -48,7 +48,7 @@ export class CertificateFiles {
   /** The error of the last reload and the last error that was logged. Empty if there was none. */
   #lastError = '';
   #lastLoggedError = '';
-  #hasWarned = false;
+  #hasWarnedOfExpiry = false;
   #isClosed = false;
   #cancelTimer: () => void = () => undefined;
 
@@ -136,7 +136,7 @@ export class CertificateFiles {
     for (const server of this.#servers) server.setSecureContext(toTlsOptions(files, this.#options));
     this.#files = files;
     this.#context = context;
-    this.#hasWarned = false;
+    this.#hasWarnedOfExpiry = false;
   }
 
   /** Reloads the files every ten seconds until `close` is called. */
@@ -157,8 +157,8 @@ export class CertificateFiles {
   #warnOfExpiry(): void {
     const { flag, clock, logger, directory } = this.#options;
     const { expiresMs } = this;
-    if (this.#hasWarned || expiresMs - clock.nowMs() > expiryWarningMs) return;
-    this.#hasWarned = true;
+    if (this.#hasWarnedOfExpiry || expiresMs - clock.nowMs() > expiryWarningMs) return;
+    this.#hasWarnedOfExpiry = true;
     const expiryPhrase = `${expiresMs < clock.nowMs() ? 'expired' : 'expires'} at ${new Date(expiresMs).toISOString()}`;
     logger.warn(
       { directory },
@@ -188,7 +188,7 @@ async function readFiles({ directory, trustMode, node }: CertificateFilesOptions
   return { cert, key, ca };
 }
 
-/** Returns the reason why peers would reject this certificate, or null if this node can detect none. */
+/** Returns the reason why peers would reject this certificate, or null if it passes all local checks. */
 function validateForPeers(
   chain: readonly X509Certificate[],
   authorities: readonly X509Certificate[],

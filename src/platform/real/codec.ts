@@ -6,7 +6,10 @@ import { constants, createZstdCompress, createZstdDecompress, zstdCompressSync, 
 import { KiB } from '../../common/units.ts';
 import type { Codec } from '../codec.ts';
 
-/** Level 3's strategy with tables sized for small frames: 3% smaller than level 1, for 0.15 µs more per span. */
+/**
+ * The zstd parameters: level 3's strategy, with tables sized for small frames. The output is 3% smaller than at level
+ * 1, for 0.15 µs more per span.
+ */
 const params = {
   [constants.ZSTD_c_compressionLevel]: 1,
   [constants.ZSTD_c_strategy]: constants.ZSTD_dfast,
@@ -23,7 +26,7 @@ export const realCodec: Codec = {
   compress(raw) {
     if (compressor === undefined) compressor = FrameCompressor.create();
     const frame = raw.length <= maxSharedInputBytes ? compressor?.compress(raw) : undefined;
-    return frame ?? compressOnce(raw);
+    return frame ?? compressWithNewContext(raw);
   },
   decompress(frame, rawBytes, scratch) {
     if (decompressor === undefined) decompressor = FrameDecompressor.create();
@@ -31,11 +34,11 @@ export const realCodec: Codec = {
     if (raw !== undefined) return raw;
     // Only a fresh context can determine whether the frame is corrupt.
     if (decompressor !== null) decompressor = undefined;
-    return decompressOnce(frame, rawBytes);
+    return decompressWithNewContext(frame, rawBytes);
   },
 };
 
-function decompressOnce(frame: Uint8Array, rawBytes: number): Uint8Array {
+function decompressWithNewContext(frame: Uint8Array, rawBytes: number): Uint8Array {
   const raw = zstdDecompressSync(frame, {
     chunkSize: Math.max(rawBytes, minChunkBytes),
     maxOutputLength: Math.max(rawBytes, 1),
@@ -47,7 +50,7 @@ function decompressOnce(frame: Uint8Array, rawBytes: number): Uint8Array {
 /** Returns the worst-case compressed size (ZSTD_compressBound, rounded up). */
 const compressBound = (rawBytes: number): number => rawBytes + (rawBytes >>> 7) + 128;
 
-function compressOnce(raw: Uint8Array): Uint8Array {
+function compressWithNewContext(raw: Uint8Array): Uint8Array {
   // Pledging the size lets zstd choose suitable tables. A single worst-case output chunk avoids concatenation.
   return toUint8Array(
     zstdCompressSync(raw, { params, chunkSize: compressBound(raw.length), pledgedSrcSize: raw.length }),
@@ -93,7 +96,7 @@ class FrameCompressor {
       const probe = Buffer.from('frame after frame, frame after frame');
       // If the context retained state from the first frame, the second would differ.
       const [first, second] = [instance.compress(probe), instance.compress(probe)];
-      const expected = compressOnce(probe);
+      const expected = compressWithNewContext(probe);
       const isCorrect = [first, second].every((frame) => frame !== undefined && Buffer.compare(frame, expected) === 0);
       return isCorrect ? instance : null;
     } catch {
@@ -138,7 +141,7 @@ class FrameDecompressor {
     try {
       const instance = new FrameDecompressor();
       const probe = Buffer.from('frame after frame, frame after frame');
-      const frame = compressOnce(probe);
+      const frame = compressWithNewContext(probe);
       const results = [instance.decompress(frame, probe.length), instance.decompress(frame, probe.length)];
       return results.every((raw) => raw !== undefined && Buffer.compare(raw, probe) === 0) ? instance : null;
     } catch {

@@ -22,7 +22,7 @@ export const trashSuffix = '.gone';
  * large memtables to limit the number of files. The size is randomized at each open, because all nodes append the same
  * bytes: with equal sizes, they would all flush at the same entry and stall commits.
  */
-const logBufferMiB = { min: 8, max: 16 };
+const logMemtableMiB = { min: 8, max: 16 };
 const defaultOptions = { compression: true, writeBufferBytes: 4 * MiB };
 
 export class RealDisk implements Disk {
@@ -62,6 +62,6 @@ export class RealDisk implements Disk {
 }
 
 function chooseLogOptions() {
-  const extraKiB = realRandom.below((logBufferMiB.max - logBufferMiB.min) * 1024);
-  return { compression: false, writeBufferBytes: logBufferMiB.min * MiB + extraKiB * 1024 };
+  const extraKiB = realRandom.below((logMemtableMiB.max - logMemtableMiB.min) * 1024);
+  return { compression: false, writeBufferBytes: logMemtableMiB.min * MiB + extraKiB * 1024 };
 }

@@ -9,9 +9,9 @@ import { setFlagsFromString } from 'node:v8';
 import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../key-value.ts';
 
-const setHeapGrowth = (percent: number): void => setFlagsFromString(`--heap-growing-percent=${percent}`);
+const setHeapGrowthPercent = (percent: number): void => setFlagsFromString(`--heap-growing-percent=${percent}`);
 
-/** Defined only with `--expose-gc`. */
+/** The garbage collector, which is defined only with `--expose-gc`. */
 const { gc } = globalThis;
 
 interface HeapState {
@@ -29,12 +29,12 @@ let heapState: HeapState | null = null;
 
 /** Tunes the heap for a process that only ingests spans. */
 export function tuneHeapForIngest(): void {
-  setHeapGrowth(limits.heapGrowingPercent);
+  setHeapGrowthPercent(limits.heapGrowingPercent);
 }
 
 /** Tunes the heap for a node, which alternates between ingesting and reading from disk. */
 export function enableAdaptiveHeapTuning(): void {
-  setHeapGrowth(limits.heapGrowingPercentReading);
+  setHeapGrowthPercent(limits.heapGrowingPercentReading);
   const readPhaseTimer = setTimeout(() => {
     if (heapState !== null) [heapState.isReadHeavy, heapState.bytesWritten] = [false, 0];
   }, limits.heapReadingMs).unref();
@@ -47,7 +47,7 @@ export function recordDiskWrite(operations: readonly KeyValueOperation[]): void 
   for (const operation of operations) if (operation.type === 'put') heapState.bytesWritten += operation.value.length;
   if (heapState.bytesWritten < limits.heapBytesNoted) return;
   heapState.hasHeadroom = true;
-  setHeapGrowth(limits.heapGrowingPercent);
+  setHeapGrowthPercent(limits.heapGrowingPercent);
 }
 
 /** Accounts for bytes that were read from disk. */
@@ -56,7 +56,7 @@ export function recordDiskRead(bytes: number): void {
   heapState.bytesRead += bytes;
   if (heapState.bytesRead < limits.heapBytesNoted) return;
   heapState.bytesRead = 0;
-  if (heapState.hasHeadroom) setHeapGrowth(limits.heapGrowingPercentReading);
+  if (heapState.hasHeadroom) setHeapGrowthPercent(limits.heapGrowingPercentReading);
   heapState.hasHeadroom = false;
   heapState.isReadHeavy = true;
   heapState.readPhaseTimer.refresh();

@@ -40,7 +40,7 @@ export async function openLevel(path: string, options: LevelOptions): Promise<Ke
   } catch (error) {
     throw toDiskError(error, options.dataDir);
   }
-  return new LevelKeyValue(store, options.dataDir);
+  return new LevelKeyValueStore(store, options.dataDir);
 }
 
 /**
@@ -61,10 +61,10 @@ async function assertValidCurrentFile(path: string, dataDir: string): Promise<vo
   );
 }
 
-class LevelKeyValue implements KeyValueStore {
+class LevelKeyValueStore implements KeyValueStore {
   readonly #store: Store;
   readonly #dataDir: string;
-  readonly #reads = new InFlightReads();
+  readonly #readTracker = new InFlightReadTracker();
   #failure: DiskError | null = null;
 
   constructor(store: Store, dataDir: string) {
@@ -81,7 +81,7 @@ class LevelKeyValue implements KeyValueStore {
   }
 
   #read<T>(read: () => Promise<T>): Promise<T> {
-    return this.#reads.run(() => withDiskErrors(this.#dataDir, read));
+    return this.#readTracker.run(() => withDiskErrors(this.#dataDir, read));
   }
 
   async batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void> {
@@ -125,9 +125,9 @@ class LevelKeyValue implements KeyValueStore {
       boundaryKeys.map((key) => ({ type: 'del', key })),
       { sync: false },
     );
-    await this.#reads.drain();
+    await this.#readTracker.drain();
     await withDiskErrors(this.#dataDir, () => this.#store.compactRange(gte, lt));
-    await this.#reads.drain();
+    await this.#readTracker.drain();
     // This also deletes obsolete files.
     await this.#flushMemtable();
   }
@@ -177,18 +177,18 @@ function toUint8Array(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-interface Generation {
+interface ReadGeneration {
   readCount: number;
   onDrained: () => void;
 }
 
-const createGeneration = (): Generation => ({ readCount: 0, onDrained: () => undefined });
+const createGeneration = (): ReadGeneration => ({ readCount: 0, onDrained: () => undefined });
 
 /**
  * Tracks in-flight reads so that a compaction can wait for them. Reads are numerous, so they are counted by generation
  * instead of being tracked individually.
  */
-class InFlightReads {
+class InFlightReadTracker {
   #current = createGeneration();
   #earlierGenerations: Promise<unknown> = Promise.resolve();
 

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { MiB } from '../../common/units.ts';
 import { maskedCrc32c } from '../crc32c.ts';
 import { snappyDecompress } from '../snappy.ts';
-import { logBlockBytes, logHeaderBytes, parseLiveTables } from './level-manifest.ts';
+import { logBlockSizeBytes, logHeaderSizeBytes, parseLiveTables } from './level-manifest.ts';
 import { ignoreNotFound, withDiskErrors } from './system-error.ts';
 
 export interface LevelFileProblem {
@@ -24,10 +24,10 @@ interface CheckProgress {
   readonly read?: (bytes: number) => void;
 }
 
-const footerBytes = 48;
+const footerSizeBytes = 48;
 const tableMagic = Uint8Array.of(0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb);
 /** Every block of a table is followed by its compression type and checksum. */
-const trailerBytes = 5;
+const trailerSizeBytes = 5;
 const readChunkBytes = 4 * MiB;
 
 /**
@@ -40,12 +40,13 @@ export function checkLevelFiles(path: string, progress: CheckProgress = {}): Pro
     const problems: LevelFileProblem[] = [];
     const liveTables = await readLiveTables(path, files);
     for (const file of files.toSorted()) {
-      const table = /^(\d+)\.(?:ldb|sst)$/.exec(file)?.[1];
-      if (table !== undefined && liveTables?.has(Number(table)) === false) continue;
+      const tableNumber = /^(\d+)\.(?:ldb|sst)$/.exec(file)?.[1];
+      if (tableNumber !== undefined && liveTables?.has(Number(tableNumber)) === false) continue;
       const descriptions = await checkFile(join(path, file), file, new Set(files), progress);
       problems.push(...descriptions.map((description) => ({ file, what: description })));
     }
-    // LevelDB creates a store by writing MANIFEST-000001 and then CURRENT, so a crash can leave the former alone.
+    // LevelDB creates a store by writing MANIFEST-000001 and then CURRENT, so a crash can leave MANIFEST-000001 without
+    // CURRENT.
     const isStore = files.some((file) => /\.(log|ldb|sst)$|^MANIFEST-/.test(file) && file !== 'MANIFEST-000001');
     if (isStore && !files.includes('CURRENT')) problems.push({ file: 'CURRENT', what: 'it is missing' });
     return problems;
@@ -96,10 +97,13 @@ async function checkCurrent(path: string, files: ReadonlySet<string>): Promise<s
 async function checkLog(handle: FileHandle, { read: onRead }: CheckProgress): Promise<string[]> {
   const { size } = await handle.stat();
   const problems: string[] = [];
-  for (let start = 0; start < size; start += readChunkBytes) {
-    const bytes = await readAt(handle, start, Math.min(readChunkBytes, size - start));
-    for (let block = 0; block < bytes.length; block += logBlockBytes) {
-      const problem = checkLogBlock(bytes.subarray(block, block + logBlockBytes), start + block);
+  for (let chunkOffset = 0; chunkOffset < size; chunkOffset += readChunkBytes) {
+    const bytes = await readAt(handle, chunkOffset, Math.min(readChunkBytes, size - chunkOffset));
+    for (let blockOffset = 0; blockOffset < bytes.length; blockOffset += logBlockSizeBytes) {
+      const problem = checkLogBlock(
+        bytes.subarray(blockOffset, blockOffset + logBlockSizeBytes),
+        chunkOffset + blockOffset,
+      );
       if (problem !== null) problems.push(problem);
     }
     onRead?.(bytes.length);
@@ -109,15 +113,15 @@ async function checkLog(handle: FileHandle, { read: onRead }: CheckProgress): Pr
 
 /** Returns the block's first problem, or null. LevelDB also skips the rest of a corrupt block. */
 function checkLogBlock(block: Buffer, offset: number): string | null {
-  for (let position = 0; position + logHeaderBytes <= block.length;) {
+  for (let position = 0; position + logHeaderSizeBytes <= block.length;) {
     const length = block.readUInt16LE(position + 4);
-    const end = position + logHeaderBytes + length;
-    // Only zeros follow. At the end of the file, they are preallocated space that was never written.
+    const end = position + logHeaderSizeBytes + length;
+    // The rest of the block is zeros. At the end of the file, that is preallocated space that was never written.
     if (length === 0 && block[position + 6] === 0 && block.subarray(position).every((byte) => byte === 0)) {
-      return block.length === logBlockBytes ? `the block at byte ${offset} has zeros for records` : null;
+      return block.length === logBlockSizeBytes ? `the block at byte ${offset} has zeros for records` : null;
     }
     if (end > block.length)
-      return block.length === logBlockBytes ? `a record at byte ${offset + position} is too long` : null;
+      return block.length === logBlockSizeBytes ? `a record at byte ${offset + position} is too long` : null;
     if (block.readUInt32LE(position) !== maskedCrc32c(block.subarray(position + 6, end))) {
       return `the record at byte ${offset + position} fails its checksum`;
     }
@@ -134,19 +138,19 @@ interface BlockHandle {
 /** Checks a table, which consists of data blocks, meta blocks, their indexes, and a footer that locates the indexes. */
 async function checkTable(handle: FileHandle, { read: onRead }: CheckProgress): Promise<string[]> {
   const { size } = await handle.stat();
-  if (size < footerBytes) return ['it is shorter than its footer'];
-  const footer = await readAt(handle, size - footerBytes, footerBytes);
-  if (!footer.subarray(footerBytes - tableMagic.length).equals(tableMagic)) return ['its footer is damaged'];
+  if (size < footerSizeBytes) return ['it is shorter than its footer'];
+  const footer = await readAt(handle, size - footerSizeBytes, footerSizeBytes);
+  if (!footer.subarray(footerSizeBytes - tableMagic.length).equals(tableMagic)) return ['its footer is damaged'];
   const [metaIndex, index] = parseHandles(footer);
   if (metaIndex === undefined || index === undefined) return ['its footer is damaged'];
   const problems: string[] = [];
   /** Reads a block with its trailer. If it is corrupt, records the problem and returns null. */
   const readBlock = async ({ offset, size: bytes }: BlockHandle, label: string): Promise<Buffer | null> => {
-    if (offset + bytes + trailerBytes > size - footerBytes) {
+    if (offset + bytes + trailerSizeBytes > size - footerSizeBytes) {
       problems.push(`${label} at byte ${offset} reaches behind its end`);
       return null;
     }
-    const block = await readAt(handle, offset, bytes + trailerBytes);
+    const block = await readAt(handle, offset, bytes + trailerSizeBytes);
     onRead?.(block.length);
     if (block.readUInt32LE(bytes + 1) === maskedCrc32c(block.subarray(0, bytes + 1))) return block;
     problems.push(`${label} at byte ${offset} fails its checksum`);
@@ -167,8 +171,8 @@ async function checkTable(handle: FileHandle, { read: onRead }: CheckProgress): 
 
 /** Strips the trailer and decompresses the block if necessary. The checksum must already have been verified. */
 function decodeBlock(block: Buffer): Buffer {
-  const bytes = block.subarray(0, -trailerBytes);
-  return block.at(-trailerBytes) === 1 ? Buffer.from(snappyDecompress(bytes).buffer) : bytes;
+  const bytes = block.subarray(0, -trailerSizeBytes);
+  return block.at(-trailerSizeBytes) === 1 ? Buffer.from(snappyDecompress(bytes).buffer) : bytes;
 }
 
 /** Returns the block handles in an index block, or null if it is malformed. */
@@ -202,9 +206,9 @@ function parseHandles(bytes: Buffer): BlockHandle[] {
   ];
 }
 
-function readVarints(bytes: Buffer, from: number, count: number): { values: number[]; end: number } | null {
+function readVarints(bytes: Buffer, startOffset: number, count: number): { values: number[]; end: number } | null {
   const values: number[] = [];
-  let position = from;
+  let position = startOffset;
   for (let value = 0, scale = 1; values.length < count; position += 1) {
     const byte = bytes[position];
     if (byte === undefined || !Number.isSafeInteger(scale)) return null;

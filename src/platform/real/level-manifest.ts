@@ -8,8 +8,8 @@
 import { KiB } from '../../common/units.ts';
 import { maskedCrc32c } from '../crc32c.ts';
 
-export const logBlockBytes = 32 * KiB;
-export const logHeaderBytes = 7;
+export const logBlockSizeBytes = 32 * KiB;
+export const logHeaderSizeBytes = 7;
 
 const fragmentTypes = { full: 1, first: 2, middle: 3, last: 4 };
 const deletedFileTag = 6;
@@ -39,15 +39,15 @@ export function parseLiveTables(manifest: Buffer): ReadonlySet<number> | null {
 function splitRecords(log: Buffer): Buffer[] | null {
   const records: Buffer[] = [];
   let fragments: Buffer[] = [];
-  for (let start = 0; start < log.length; start += logBlockBytes) {
-    const block = log.subarray(start, start + logBlockBytes);
-    for (let offset = 0; offset + logHeaderBytes <= block.length;) {
-      const end = offset + logHeaderBytes + block.readUInt16LE(offset + 4);
-      if (end > block.length) return block.length < logBlockBytes ? records : null;
+  for (let blockOffset = 0; blockOffset < log.length; blockOffset += logBlockSizeBytes) {
+    const block = log.subarray(blockOffset, blockOffset + logBlockSizeBytes);
+    for (let offset = 0; offset + logHeaderSizeBytes <= block.length;) {
+      const end = offset + logHeaderSizeBytes + block.readUInt16LE(offset + 4);
+      if (end > block.length) return block.length < logBlockSizeBytes ? records : null;
       if (block.readUInt32LE(offset) !== maskedCrc32c(block.subarray(offset + 6, end))) return null;
       const type = block[offset + 6];
       if (type === fragmentTypes.full || type === fragmentTypes.first) fragments = [];
-      fragments.push(block.subarray(offset + logHeaderBytes, end));
+      fragments.push(block.subarray(offset + logHeaderSizeBytes, end));
       if (type === fragmentTypes.full || type === fragmentTypes.last) records.push(Buffer.concat(fragments));
       offset = end;
     }
@@ -56,7 +56,8 @@ function splitRecords(log: Buffer): Buffer[] | null {
 }
 
 /**
- * Returns false if the edit is malformed. Deletions precede additions, so a table that changes its level stays live.
+ * Applies a version edit to `liveTables`, and returns false if it is malformed. Deletions precede additions, so a table
+ * that changes its level stays live.
  */
 function applyEdit(edit: Buffer, liveTables: Set<number>): boolean {
   let offset = 0;
@@ -72,13 +73,13 @@ function applyEdit(edit: Buffer, liveTables: Set<number>): boolean {
     const tag = readVarint();
     const fields = editFields[tag];
     if (fields === undefined) return false;
-    const [, table = 0] = Array.from(fields, (field) => {
+    const [, tableNumber = 0] = Array.from(fields, (field) => {
       const value = readVarint();
       if (field === 's') offset += value;
       return value;
     });
-    if (tag === deletedFileTag) liveTables.delete(table);
-    if (tag === newFileTag) liveTables.add(table);
+    if (tag === deletedFileTag) liveTables.delete(tableNumber);
+    if (tag === newFileTag) liveTables.add(tableNumber);
   }
   return offset === edit.length;
 }

@@ -17,24 +17,24 @@ const maxConcatenatedBytes = 16 * KiB;
 export interface RealPipeNetworkOptions {
   readonly dnsCache?: DnsCache;
   /** Returns the addresses of this machine. */
-  readonly localAddresses?: () => readonly string[];
+  readonly getLocalAddresses?: () => readonly string[];
   /** Null for plaintext TCP. */
   readonly tls?: PeerTls | null;
 }
 
 export class RealPipeNetwork implements PipeNetwork {
   readonly #dnsCache: DnsCache;
-  readonly #localAddresses: () => readonly string[];
+  readonly #getLocalAddresses: () => readonly string[];
   readonly #tls: PeerTls | null;
 
   constructor({
     dnsCache = new DnsCache(),
-    localAddresses = listInterfaceAddresses,
+    getLocalAddresses = listInterfaceAddresses,
     tls = null,
   }: RealPipeNetworkOptions = {}) {
     this.#tls = tls;
     this.#dnsCache = dnsCache;
-    this.#localAddresses = localAddresses;
+    this.#getLocalAddresses = getLocalAddresses;
   }
 
   async listen(address: Address, onPipe: (pipe: Pipe) => void): Promise<PipeListener> {
@@ -45,7 +45,7 @@ export class RealPipeNetwork implements PipeNetwork {
     } catch (error) {
       if (address.host !== allInterfaces || (error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
       // Another process may have bound the port on an address that belongs to no interface, such as 127.0.0.53.
-      return listenOnAll(this.#localAddresses(), address, onSocket);
+      return listenOnAll(this.#getLocalAddresses(), address, onSocket);
     }
   }
 
@@ -53,8 +53,8 @@ export class RealPipeNetwork implements PipeNetwork {
     const socket = await this.#dial(address, options);
     if (this.#tls === null) return new SocketPipe(socket);
     try {
-      const secured = await this.#tls.upgradeToTls(socket, options);
-      return new SocketPipe(secured.socket, secured.identity);
+      const tlsConnection = await this.#tls.upgradeToTls(socket, options);
+      return new SocketPipe(tlsConnection.socket, tlsConnection.identity);
     } catch (error) {
       if (!this.#tls.canUsePlaintext) throw error;
       return new SocketPipe(await this.#dial(address, options), { kind: 'plain', reason: toError(error).message });
@@ -84,7 +84,8 @@ export class RealPipeNetwork implements PipeNetwork {
 }
 
 /**
- * For a name with several addresses, Node.js throws an AggregateError without a message. Combines its inner messages.
+ * Gives an AggregateError the combined messages of its inner errors. Node.js throws one without a message when all
+ * addresses of a host name fail.
  */
 const flattenError = (error: Error): Error =>
   error instanceof AggregateError
@@ -102,8 +103,8 @@ function listenOn(address: Address, onSocket: (socket: Socket) => void): Promise
       server.removeListener('error', reject);
       // A failed accept, such as EMFILE, must not stop the node. The peer will retry.
       server.on('error', () => {});
-      const bound = server.address();
-      const port = bound !== null && typeof bound === 'object' ? bound.port : address.port;
+      const boundAddress = server.address();
+      const port = boundAddress !== null && typeof boundAddress === 'object' ? boundAddress.port : address.port;
       resolve(createListener({ host: address.host, port }, () => server.close()));
     });
   });
@@ -147,7 +148,7 @@ class SocketPipe implements Pipe {
   readonly identity: TlsIdentity | undefined;
   readonly #socket: Socket;
   /** The chunks written during this event loop turn. */
-  #pending: Uint8Array[] = [];
+  #pendingChunks: Uint8Array[] = [];
   #pendingBytes = 0;
 
   constructor(socket: Socket, identity?: TlsIdentity) {
@@ -166,19 +167,19 @@ class SocketPipe implements Pipe {
 
   write(chunks: readonly Uint8Array[]): void {
     if (this.#socket.destroyed) return;
-    if (this.#pending.length === 0) process.nextTick(() => this.#flush());
+    if (this.#pendingChunks.length === 0) process.nextTick(() => this.#flush());
     for (const chunk of chunks) {
       if (chunk.length === 0) continue;
-      this.#pending.push(chunk);
+      this.#pendingChunks.push(chunk);
       this.#pendingBytes += chunk.length;
     }
   }
 
   /** Sends everything that was written during this turn in one system call. */
   #flush(): void {
-    const chunks = this.#pending;
+    const chunks = this.#pendingChunks;
     const bytes = this.#pendingBytes;
-    this.#pending = [];
+    this.#pendingChunks = [];
     this.#pendingBytes = 0;
     const [first] = chunks;
     if (first === undefined || this.#socket.destroyed) return;

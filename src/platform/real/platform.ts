@@ -42,18 +42,18 @@ async function makeDirectory(path: string): Promise<void> {
 }
 
 async function ensureWritable(dataDir: string): Promise<void> {
-  const probe = join(dataDir, `probe-${process.pid}`);
+  const probePath = join(dataDir, `probe-${process.pid}`);
   let isCreated = false;
   try {
     await makeDirectory(dataDir);
     isCreated = true;
-    const handle = await open(probe, 'w');
+    const handle = await open(probePath, 'w');
     try {
       await handle.writeFile(new Uint8Array(4096));
       await handle.sync();
     } finally {
       await handle.close();
-      await rm(probe, { force: true });
+      await rm(probePath, { force: true });
     }
   } catch (error) {
     const stats = await stat(dataDir).catch(() => null);

@@ -44,16 +44,16 @@ async function openOrCreate(path: string, layout: SlotLayout): Promise<FileHandl
   const existing = await open(path, syncedFlags).catch(ignoreNotFound);
   if (existing !== undefined) return existing;
   // Write actual zeros instead of a sparse file, so that later writes cannot fail on a full disk. Rename after syncing.
-  const temporary = `${path}.new`;
-  await rm(temporary, { force: true });
-  const handle = await open(temporary, 'wx');
+  const temporaryPath = `${path}.new`;
+  await rm(temporaryPath, { force: true });
+  const handle = await open(temporaryPath, 'wx');
   try {
     await handle.writeFile(new Uint8Array(layout.slotBytes * layout.slotCount));
     await handle.sync();
   } finally {
     await handle.close();
   }
-  await rename(temporary, path);
+  await rename(temporaryPath, path);
   await syncDirectory(dirname(path));
   return open(path, syncedFlags);
 }
@@ -99,10 +99,10 @@ class RealSlotFile implements SlotFile {
     );
   }
 
-  async write(first: number, bytes: Uint8Array): Promise<void> {
-    const count = bytes.length / this.slotBytes;
-    if (!Number.isInteger(count) || count < 1 || first < 0 || first + count > this.slotCount) {
-      throw new RangeError(`not whole slots inside the file: ${bytes.length} bytes at slot ${first}`);
+  async write(firstSlot: number, bytes: Uint8Array): Promise<void> {
+    const slotCount = bytes.length / this.slotBytes;
+    if (!Number.isInteger(slotCount) || slotCount < 1 || firstSlot < 0 || firstSlot + slotCount > this.slotCount) {
+      throw new RangeError(`not whole slots inside the file: ${bytes.length} bytes at slot ${firstSlot}`);
     }
     if (this.#writing) throw new Error('a slot file takes one write at a time');
     if (this.#failure !== null) throw this.#failure;
@@ -113,7 +113,7 @@ class RealSlotFile implements SlotFile {
           bytes,
           offset,
           bytes.length - offset,
-          first * this.slotBytes + offset,
+          firstSlot * this.slotBytes + offset,
         );
         offset += bytesWritten;
       }

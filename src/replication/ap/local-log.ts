@@ -37,7 +37,7 @@ export interface LocalLogOptions {
   /** Identifies this disk in block IDs. */
   readonly origin: string;
   /** A counter that increases with every start of this node. */
-  readonly start: number;
+  readonly startCounter: number;
   /** The end of the local log as recorded in the hard state, or null if none is recorded. */
   readonly recordedEnd: LogPosition | null;
   /** Whether disk space is low. */
@@ -158,10 +158,10 @@ export class LocalLog {
 
   /** Assigns the block its ID and appends it. Resolves with its index once it is durable and visible to lookups. */
   async append(payload: Uint8Array): Promise<LogIndex> {
-    const { platform, origin, start } = this.#options;
+    const { platform, origin, startCounter } = this.#options;
     const { last, lastTimeMs } = this.#log;
     const index = asIndex(last.index + 1);
-    setLocalBlockId(payload, { origin, start, number: index });
+    setLocalBlockId(payload, { origin, start: startCounter, number: index });
     const entry = sealEntry({
       index,
       term: emptyLog.term,

@@ -79,7 +79,7 @@ export class LocalWriteService implements LogConsumer {
       ...this.#options,
       platform,
       origin: this.#origin,
-      start: hardState.initialCounter,
+      startCounter: hardState.initialCounter,
       recordedEnd: hardState.state?.own ?? null,
     }).then(async (localLog) => {
       if (this.#stopped) return localLog.close();

@@ -21,7 +21,7 @@ export interface ExpiryCoordinatorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: BlockLog;
-  readonly entries: Pick<LogReader, 'tryReadRange'>;
+  readonly logReader: Pick<LogReader, 'tryReadRange'>;
   readonly index: RetentionEnforcerOptions['index'];
   readonly retention: RetentionLimits;
   readonly limits: Pick<Limits, 'archiveAroundMs' | 'trimEveryMs' | 'clockToleranceMs'>;
@@ -76,7 +76,7 @@ export class ExpiryCoordinator {
 
   /** Called once the replica is running. */
   start(replica: Replica): void {
-    const { clock, entries, metadata, index, log, retention, limits } = this.#options;
+    const { clock, logReader, metadata, index, log, retention, limits } = this.#options;
     this.#replica = replica;
     this.#retention = new RetentionEnforcer({
       limits: retention,
@@ -85,7 +85,7 @@ export class ExpiryCoordinator {
       clock,
       index,
       // Do not wait for a corrupt entry to be repaired. A later poll reads it again.
-      log: { readRange: (first, last, maxBytes) => entries.tryReadRange(first, last, maxBytes) },
+      log: { readRange: (first, last, maxBytes) => logReader.tryReadRange(first, last, maxBytes) },
       replica,
       getExpiryTimeMs: () => this.#clockGuard.expiryTimeMs,
       getTrimLimit: () => getTrimLimit(metadata.current, log.clusterId),

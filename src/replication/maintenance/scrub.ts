@@ -24,7 +24,7 @@ import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 export interface ScrubberOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly log: Pick<BlockLog, 'base'>;
-  readonly entries: Pick<LogReader, 'readStored'>;
+  readonly logReader: Pick<LogReader, 'readStored'>;
   /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
   readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
   readonly logger: Logger;
@@ -118,9 +118,9 @@ export class Scrubber {
 
   /** Resolves with the number of bytes to charge against the budget. */
   async #checkEntry(index: LogIndex): Promise<number> {
-    const { entries, log, logger } = this.#options;
+    const { logReader, log, logger } = this.#options;
     try {
-      const entry = await entries.readStored(index);
+      const entry = await logReader.readStored(index);
       if (entry === null || this.#stopped) return 0;
       this.#entryCount += 1;
       this.#bytes += entry.payload.length;

@@ -35,7 +35,7 @@ export interface TracePurgerOptions {
       'hasDeletedTo' | 'hasReplaced' | 'compactReplaced' | 'compactRange' | 'readPurgeRecord' | 'writePurgeRecord'
     >;
   };
-  readonly entries: Pick<LogReader, 'readStored' | 'rewrite'>;
+  readonly logReader: Pick<LogReader, 'readStored' | 'rewrite'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDropped'>;
   readonly tombstones: TombstoneSet;
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
@@ -66,9 +66,9 @@ export interface PurgeState {
  * the index of the latest `erase` entry when this data was identified.
  */
 interface PendingRemoval {
-  readonly newest: LogIndex;
+  readonly tombstoneIndex: LogIndex;
   /** The last expired entry. */
-  readonly base: LogIndex;
+  readonly baseIndex: LogIndex;
   /** The end of the local log. */
   readonly localLogEndIndex: LogIndex;
 }
@@ -114,7 +114,7 @@ export class TracePurger {
       .catch((error: unknown) => {
         // Transient failures are expected: an entry can expire or be repaired, the index can be rebuilt, or the disk
         // can be full.
-        this.#backoff.next();
+        this.#backoff.nextDelayMs();
         const { message } = toError(error);
         if (this.#stopped || message === this.#lastLoggedError) return;
         this.#lastLoggedError = message;
@@ -131,13 +131,13 @@ export class TracePurger {
   async #run(): Promise<void> {
     const { tombstones, index, log, localLog, unpurgedBlocks, platform } = this.#options;
     let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
-    const { newest } = tombstones;
+    const { newest: tombstoneIndex } = tombstones;
     // After a restart, the tombstones can be ahead of the index. Until the index catches up, it may miss affected
     // blocks.
-    const isIndexComplete = index.applied >= newest;
-    if (this.#pendingRemoval?.newest !== newest) {
+    const isIndexComplete = index.applied >= tombstoneIndex;
+    if (this.#pendingRemoval?.tombstoneIndex !== tombstoneIndex) {
       const [base, end] = [log.base?.position ?? emptyLog, localLog.end ?? emptyLog];
-      this.#pendingRemoval = { newest, base: base.index, localLogEndIndex: end.index };
+      this.#pendingRemoval = { tombstoneIndex, baseIndex: base.index, localLogEndIndex: end.index };
     }
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();
@@ -166,16 +166,17 @@ export class TracePurger {
     const pendingRemoval = this.#pendingRemoval;
     if (
       !isIndexComplete ||
-      !log.compactor.hasDeletedTo(pendingRemoval.base) ||
+      !log.compactor.hasDeletedTo(pendingRemoval.baseIndex) ||
       !localLog.isPurgedThrough(pendingRemoval.localLogEndIndex)
     )
       return;
-    if (record.cleanTo < newest) {
+    if (record.cleanTo < tombstoneIndex) {
       if (!(await index.compactDropped())) return;
       // A crash may have occurred between deleting the expired entries and compacting them.
-      if (pendingRemoval.base > emptyLog.index) await log.compactor.compactRange(emptyLog.index, pendingRemoval.base);
+      if (pendingRemoval.baseIndex > emptyLog.index)
+        await log.compactor.compactRange(emptyLog.index, pendingRemoval.baseIndex);
       if (!(await localLog.compactTrimmedEntries())) return;
-      record = await this.#saveRecord({ cleanTo: newest, sinceMs: platform.clock.nowMs(), blocks: [] });
+      record = await this.#saveRecord({ cleanTo: tombstoneIndex, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
     this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
   }
@@ -212,20 +213,20 @@ export class TracePurger {
    * Returns the blocks that have not expired. The others will be deleted soon, and remain unchanged on disk until then.
    */
   #filterUnexpired(blocks: readonly LogIndex[]): readonly LogIndex[] {
-    const { index: base } = this.#options.log.base?.position ?? emptyLog;
-    const unexpired = blocks.filter((block) => block > base);
+    const { index: baseIndex } = this.#options.log.base?.position ?? emptyLog;
+    const unexpired = blocks.filter((block) => block > baseIndex);
     if (unexpired.length < blocks.length && this.#pendingRemoval !== null)
-      this.#pendingRemoval = { ...this.#pendingRemoval, base };
+      this.#pendingRemoval = { ...this.#pendingRemoval, baseIndex };
     return unexpired;
   }
 
   async #rewrite(block: LogIndex): Promise<void> {
-    const { entries, tombstones, platform } = this.#options;
-    const entry = await entries.readStored(block);
+    const { logReader, tombstones, platform } = this.#options;
+    const entry = await logReader.readStored(block);
     if (entry === null) throw new Error(`entry ${block} is not on the disk yet`);
     const { newest } = tombstones;
     const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));
-    if (payload !== entry.payload) await entries.rewrite(withPurgedPayload(entry, payload, newest));
+    if (payload !== entry.payload) await logReader.rewrite(withPurgedPayload(entry, payload, newest));
   }
 
   stop(): void {

@@ -21,13 +21,13 @@ import { chooseSuccessor } from './successor.ts';
 
 export interface LeadershipManagerOptions {
   readonly self: ReplicaId;
-  readonly boot: string;
+  readonly bootId: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: Replica;
   readonly peers: PeerRegistry;
   readonly link: PeerLink;
-  readonly requests: LeaderRequestRouter;
+  readonly requestRouter: LeaderRequestRouter;
 }
 
 export interface LeaderInfo {
@@ -177,14 +177,14 @@ export class LeadershipManager {
   }
 
   #forwardTransfer(currentLeader: ElectedLeader, targetNode: NodeId | null): Promise<ElectedLeader> {
-    const { boot, replica, requests } = this.#options;
+    const { bootId, replica, requestRouter } = this.#options;
     this.#requestCount += 1;
     const { nextLeader, fail } = replica.leaderChanges.waitForChange(currentLeader);
     // The leader responds only on failure. On success, this node observes the new leader directly.
-    const rejection = requests.send<QuorateError | null>({
+    const rejection = requestRouter.send<QuorateError | null>({
       executeLocally: () => null,
       createMessage: (id) => ({ kind: 'hand-over', id, to: targetNode }),
-      id: `${boot}:${this.#requestCount}`,
+      id: `${bootId}:${this.#requestCount}`,
       noLeaderResult: null,
       timeoutResult: null,
     });

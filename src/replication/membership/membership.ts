@@ -44,7 +44,7 @@ export interface MembershipManagerOptions {
     pauseLocalAcks(): void;
   };
   readonly link: Pick<PeerLink, 'send' | 'register'>;
-  readonly requests: LeaderRequestRouter;
+  readonly requestRouter: LeaderRequestRouter;
 }
 
 /**
@@ -110,7 +110,8 @@ export class MembershipManager {
     const { index, configuration } = replica.configuration;
     const sinceMs = clock.monotonicMs() - stableAddressMs;
     const stablePeers = peers.connected.filter(
-      (hello) => hasMember(configuration, hello.replica) && (peers.get(hello.node)?.sinceMs ?? Infinity) <= sinceMs,
+      (hello) =>
+        hasMember(configuration, hello.replica) && (peers.get(hello.node)?.connectedAtMs ?? Infinity) <= sinceMs,
     );
     const movedMembers = addresses.findMovedNodes(stablePeers);
     if (movedMembers.length === 0) return;
@@ -129,9 +130,9 @@ export class MembershipManager {
    * `unavailable`. After `unavailable`, the change may still take effect.
    */
   async change(change: MemberChange): Promise<IndexedConfiguration> {
-    const { replica, requests } = this.#options;
+    const { replica, requestRouter } = this.#options;
     let current = replica.configuration;
-    await requests.requestChange<MemberChangeResult>(
+    await requestRouter.requestChange<MemberChangeResult>(
       {
         executeLocally: () => this.#startChange(change),
         createMessage: (requestId) => ({ kind: 'change-members', requestId, change }),

@@ -18,7 +18,7 @@ export interface ModeSwitchOptions {
   readonly metadata: LogMetadataTracker;
   readonly hardState: HardStateFile;
   readonly link: PeerLink;
-  readonly requests: LeaderRequestRouter;
+  readonly requestRouter: LeaderRequestRouter;
 }
 
 const rejectAsUnavailable = (message: string): ModeChangeResult => ({
@@ -49,8 +49,8 @@ export class ModeSwitch {
    * the mode may still change.
    */
   change(change: ModeChange): Promise<void> {
-    const { hardState, requests } = this.#options;
-    return requests.requestChange<ModeChangeResult>(
+    const { hardState, requestRouter } = this.#options;
+    return requestRouter.requestChange<ModeChangeResult>(
       {
         executeLocally: () => this.#startChange(change),
         createMessage: (requestId) => ({ kind: 'change-mode', requestId, change }),

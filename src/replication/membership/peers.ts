@@ -24,7 +24,7 @@ export type PeerReport = PeerMessage & { readonly kind: 'report' };
 export interface Peer {
   readonly hello: Hello;
   /** When the hello arrived, on this node's monotonic clock. */
-  readonly sinceMs: number;
+  readonly connectedAtMs: number;
   connected: boolean;
   report: PeerReport | null;
   /**
@@ -139,8 +139,15 @@ export class PeerRegistry {
   onConnect(hello: Hello): void {
     this.#rejections.delete(hello.node);
     this.#recordCounter(hello, hello.hardStateCounter);
-    const sinceMs = this.#options.clock.monotonicMs();
-    this.#peers.set(hello.node, { hello, sinceMs, connected: true, report: null, behind: null, upToDateMs: null });
+    const connectedAtMs = this.#options.clock.monotonicMs();
+    this.#peers.set(hello.node, {
+      hello,
+      connectedAtMs,
+      connected: true,
+      report: null,
+      behind: null,
+      upToDateMs: null,
+    });
   }
 
   onDisconnect(node: NodeId): void {

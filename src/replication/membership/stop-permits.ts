@@ -23,7 +23,7 @@ import type { PeerRegistry } from './peers.ts';
 
 export interface StopCoordinatorOptions {
   readonly self: ReplicaId;
-  readonly boot: BootId;
+  readonly bootId: BootId;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: Replica;
@@ -31,7 +31,7 @@ export interface StopCoordinatorOptions {
   readonly peers: PeerRegistry;
   readonly addresses: Pick<AddressBook, 'preferredByNode'>;
   readonly link: PeerLink;
-  readonly requests: LeaderRequestRouter;
+  readonly requestRouter: LeaderRequestRouter;
   readonly isReady: () => boolean;
   /** Sends this node's status report to all peers immediately. */
   readonly broadcastReport: () => void;
@@ -94,12 +94,12 @@ export class StopCoordinator {
 
   /** Requests a permit. If this node is the leader and gets one, it transfers leadership before resolving. */
   async #requestPermit(): Promise<StopResponse> {
-    const { self, boot, replica, leadership, requests, broadcastReport } = this.#options;
+    const { self, bootId, replica, leadership, requestRouter, broadcastReport } = this.#options;
     // A node that is not a voter needs no permit. If it was removed, no leader would respond to it anyway.
     if (!isVoter(replica.configuration.configuration, self)) return notAVoterResponse;
     if (replica.status.leader === null) return noLeaderResponse;
-    const response = await requests.send({
-      executeLocally: () => this.#decideStop({ replica: self, boot }),
+    const response = await requestRouter.send({
+      executeLocally: () => this.#decideStop({ replica: self, boot: bootId }),
       createMessage: (requestId) => ({ kind: 'ask-to-stop', requestId }),
       noLeaderResult: deny('the leader is not connected'),
       timeoutResult: deny('the leader does not answer'),

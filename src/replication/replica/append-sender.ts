@@ -18,7 +18,7 @@ import type { PeerLink } from '../transport/peer-link.ts';
 
 export interface AppendSenderOptions {
   readonly log: Pick<BlockLog, 'getCached'>;
-  readonly entries: Pick<LogReader, 'tryReadRange' | 'getRepairError'>;
+  readonly logReader: Pick<LogReader, 'tryReadRange' | 'getRepairError'>;
   readonly logger: Logger;
   readonly core: Pick<Raft, 'role' | 'term' | 'reportUnreachable'>;
   readonly link: Pick<PeerLink, 'send'>;
@@ -63,7 +63,7 @@ export class AppendSender {
         if (!this.#isLeaderOf(range.term)) return;
         const entries =
           this.#getCached(remainingRange) ??
-          (await this.#options.entries.tryReadRange(
+          (await this.#options.logReader.tryReadRange(
             asIndex(remainingRange.previousIndex + 1),
             remainingRange.lastIndex,
             limits.appendBytesMax,
@@ -77,7 +77,7 @@ export class AppendSender {
     } catch (error) {
       // An entry that is being repaired is not logged as an error. The core requests it again after the next
       // heartbeats.
-      if (!(error instanceof CorruptEntryError) || this.#options.entries.getRepairError(error.index) === null) {
+      if (!(error instanceof CorruptEntryError) || this.#options.logReader.getRepairError(error.index) === null) {
         this.#options.logger.error(
           { peer: range.to, from: remainingRange.previousIndex + 1, error: String(error) },
           'this leader cannot read log entries that a follower needs. It tries again by itself; check its disk',

@@ -20,7 +20,7 @@ export interface ApplierDeps extends Pick<
 > {
   readonly core: Raft;
   readonly proposals: ProposalTracker;
-  readonly reads: ReadIndexQueue;
+  readonly readQueue: ReadIndexQueue;
   readonly isStopped: () => boolean;
   readonly saveHardState: () => void;
   readonly wake: () => void;
@@ -68,7 +68,7 @@ export class Applier {
       if (this.#applied < this.#core.base.position.index) this.#applyBase(this.#core.base);
       else await this.#applyBatch();
       if (this.#deps.isStopped()) return;
-      this.#deps.reads.onApplied(this.#applied);
+      this.#deps.readQueue.onApplied(this.#applied);
       if (this.#applied < this.#core.commit) await executor.nextTurn();
     }
   }

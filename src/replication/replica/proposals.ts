@@ -19,7 +19,7 @@ export type ProposalOutcome = 'committed' | 'alone' | 'unknown';
 interface PendingProposal {
   readonly id: string;
   readonly payload: Uint8Array;
-  readonly sinceMs: number;
+  readonly submittedAtMs: number;
   readonly resolve: (outcome: ProposalOutcome) => void;
   readonly cancelDeadline: () => void;
   /** The term for which the block was sent, or null while it is waiting for a leader. */
@@ -54,8 +54,8 @@ export class ProposalTracker {
   submit(id: string, payload: Uint8Array): Promise<ProposalOutcome> {
     return new Promise((resolve) => {
       const cancelDeadline = this.#options.clock.after(limits.writeDeadlineMs, () => this.#resolve(id, 'unknown'));
-      const sinceMs = this.#options.clock.monotonicMs();
-      const pending: PendingProposal = { id, payload, sinceMs, resolve, cancelDeadline, term: null, sentAtMs: 0 };
+      const submittedAtMs = this.#options.clock.monotonicMs();
+      const pending: PendingProposal = { id, payload, submittedAtMs, resolve, cancelDeadline, term: null, sentAtMs: 0 };
       this.#pending.set(id, pending);
       this.#sendToCurrentLeader(pending);
     });
@@ -121,7 +121,7 @@ export class ProposalTracker {
     if (pending === undefined) return;
     this.#pending.delete(id);
     pending.cancelDeadline();
-    if (outcome === 'committed') this.commitLatency.add(this.#options.clock.monotonicMs() - pending.sinceMs);
+    if (outcome === 'committed') this.commitLatency.add(this.#options.clock.monotonicMs() - pending.submittedAtMs);
     pending.resolve(outcome);
   }
 }

@@ -19,9 +19,9 @@ interface Reader {
 export interface ReadIndexQueueOptions {
   readonly clock: Clock;
   /** Included in each request ID, so that a response from before a restart cannot match a new request. */
-  readonly boot: string;
+  readonly bootId: string;
   readonly core: Pick<Raft, 'leader' | 'readIndex'>;
-  readonly entries: Pick<LogReader, 'getRepairError'>;
+  readonly logReader: Pick<LogReader, 'getRepairError'>;
   /** Schedules an iteration of the replica's loop, which sends the core's pending messages. */
   readonly wake: () => void;
 }
@@ -66,7 +66,7 @@ export class ReadIndexQueue {
     if (this.#inFlightRequest !== null || this.#readersAwaitingRequest.size === 0) return;
     this.#requestCount += 1;
     this.#inFlightRequest = {
-      requestId: `${this.#options.boot}:${this.#requestCount}`,
+      requestId: `${this.#options.bootId}:${this.#requestCount}`,
       readers: this.#readersAwaitingRequest,
     };
     this.#readersAwaitingRequest = new Set();
@@ -130,8 +130,8 @@ export class ReadIndexQueue {
 
   /** The client error for a read that could not be confirmed. */
   get unavailableError(): QuorateError {
-    const { core, entries } = this.#options;
-    const repairError = entries.getRepairError(asIndex(this.#appliedIndex + 1));
+    const { core, logReader } = this.#options;
+    const repairError = logReader.getRepairError(asIndex(this.#appliedIndex + 1));
     if (repairError !== null) return repairError;
     const reason =
       core.leader === null

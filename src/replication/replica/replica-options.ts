@@ -14,7 +14,7 @@ import type { LogConsumer } from './log-consumer.ts';
 
 export interface ReplicaOptions {
   readonly self: ReplicaId;
-  readonly boot: BootId;
+  readonly bootId: BootId;
   readonly clock: Clock;
   readonly executor: Executor;
   readonly codec: Codec;
@@ -23,14 +23,14 @@ export interface ReplicaOptions {
   readonly log: BlockLog;
   readonly hardState: HardStateFile;
   /** The index at which each term starts in the log. See `BlockLog.readTermRuns`. */
-  readonly terms: readonly TermRun[];
+  readonly termRuns: readonly TermRun[];
   /**
    * Returns the timestamp for a new entry: the leader's clock, bounded by those of the other voters. `previousMs` is
    * the timestamp of the last entry (rule E3 in docs/protocol.md).
    */
   readonly computeEntryTimeMs: (previousMs: number) => number;
   /** Reads the log, waiting for corrupt entries to be repaired. Its owner closes it when the replica stops. */
-  readonly entries: LogReader;
+  readonly logReader: LogReader;
   /**
    * The components that receive every committed entry. After a restart, the replica resumes after the last entry that
    * all of them have applied.

@@ -106,7 +106,7 @@ export class Replica {
     this.#durableTail = options.log.last;
     this.#lastNotifiedBase = options.log.durableBase;
     this.#lastNotifiedFormatLevel = core.formatLevel;
-    options.entries.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
+    options.logReader.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
     this.#appendSender = new AppendSender({ ...options, core });
     this.#inbox = new Inbox({
       ...options,
@@ -123,7 +123,7 @@ export class Replica {
       {
         ...deps,
         proposals: this.proposals,
-        reads: this.#readQueue,
+        readQueue: this.#readQueue,
         saveHardState: () => this.saveHardState(),
         fatal: this.#fatal,
       },

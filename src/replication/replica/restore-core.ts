@@ -25,12 +25,12 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   // commit index does not apply to it. Applied entries are safe, because they were compared by hash.
   const core = new Raft({
     self: options.self,
-    boot: options.boot,
+    boot: options.bootId,
     termAndVote: { term: state.term, vote: state.vote },
     log: {
       base,
       last: log.last,
-      runs: options.terms,
+      runs: options.termRuns,
       configurations: restoreConfigurations(base, state, log.opened),
       formatLevel: restoreFormatLevel(base, state, log.opened),
       commit: hasTail ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,

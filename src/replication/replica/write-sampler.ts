@@ -18,7 +18,7 @@ export interface WriteTimeline {
 
 interface Sample {
   readonly index: LogIndex;
-  readonly sinceMs: number;
+  readonly appendedAtMs: number;
   readonly durableMicrosByReplica: Map<ReplicaId, number>;
   committedMicros: number | null;
 }
@@ -37,10 +37,10 @@ export class WriteSampler {
 
   /** Records that the leader has appended entries up to `index`. */
   onAppend(index: LogIndex): void {
-    const sinceMs = this.#clock.monotonicMs();
-    if (this.#current !== null && sinceMs - this.#current.sinceMs < intervalMs) return;
+    const appendedAtMs = this.#clock.monotonicMs();
+    if (this.#current !== null && appendedAtMs - this.#current.appendedAtMs < intervalMs) return;
     this.#last = this.last;
-    this.#current = { index, sinceMs, durableMicrosByReplica: new Map(), committedMicros: null };
+    this.#current = { index, appendedAtMs, durableMicrosByReplica: new Map(), committedMicros: null };
   }
 
   /** Records that a replica's log is durable up to `index`. */
@@ -56,8 +56,8 @@ export class WriteSampler {
       current.committedMicros = this.#getElapsedMicros(current);
   }
 
-  #getElapsedMicros({ sinceMs }: Sample): number {
-    return Math.round(1_000 * (this.#clock.monotonicMs() - sinceMs));
+  #getElapsedMicros({ appendedAtMs }: Sample): number {
+    return Math.round(1_000 * (this.#clock.monotonicMs() - appendedAtMs));
   }
 
   /** Call this when the replica loses leadership. */
@@ -72,7 +72,7 @@ export class WriteSampler {
     if (
       current === null ||
       current.committedMicros === null ||
-      this.#clock.monotonicMs() - current.sinceMs < intervalMs
+      this.#clock.monotonicMs() - current.appendedAtMs < intervalMs
     )
       return this.#last;
     const onDiskMicros = Object.fromEntries(

@@ -219,7 +219,7 @@ export class OutboundConnection {
   #scheduleRedial(): void {
     if (this.#closed || this.#cancelRedial !== null) return;
     // Randomize half of the delay, so that nodes that were disconnected together do not redial together.
-    const halfDelayMs = Math.ceil(this.#backoff.next() / 2);
+    const halfDelayMs = Math.ceil(this.#backoff.nextDelayMs() / 2);
     const delayMs = halfDelayMs + this.#options.random.below(halfDelayMs);
     this.#cancelRedial = this.#options.clock.after(delayMs, () => {
       this.#cancelRedial = null;

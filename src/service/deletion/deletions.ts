@@ -164,7 +164,7 @@ export class DeletionService {
     const payload = encodeTombstoneRecord(record);
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (;;) {
-      const result = await this.#node.requireGroup().requests.send<TombstoneResult>({
+      const result = await this.#node.requireGroup().requestRouter.send<TombstoneResult>({
         executeLocally: () => this.#proposeAsLeader(payload),
         createMessage: (requestId) => ({ kind: 'erase-traces', requestId, payload }),
         channel: 'bulk',

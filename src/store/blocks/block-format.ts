@@ -12,7 +12,7 @@
  *   several slices.
  * - No data is returned from a header, directory or frame whose checksum does not match.
  */
-import { digestBytes } from '../../platform/digest.ts';
+import { digestSizeBytes } from '../../platform/digest.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import type { LocalPosition } from '../../raft/types.ts';
 import { verifyChecksum, checksumBytes, getUint64, toHex, setUint64, toDataView, writeChecksum } from '../record.ts';
@@ -114,7 +114,7 @@ export function readBlockId(payload: Uint8Array): string {
   if (payload.length < headerOffsets.end || view.getUint32(headerOffsets.magic) !== blockMagic) {
     throw new CorruptionError(location, 'it does not begin like one');
   }
-  const bootId = toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes));
+  const bootId = toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes));
   return formatBlockId(bootId, getUint64(view, headerOffsets.counter));
 }
 

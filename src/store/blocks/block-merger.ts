@@ -5,7 +5,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { digestBytes } from '../../platform/digest.ts';
+import { digestSizeBytes } from '../../platform/digest.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { getUint64, toHex, setUint64, toDataView } from '../record.ts';
 import { encodeBlock, type Uint64 } from './block-encoding.ts';
@@ -17,7 +17,7 @@ import { noId, ScopeTable } from './scope-table.ts';
 import { SpanCursor } from './span-cursor.ts';
 
 /** The size of a boot ID and a counter. */
-const idBytes = digestBytes + 8;
+const idBytes = digestSizeBytes + 8;
 
 /** A slice of an input block, with the mapping from its scope IDs to those of the merged block. */
 interface RemappedSlice extends Slice {
@@ -71,7 +71,7 @@ export class BlockMerger {
     const exportList = Buffer.concat(readers.map((reader) => reader.exportList));
     const [first] = headers as [DataView, ...DataView[]];
     return encodeBlock({
-      bootId: toHex(new Uint8Array(first.buffer, first.byteOffset + headerOffsets.bootId, digestBytes)),
+      bootId: toHex(new Uint8Array(first.buffer, first.byteOffset + headerOffsets.bootId, digestSizeBytes)),
       counter: getUint64(first, headerOffsets.counter),
       spanCount: headers.reduce((sum, header) => sum + header.getUint32(headerOffsets.spanCount), 0),
       minStart: findExtreme(headers, headerOffsets.minStart, (a, b) => a < b),
@@ -108,8 +108,12 @@ function findExtreme(
 function encodeIds(payloads: readonly Uint8Array[]): Uint8Array {
   const section = new Uint8Array(payloads.length * idBytes);
   for (const [i, payload] of payloads.entries()) {
-    section.set(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes), i * idBytes);
-    setUint64(toDataView(section), i * idBytes + digestBytes, getUint64(toDataView(payload), headerOffsets.counter));
+    section.set(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes), i * idBytes);
+    setUint64(
+      toDataView(section),
+      i * idBytes + digestSizeBytes,
+      getUint64(toDataView(payload), headerOffsets.counter),
+    );
   }
   return section;
 }
@@ -130,8 +134,8 @@ export function readAllBlockIds(payload: Uint8Array): string[] {
       for (let idOffset = start; idOffset + idBytes <= end; idOffset += idBytes)
         ids.push(
           formatBlockId(
-            toHex(payload.subarray(idOffset, idOffset + digestBytes)),
-            getUint64(view, idOffset + digestBytes),
+            toHex(payload.subarray(idOffset, idOffset + digestSizeBytes)),
+            getUint64(view, idOffset + digestSizeBytes),
           ),
         );
     }

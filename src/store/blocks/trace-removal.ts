@@ -11,7 +11,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import { runSync } from '../../platform/executor.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { digestBytes } from '../../platform/digest.ts';
+import { digestSizeBytes } from '../../platform/digest.ts';
 import { getUint64, toHex, toDataView } from '../record.ts';
 import { encodeBlock, type Uint64 } from './block-encoding.ts';
 import { headerOffsets } from './block-format.ts';
@@ -94,7 +94,7 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
   }
   const view = toDataView(payload);
   return encodeBlock({
-    bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestBytes)),
+    bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes)),
     counter: getUint64(view, headerOffsets.counter),
     flags: view.getUint8(headerOffsets.flags),
     spanCount: filteredFrames.reduce((sum, { spanCount }) => sum + spanCount, 0),

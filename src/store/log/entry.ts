@@ -16,7 +16,7 @@
  * purge covered. The payload must then match the hash in the mark instead of the one in the header.
  */
 import { limits } from '../../common/limits.ts';
-import { digestBytes, sha256Hex } from '../../platform/digest.ts';
+import { digestSizeBytes, sha256Hex } from '../../platform/digest.ts';
 import {
   asHash,
   asIndex,
@@ -45,12 +45,12 @@ const kindsByCode = new Map<number, EntryKind>(
 );
 
 const lengthBytes = 4;
-const headerBytes = 32 + 2 * digestBytes;
+const headerBytes = 32 + 2 * digestSizeBytes;
 const headerOffset = checksumBytes + lengthBytes;
 /** The size of the part of a record that precedes the payload. */
 export const entryPrefixBytes = headerOffset + headerBytes;
 const rewrittenBit = 0x8000_0000;
-const markBytes = digestBytes + 8;
+const markBytes = digestSizeBytes + 8;
 
 type Header = Omit<Entry, 'hash' | 'payload' | 'rewritten'>;
 
@@ -120,7 +120,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
   record.set(payload, entryPrefixBytes);
   if (rewritten !== undefined) {
     writeHash(record, markOffset, rewritten.payloadHash);
-    setUint64(toDataView(record), markOffset + digestBytes, rewritten.cleanTo);
+    setUint64(toDataView(record), markOffset + digestSizeBytes, rewritten.cleanTo);
   }
   writeChecksum(record);
   return record;
@@ -195,21 +195,21 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
   const term = getUint64(view, headerOffset + 8);
   const index = getUint64(view, headerOffset + 16);
   const timeMs = getUint64(view, headerOffset + 24);
-  const cleanTo = isRewritten ? getUint64(view, markOffset + digestBytes) : 0;
+  const cleanTo = isRewritten ? getUint64(view, markOffset + digestSizeBytes) : 0;
   if (![term, index, timeMs, cleanTo].every(Number.isSafeInteger)) {
     throw new CorruptionError(location, 'its header holds a number out of range');
   }
   if (expectedIndex !== undefined && index !== expectedIndex)
     throw new CorruptionError(location, `it says it is entry ${index}`);
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.length);
-  const readHash = (offset: number): EntryHash => asHash(bytes.toString('hex', offset, offset + digestBytes));
+  const readHash = (offset: number): EntryHash => asHash(bytes.toString('hex', offset, offset + digestSizeBytes));
   const entry: Entry = {
     index: asIndex(index),
     term: asTerm(term),
     kind,
     timeMs,
     previousHash: readHash(headerOffset + 32),
-    payloadHash: readHash(headerOffset + 32 + digestBytes),
+    payloadHash: readHash(headerOffset + 32 + digestSizeBytes),
     payload,
     hash: asHash(sha256Hex(header)),
   };
@@ -229,10 +229,11 @@ function writeHeader(target: Buffer, header: Header): void {
   setUint64(view, 16, header.index);
   setUint64(view, 24, header.timeMs);
   writeHash(target, 32, header.previousHash);
-  writeHash(target, 32 + digestBytes, header.payloadHash);
+  writeHash(target, 32 + digestSizeBytes, header.payloadHash);
 }
 
 function writeHash(target: Buffer, offset: number, hash: EntryHash): void {
-  const writtenBytes = target.write(hash, offset, digestBytes, 'hex');
-  if (writtenBytes !== digestBytes || hash.length !== 2 * digestBytes) throw new RangeError(`not a hash: ${hash}`);
+  const writtenBytes = target.write(hash, offset, digestSizeBytes, 'hex');
+  if (writtenBytes !== digestSizeBytes || hash.length !== 2 * digestSizeBytes)
+    throw new RangeError(`not a hash: ${hash}`);
 }

@@ -14,7 +14,7 @@ import { TestNode } from '../test-node.ts';
 const random = new SeededRandom(5);
 let node: TestNode;
 beforeAll(async () => {
-  node = await TestNode.start({ connectionAgeMs: 100 });
+  node = await TestNode.start({ maxConnectionAgeMs: 100 });
 });
 afterAll(async () => node.stop());
 

@@ -1,7 +1,7 @@
 /** `GET /api/v1/traces/differences` on a real node: what distinguishes slow or failed traces from the others. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
-  type Call,
+  type SampleCall,
   encodeSampleExport,
   type SampleSpans,
   createSampleShop,
@@ -13,7 +13,7 @@ import { TestNode } from '../test-node.ts';
 let node: TestNode;
 
 /** An order whose database query ran in `pool`. */
-const order = (selfMs: number, pool: string, user: number): Call => ({
+const order = (selfMs: number, pool: string, user: number): SampleCall => ({
   service: 'shop',
   name: 'Order',
   kind: 2,
@@ -23,7 +23,7 @@ const order = (selfMs: number, pool: string, user: number): Call => ({
 });
 
 /** A payment that waits `bankMs` for a bank, and optionally fails. */
-const payment = (bank: string, bankMs: number, failure?: string): Call => ({
+const payment = (bank: string, bankMs: number, failure?: string): SampleCall => ({
   service: 'till',
   name: 'Pay',
   kind: 2,
@@ -33,13 +33,13 @@ const payment = (bank: string, bankMs: number, failure?: string): Call => ({
   ...(failure === undefined ? {} : { failure }),
 });
 
-const createGetCall = (from: string, seat: number): Call => ({
+const createGetCall = (from: string, seat: number): SampleCall => ({
   ...{ service: 'trips', name: 'GET', kind: 3, selfMs: 10 },
   attributes: { 'seat.no': seat, 'server.address': from },
 });
 
 /** A booking that makes one call per seat, and always five calls for maps. */
-const trip = (seats: number): Call => ({
+const trip = (seats: number): SampleCall => ({
   service: 'trips',
   name: 'Book',
   kind: 2,
@@ -155,7 +155,7 @@ test('a histogram of a multi-span query counts only traces that match all of it'
 const hourMs = 3_600_000;
 const earlier = { from: 'now-4h', to: 'now-2h' };
 /** Offers are always slow, and those of one tenant are slower still. */
-const offer = (name: string, selfMs: number, tenant: string): Call => ({
+const offer = (name: string, selfMs: number, tenant: string): SampleCall => ({
   ...{ service: 'loans', name, kind: 2, selfMs },
   attributes: { tenant, path: name },
 });

@@ -6,7 +6,13 @@
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { expect } from 'vitest';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import {
+  bytesField,
+  type EncodedProtobuf,
+  fixed64Field,
+  messageField,
+  varintField,
+} from '../../support/protobuf-writer.ts';
 import { encodeAttribute, spanKindCodes } from '../../support/shop-model.ts';
 import type { TestNode } from '../test-node.ts';
 
@@ -34,7 +40,7 @@ export interface SpanSpec {
   readonly kind?: number;
   readonly startedMsAgo: number;
   readonly durationMs: number;
-  readonly extraFields?: readonly Encoded[];
+  readonly extraFields?: readonly EncodedProtobuf[];
 }
 
 export function encodeSpans(service: string, spans: readonly SpanSpec[]): Buffer {
@@ -60,10 +66,11 @@ export function encodeSpans(service: string, spans: readonly SpanSpec[]): Buffer
   return messageField(1, [resource, messageField(2, [scope, ...encoded])]);
 }
 
-const encodeErrorStatus = (message: string): Encoded => messageField(15, [bytesField(2, message), varintField(3, 2)]);
+const encodeErrorStatus = (message: string): EncodedProtobuf =>
+  messageField(15, [bytesField(2, message), varintField(3, 2)]);
 
 /** All model calls belong to the same conversation. */
-const encodeModelCall = (model: string, tokens: number): Encoded[] => [
+const encodeModelCall = (model: string, tokens: number): EncodedProtobuf[] => [
   encodeAttribute(9, 'gen_ai.operation.name', 'chat'),
   encodeAttribute(9, 'gen_ai.request.model', model),
   encodeAttribute(9, 'gen_ai.conversation.id', 'c1'),

@@ -12,7 +12,13 @@ import {
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { isDeep } from '../../support/depth.ts';
-import { bytesField, doubleField, type Encoded, messageField, varintField } from '../../support/protobuf-writer.ts';
+import {
+  bytesField,
+  doubleField,
+  type EncodedProtobuf,
+  messageField,
+  varintField,
+} from '../../support/protobuf-writer.ts';
 import { encodeSpanFields, spanIdA, traceIdA, walkTestExport } from '../bytes.ts';
 import { encodeReference, exportArbitrary, canReferenceDecode } from '../reference.ts';
 
@@ -20,27 +26,29 @@ const marker = 'zebrafinch';
 const hashKey = Buffer.from('a key that all nodes share');
 const prompts: RedactionRules = { remove: [], hash: [], hashKey, cards: false, prompts: true };
 
-const text = (value: string): Encoded => bytesField(1, value);
-const integer = (value: number): Encoded => varintField(3, value);
-const array = (...values: Encoded[]): Encoded =>
+const text = (value: string): EncodedProtobuf => bytesField(1, value);
+const integer = (value: number): EncodedProtobuf => varintField(3, value);
+const array = (...values: EncodedProtobuf[]): EncodedProtobuf =>
   messageField(
     5,
     values.map((value) => bytesField(1, value)),
   );
-const keyValue = (field: number, key: string, value: Encoded | string): Encoded =>
+const keyValue = (field: number, key: string, value: EncodedProtobuf | string): EncodedProtobuf =>
   messageField(field, [bytesField(1, key), bytesField(2, typeof value === 'string' ? text(value) : value)]);
-const map = (key: string, value: Encoded | string): Encoded => messageField(6, [keyValue(1, key, value)]);
-const attribute = (key: string, value: Encoded | string): Encoded => keyValue(9, key, value);
-const spanName = (name: string): Encoded => bytesField(5, name);
-const event = (name: string, ...fields: Encoded[]): Encoded => messageField(11, [bytesField(2, name), ...fields]);
-const link = (...fields: Encoded[]): Encoded =>
+const map = (key: string, value: EncodedProtobuf | string): EncodedProtobuf =>
+  messageField(6, [keyValue(1, key, value)]);
+const attribute = (key: string, value: EncodedProtobuf | string): EncodedProtobuf => keyValue(9, key, value);
+const spanName = (name: string): EncodedProtobuf => bytesField(5, name);
+const event = (name: string, ...fields: EncodedProtobuf[]): EncodedProtobuf =>
+  messageField(11, [bytesField(2, name), ...fields]);
+const link = (...fields: EncodedProtobuf[]): EncodedProtobuf =>
   messageField(13, [bytesField(1, traceIdA), bytesField(2, spanIdA), ...fields]);
 const chat = attribute('gen_ai.operation.name', 'chat');
 
 interface ExportParts {
-  readonly span?: readonly Encoded[];
-  readonly scope?: readonly Encoded[];
-  readonly resource?: readonly Encoded[];
+  readonly span?: readonly EncodedProtobuf[];
+  readonly scope?: readonly EncodedProtobuf[];
+  readonly resource?: readonly EncodedProtobuf[];
 }
 
 /** Redacts one span, and returns the stored bytes of the span, its scope and its resource. */
@@ -96,7 +104,7 @@ describe('removes the text of an unknown attribute from a span', () => {
     expect(hasMarker({ span: [unknownText, attribute('otel.library.name', name)] })).toBe(false);
   });
 
-  test.each<[string, Encoded]>([
+  test.each<[string, EncodedProtobuf]>([
     ['its name', spanName('claude_code.tool.execution')],
     ['the name of an event', event('gen_ai.user.message')],
     ['a Zipkin annotation', event('{"gen_ai.choice": {"index": 0}}')],
@@ -114,7 +122,7 @@ describe('removes the text of an unknown attribute from a span', () => {
 });
 
 describe('a GenAI span', () => {
-  test.each<[string, Encoded]>([
+  test.each<[string, EncodedProtobuf]>([
     ['a string', unknownText],
     ['a long string', attribute('x', marker.repeat(1_000))],
     ['bytes', attribute('x', bytesField(7, marker))],
@@ -158,7 +166,7 @@ describe('a GenAI span', () => {
     expect(hasMarker({ span: [field, chat] })).toBe(false);
   });
 
-  test.each<[string, Encoded]>([
+  test.each<[string, EncodedProtobuf]>([
     ['token IDs', attribute('acme.token_ids', array(integer(9_906), integer(1_917)))],
     ['an embedding', attribute('acme.vector', array(doubleField(4, 0.25)))],
     ['numbers under a label', attribute('user.id', array(integer(1)))],

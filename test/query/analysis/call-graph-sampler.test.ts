@@ -4,7 +4,13 @@ import { CallGraphSampler, type SampledCallGraph } from '../../../src/query/anal
 import { traceSamplingInterval } from '../../../src/query/analysis/call-graph.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import {
+  bytesField,
+  type EncodedProtobuf,
+  fixed64Field,
+  messageField,
+  varintField,
+} from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { getRollupWindows } from '../node-windows.ts';
@@ -40,12 +46,12 @@ function generateSampledTraceId(): Buffer {
 }
 
 /** Records a call between two services, and returns its client and server spans. */
-function createCall(from: string, to: string, traceId: Buffer): Encoded[] {
+function createCall(from: string, to: string, traceId: Buffer): EncodedProtobuf[] {
   sentCounts.set(`${from} > ${to}`, (sentCounts.get(`${from} > ${to}`) ?? 0) + 1);
   const [clientSpanId, serverSpanId] = [generateId(8), generateId(8)];
   const startNs = BigInt(nowMs - random.below(3_000_000)) * 1_000_000n;
   const times = [fixed64Field(7, startNs), fixed64Field(8, startNs + 5_000_000n)];
-  const encodeSpan = (service: string, fields: readonly Encoded[]): Encoded =>
+  const encodeSpan = (service: string, fields: readonly EncodedProtobuf[]): EncodedProtobuf =>
     messageField(1, [
       messageField(1, [encodeAttribute(1, 'service.name', service)]),
       messageField(2, [messageField(2, [bytesField(1, traceId), ...fields, ...times])]),

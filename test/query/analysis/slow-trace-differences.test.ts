@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import {
   bytesField,
-  type Encoded,
+  type EncodedProtobuf,
   fixed64Field,
   messageField,
   varintField,
@@ -80,7 +80,7 @@ function matchesRoot(trace: BankTrace, condition: SpanCondition): boolean {
   }
 }
 
-function encodeTrace({ id, spans }: BankTrace): Encoded {
+function encodeTrace({ id, spans }: BankTrace): EncodedProtobuf {
   const spanId = (index: number): Buffer => Buffer.from(`${index}`.padStart(16, 'b'), 'hex');
   return Buffer.concat(
     spans.map((span, index) => {

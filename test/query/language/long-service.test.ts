@@ -7,7 +7,13 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import {
+  bytesField,
+  type EncodedProtobuf,
+  fixed64Field,
+  messageField,
+  varintField,
+} from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
@@ -18,7 +24,7 @@ const longName = '価'.repeat(50);
 /** A long name that still fits in the index. */
 const fittingName = 'w'.repeat(100);
 
-function createExport(service: string, number: number): Encoded {
+function createExport(service: string, number: number): EncodedProtobuf {
   const startNs = BigInt(nowMs - minuteMs * (number % 7)) * 1_000_000n;
   const span = messageField(2, [
     bytesField(1, Buffer.alloc(16, number + 1)),

@@ -17,7 +17,7 @@ async function openLocalLog(dataDir: string, { compacts }: { compacts: boolean }
     platform.disk.openKeyValue = async (...args) =>
       Object.assign(await openKeyValue(...args), { compact: async () => undefined });
   return LocalLog.open({
-    ...{ platform, logger: silentLogger, origin: 'ab'.repeat(8), start: 1, recordedEnd: null },
+    ...{ platform, logger: silentLogger, origin: 'ab'.repeat(8), startCounter: 1, recordedEnd: null },
     isLowOnSpace: () => false,
     fatal: (error) => expect.fail(error.message),
   });

@@ -114,7 +114,7 @@ test('skips entries that are trimmed during a pass, without reporting corruption
         return makeBase(base);
       },
     },
-    entries: {
+    logReader: {
       readStored: async (index) => {
         readIndexes.push(index);
         if (index === 3) base = 8;

@@ -198,7 +198,7 @@ function createPurger(
         writePurgeRecord: async () => undefined,
       },
     },
-    entries: {
+    logReader: {
       readStored: async (block) => {
         if (block === corruptIndex) throw new CorruptEntryError(block, 'its checksum is wrong');
         return stored.get(block) ?? null;

@@ -77,7 +77,7 @@ test('fails a change whose entry was superseded by another configuration', async
       pauseLocalAcks: () => undefined,
     },
     link,
-    requests: new LeaderRequestRouter({ self, clock, random, replica, link }),
+    requestRouter: new LeaderRequestRouter({ self, clock, random, replica, link }),
   });
   const removal = { kind: 'remove', node: asNodeId('n4'), replaces: null, expected: null } as const;
   await expect(membership.change(removal)).rejects.toMatchObject({

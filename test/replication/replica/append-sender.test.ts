@@ -24,7 +24,7 @@ class Fixture {
   readonly reads: ((result: readonly Entry[] | Error) => void)[] = [];
   readonly sender = new AppendSender({
     log: { getCached: () => null },
-    entries: {
+    logReader: {
       tryReadRange: () =>
         new Promise((resolve, reject) => {
           this.reads.push((result) => (result instanceof Error ? reject(result) : resolve([...result])));

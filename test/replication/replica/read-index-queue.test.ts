@@ -19,9 +19,9 @@ beforeEach(() => {
   outcomes = [];
   const options = {
     clock: new SimClock(new SimProcess(scheduler)),
-    boot: 'boot',
+    bootId: 'boot',
     core: { leader: null, readIndex: (requestId: string) => void requestIds.push(requestId) },
-    entries: { getRepairError: () => null },
+    logReader: { getRepairError: () => null },
     wake: () => undefined,
   };
   queue = new ReadIndexQueue(options, asIndex(5));

@@ -16,7 +16,7 @@ test('does not return stale results while it rereads the log after an idle perio
   let findIndex = async (): Promise<LogIndex> => logIndex;
   const filteredLog = new FilteredLog({
     platform,
-    entries: { read: rejectRead, readRange: rejectRead },
+    logReader: { read: rejectRead, readRange: rejectRead },
     getTombstones: () => null,
   });
   const changes = new ChangeService({

@@ -2,7 +2,13 @@
  * Random exports for testing rollups. They have skewed clocks, span names that contain IDs, many operations and
  * addresses, and fields in any order.
  */
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import {
+  bytesField,
+  type EncodedProtobuf,
+  fixed64Field,
+  messageField,
+  varintField,
+} from '../../support/protobuf-writer.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 
 export interface RandomSpansOptions {
@@ -42,7 +48,7 @@ export function randomExport(random: SeededRandom, spanCount: number, options: R
   return messageField(1, maybeShuffle(random, [messageField(1, resource), messageField(2, encodedSpans)]));
 }
 
-function randomSpanFields(random: SeededRandom, options: RandomSpansOptions): Encoded[] {
+function randomSpanFields(random: SeededRandom, options: RandomSpansOptions): EncodedProtobuf[] {
   const startNs = randomStartNs(random, BigInt(options.nowMs) * 1_000_000n);
   const kind = random.below(7);
   return [
@@ -103,19 +109,19 @@ function randomDurationNs(random: SeededRandom): bigint {
 }
 
 /** Returns one field with a probability of `tenths` / 10, and otherwise none. */
-function maybeField(random: SeededRandom, tenths: number, make: () => Encoded): Encoded[] {
+function maybeField(random: SeededRandom, tenths: number, make: () => EncodedProtobuf): EncodedProtobuf[] {
   return random.below(10) < tenths ? [make()] : [];
 }
 
-function randomAttribute(random: SeededRandom, field: number, key: string, text: string): Encoded {
+function randomAttribute(random: SeededRandom, field: number, key: string, text: string): EncodedProtobuf {
   const keyField = bytesField(1, key);
   const value = messageField(2, [random.below(30) === 0 ? varintField(3, 7) : bytesField(1, text)]);
   return messageField(field, random.below(10) === 0 ? [value, keyField] : [keyField, value]);
 }
 
-function maybeShuffle(random: SeededRandom, fields: readonly Encoded[]): Encoded[] {
+function maybeShuffle(random: SeededRandom, fields: readonly EncodedProtobuf[]): EncodedProtobuf[] {
   // Most clients write fields in order.
   if (random.below(3) > 0) return [...fields];
   const remaining = [...fields];
-  return fields.map(() => remaining.splice(random.below(remaining.length), 1)[0] as Encoded);
+  return fields.map(() => remaining.splice(random.below(remaining.length), 1)[0] as EncodedProtobuf);
 }

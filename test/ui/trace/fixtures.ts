@@ -1,7 +1,13 @@
 /** Builds traces from compact span specs, by encoding them as the OTLP pages that a node would return. */
 import { SpanColumns } from '../../../ui/trace/span-columns.ts';
 import { type Trace, buildTrace } from '../../../ui/trace/trace.ts';
-import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import {
+  bytesField,
+  type EncodedProtobuf,
+  fixed64Field,
+  messageField,
+  varintField,
+} from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 
 export interface SpanSpec {
@@ -30,7 +36,7 @@ const encodeSpanId = (id: number): Uint8Array => {
 };
 
 /** Encodes a KeyValue whose value is an array of strings. */
-const encodeArrayAttribute = (field: number, key: string, values: readonly string[]): Encoded =>
+const encodeArrayAttribute = (field: number, key: string, values: readonly string[]): EncodedProtobuf =>
   messageField(field, [
     bytesField(1, key),
     messageField(2, [

@@ -52,7 +52,7 @@ export class BucketClient {
     const { allowedStatuses = [], method, signal } = request;
     const backoff = new Backoff(firstBackoffMs, Infinity, 4);
     for (let attempt = 1; ; attempt += 1) {
-      const delayMs = backoff.next();
+      const delayMs = backoff.nextDelayMs();
       const config = await loadAwsConfig(this.#environment);
       const { baseUrl, region } = resolveBucketSettings(this.#bucket, config);
       const fetch = await this.#getFetch(config);
