@@ -61,7 +61,7 @@ export async function measureArchive(directory: string, spans: number): Promise<
       const range = { first: asIndex(firstBlock + 1), last: asIndex(end) };
       const task = {
         cluster: 'bench',
-        isNew: firstBlock === 0,
+        isNewArchive: firstBlock === 0,
         epoch: '00000000',
         keep: [],
         cleanTo: asIndex(0),
@@ -76,7 +76,9 @@ export async function measureArchive(directory: string, spans: number): Promise<
           peakMemoryMiB = Math.max(peakMemoryMiB, ...listChildPids(process.pid).map(readMemoryMiB));
         }
       };
-      files.push(...(await worker.write({ ...task, blocks: generateEntries, adjacentBlocks: async function* () {} })));
+      files.push(
+        ...(await worker.write({ ...task, readBlocks: generateEntries, readAdjacentBlocks: async function* () {} })),
+      );
       logProgress(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
     }
     cpuUs = listChildPids(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);

@@ -56,7 +56,7 @@ export interface ApiOptions extends ServerOptions {
   readonly archive: Pick<
     Archive,
     | 'status'
-    | 'change'
+    | 'requestChange'
     | 'getPurgeProgress'
     | 'files'
     | 'holds'

@@ -15,19 +15,19 @@ import type { ArchiveRange } from './range-splitter.ts';
 export interface AdjacentBlockOptions {
   readonly marginMs: number;
   /** The archive starts after this entry. */
-  readonly archiveStart: LogIndex;
+  readonly archiveStartIndex: LogIndex;
   /** The log starts after this entry. */
   readonly base: LogIndex;
   readonly windows: readonly WindowInfo[];
   /** Returns a batch of entries that starts at `first`. */
   readonly readEntries: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
-  /** Streams the block entries in [from, last]. */
-  readonly readBlocks: (from: LogIndex, last: LogIndex) => AsyncIterable<readonly Entry[]>;
+  /** Streams the block entries in [fromIndex, last]. */
+  readonly readBlocks: (fromIndex: LogIndex, last: LogIndex) => AsyncIterable<readonly Entry[]>;
 }
 
 export async function* readAdjacentBlocks(
-  { first, last, seenTo, settings }: Omit<ArchiveRange, 'dueMs'>,
-  { marginMs, archiveStart, base, windows, readEntries, readBlocks }: AdjacentBlockOptions,
+  { first, last, seenTo, settings }: Omit<ArchiveRange, 'dueAtMs'>,
+  { marginMs, archiveStartIndex, base, windows, readEntries, readBlocks }: AdjacentBlockOptions,
 ): AsyncGenerator<readonly Entry[], void, undefined> {
   if (settings.keep.length === 0) return;
   if (await hasBlockWithin(first, last, marginMs, readEntries)) {
@@ -35,7 +35,7 @@ export async function* readAdjacentBlocks(
     // Index windows differ between nodes, so they are used only to skip reads and never affect the result.
     const lastSkippedIndex = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;
     for await (const batch of readBlocks(
-      asIndex(Math.max(archiveStart, base, lastSkippedIndex) + 1),
+      asIndex(Math.max(archiveStartIndex, base, lastSkippedIndex) + 1),
       asIndex(first - 1),
     ))
       yield batch.filter(({ timeMs }) => timeMs > fromMs);

@@ -28,7 +28,7 @@ export interface Adoption {
   readonly renameTo: string | null;
   /** The revision that the journal lists, or null if the file is new to the journal. */
   readonly replaces: ArchivedFile | null;
-  /** The record of exactly this revision, or null if the file must be inspected. */
+  /** The known record (size, hashes and times) of exactly this revision, or null if the file must be inspected. */
   readonly record: ArchivedFile | null;
 }
 
@@ -45,7 +45,7 @@ export interface AdoptionInput {
   readonly entries: readonly JournalEntry[];
   readonly survey: LocationSurvey;
   /** File records from a journal that this cluster does not continue. */
-  readonly otherRecords: readonly ArchivedFile[];
+  readonly abandonedRecords: readonly ArchivedFile[];
   readonly epoch: string;
   /** Whether another cluster owned the location before the take-over. */
   readonly hadOtherOwner: boolean;
@@ -61,10 +61,10 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
   const liveFiles = listLiveFiles(entries);
   const liveNames = new Set(liveFiles.map(({ name }) => name));
   const liveStems = new Set([...liveNames].map(toStem));
-  const publishedFiles = survey.published.flatMap((state) => (state.kind === 'files' ? state.files : []));
+  const publishedFiles = survey.publishedStates.flatMap((state) => (state.kind === 'files' ? state.files : []));
   const publishedStems = new Set(publishedFiles.map(({ name }) => toStem(name)));
   const recordsByRevision = new Map(
-    [...input.otherRecords, ...publishedFiles, ...entries.flatMap(getAddedFiles)].map((file) => [
+    [...input.abandonedRecords, ...publishedFiles, ...entries.flatMap(getAddedFiles)].map((file) => [
       toRevisionKey(file.name),
       file,
     ]),
@@ -98,7 +98,7 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
       const adoption = createAdoption(storedNames, file);
       if (adoption.name !== file.name || adoption.renameTo !== null) adoptions.push(adoption);
     } else if (!namesWithoutFilter.has(file.name)) {
-      const wasDropped = survey.published.length > 0 && !publishedStems.has(toStem(file.name));
+      const wasDropped = survey.publishedStates.length > 0 && !publishedStems.has(toStem(file.name));
       (survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs) ? removed : missing).push(file);
     }
   }
@@ -127,16 +127,16 @@ function createCandidateFilter(
   const removalKinds = new Map<string, JournalEntry['what']>();
   for (const entry of entries)
     for (const name of 'names' in entry ? entry.names : []) removalKinds.set(toStem(name), entry.what);
-  const abandonedRanges = listSkippedRanges(entries);
+  const skippedRanges = listSkippedRanges(entries);
   return (stem) => {
     if (liveStems.has(stem)) return false;
     // A file that was missing during an earlier take-over has reappeared.
     if (removalKinds.has(stem)) return removalKinds.get(stem) === 'adopt';
     const range = parseFileRange(stem);
     if (
-      abandonedRanges.some(
-        (abandoned) =>
-          abandoned.epoch === range?.epoch && abandoned.first === range.first && abandoned.last === range.last,
+      skippedRanges.some(
+        (skippedRange) =>
+          skippedRange.epoch === range?.epoch && skippedRange.first === range.first && skippedRange.last === range.last,
       )
     )
       return false;
@@ -147,17 +147,22 @@ function createCandidateFilter(
 
 /**
  * Builds the record of an adopted file. Its purge watermark (`cleanTo`) is 0, so the purger checks it against all
- * deletions in this log. If no record has the file's times, they are estimated from the date in its name, in such a way
- * that the file never expires early.
+ * deletions in this log. If no record has the file's times, they are estimated from the date in its name. The estimate
+ * errs late, so that the file never expires early.
  */
 export function buildAdoptedFile(
   { replaces, record }: Adoption,
-  { name, contents, everyMs, nowMs }: { name: string; contents: FileContents; everyMs: number; nowMs: number },
+  {
+    name,
+    contents,
+    everyMs: periodMs,
+    nowMs,
+  }: { name: string; contents: FileContents; everyMs: number; nowMs: number },
 ): ArchivedFile {
   const dateMs = Date.parse(/\/date=([\d-]+)\//.exec(name)?.[1] ?? '') || 0;
   const latestMs = Number(BigInt(contents.latestNanos) / nsPerMs);
-  const estimate = { firstMs: dateMs, lastMs: Math.min(nowMs, Math.max(dateMs + dayMs + everyMs, latestMs)) };
-  const { firstMs, lastMs } = record ?? replaces ?? estimate;
+  const estimatedTimes = { firstMs: dateMs, lastMs: Math.min(nowMs, Math.max(dateMs + dayMs + periodMs, latestMs)) };
+  const { firstMs, lastMs } = record ?? replaces ?? estimatedTimes;
   const { first, last } = replaces ?? { first: emptyLog.index, last: emptyLog.index };
   return { ...contents, name, first, last, firstMs, lastMs, cleanTo: emptyLog.index };
 }

@@ -68,7 +68,7 @@ export async function proposeArchiveChange(
   } catch {
     return createRejection('unavailable', 'the leader still copies the list of archived files: retry');
   }
-  const { to, holdsBack, newest: latestEntry, epoch } = archive;
+  const { to: archivedThrough, holdsBack, newest: latestEntry, epoch } = archive;
   let step: ArchiveStep;
   let { links } = archiveJournal;
   if (isHoldChange) {
@@ -77,19 +77,22 @@ export async function proposeArchiveChange(
     if ('outcome' in holdChange) return holdChange;
     const { isSnapshot, ...changes } = holdChange;
     if (isSnapshot) links = { previous: links.previous };
-    step = { what: 'holds', to, holdsBack, ...changes };
+    step = { what: 'holds', to: archivedThrough, holdsBack, ...changes };
   } else if (isTakeOver) {
-    step = { ...change, to, atMs: Math.round(context.platform.clock.nowMs()) };
+    step = { ...change, to: archivedThrough, atMs: Math.round(context.platform.clock.nowMs()) };
   } else {
-    if (to !== change.expected)
+    if (archivedThrough !== change.expected)
       return createRejection('conflict', `the archive has gone on in the meantime: ${checkStatusHint}`);
     const abandonment = planAbandonment(change.what, archiver);
     if ('outcome' in abandonment) return abandonment;
-    const first = abandonment.what === 'skip' ? abandonment.first : asIndex(to + 1);
-    const last = abandonment.what === 'skip' ? abandonment.to : group.replica.status.last;
-    const affectedHolds = await findHoldsInRange(group.index, archiveJournal.holds, { first, last });
+    const firstIndex = abandonment.what === 'skip' ? abandonment.first : asIndex(archivedThrough + 1);
+    const lastIndex = abandonment.what === 'skip' ? abandonment.to : group.replica.status.last;
+    const affectedHolds = await findHoldsInRange(group.index, archiveJournal.holds, {
+      first: firstIndex,
+      last: lastIndex,
+    });
     if (affectedHolds.length > 0) return createRejection('conflict', formatHoldConflict(change.what, affectedHolds));
-    step = abandonment.what === 'skip' ? abandonment : { what: 'stop', to };
+    step = abandonment.what === 'skip' ? abandonment : { what: 'stop', to: archivedThrough };
   }
   const settings = archiveJournal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
   // The checks above are valid only if the journal has not advanced since, so the proposal is conditional on its latest
@@ -102,12 +105,12 @@ export async function proposeArchiveChange(
 }
 
 /** An operator's decision not to archive spans: skipping one range, or stopping the archive. */
-type AbandonStep = Extract<ArchiveStep, { readonly what: 'skip' }> | { readonly what: 'stop' };
+type AbandonmentStep = Extract<ArchiveStep, { readonly what: 'skip' }> | { readonly what: 'stop' };
 
 function planAbandonment(
   action: 'skip' | 'stop',
   archiver: Archiver | null,
-): AbandonStep | ReturnType<typeof createRejection> {
+): AbandonmentStep | ReturnType<typeof createRejection> {
   if (action === 'stop' && archiver !== null)
     return createRejection(
       'conflict',

@@ -13,7 +13,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { ArchiveReader, StoredContents } from './archive-reader.ts';
 import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
-import { FileAcceptance } from './file-acceptance.ts';
+import { FileAcceptor } from './file-acceptor.ts';
 import { type ArchiveEvent, type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
 import { toFilterKey, toSpansKey } from './file-name.ts';
 
@@ -49,17 +49,17 @@ interface TrackedFault {
 }
 
 /** Time budget for one page of a verification. Once it has elapsed, no further file is checked. */
-const pageDurationMs = 5_000;
+const pageTimeBudgetMs = 5_000;
 const minRecheckDelayMs = 10_000;
-/** The delay grows this long because each recheck downloads the file. */
+/** The backoff may grow to an hour, because each recheck downloads the whole file. */
 const maxRecheckDelayMs = hourMs;
 const maxListedFaults = 20;
 
 export class ArchiveIntegrity {
-  readonly acceptance: FileAcceptance;
+  readonly acceptance: FileAcceptor;
   readonly #node: RaftNode;
   readonly #options: IntegrityOptions;
-  /** Keyed by object key. */
+  /** Keyed by the object key of the faulty Parquet file or filter. */
   readonly #faults = new Map<string, TrackedFault>();
   #filesByKeyCache: {
     readonly source: readonly ArchivedFile[];
@@ -73,7 +73,7 @@ export class ArchiveIntegrity {
   constructor(node: RaftNode, options: IntegrityOptions) {
     this.#node = node;
     this.#options = options;
-    this.acceptance = new FileAcceptance(node);
+    this.acceptance = new FileAcceptor(node);
     options.reader?.watch((event) => this.#handleEvent(event));
     options.worker?.watch?.((event) => this.#handleEvent(event));
   }
@@ -92,11 +92,13 @@ export class ArchiveIntegrity {
     };
   }
 
-  /** Verifies the files after `cursor`, for a few seconds. Rejects if the store is unavailable. */
+  /**
+   * Verifies the files after `cursor` until the time budget of one page is spent. Rejects if the store is unavailable.
+   */
   async verify(cursor: string | null): Promise<VerificationPage> {
     const reader = this.#requireReader();
     const { clock } = this.#node.context.platform;
-    const deadlineMs = clock.monotonicMs() + pageDurationMs;
+    const deadlineMs = clock.monotonicMs() + pageTimeBudgetMs;
     // Files are ordered by hash, so that a cursor stays valid while files are added and removed.
     const filesByHash = Map.groupBy(await this.#options.archive.loadFiles(), ({ sha256 }) => sha256);
     const page = { files: 0, bytes: 0, faults: [] as FileFault[], next: null };
@@ -119,13 +121,14 @@ export class ArchiveIntegrity {
   async recheckNow(faults: readonly FileFault[]): Promise<void> {
     if (faults.length === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#node.context.platform.clock.after(pageDurationMs, resolve);
+    const cancelTimer = this.#node.context.platform.clock.after(pageTimeBudgetMs, resolve);
     await Promise.race([this.#verifyAll(faults.flatMap(({ name }) => this.#faults.get(name) ?? [])), promise]);
-    cancel();
+    cancelTimer();
   }
 
   /**
-   * `pathOrName` is the key of a file or of its filter, a path or URL that ends with such a key, or the bare file name.
+   * Compares a stored file with its record in the log. `pathOrName` is the object key of the file or of its filter, a
+   * path or URL that ends with that key, or the bare file name.
    */
   async inspect(pathOrName: string): Promise<FileInspection> {
     const reader = this.#requireReader();
@@ -198,7 +201,7 @@ export class ArchiveIntegrity {
   async #recheck(): Promise<void> {
     const nowMs = this.#node.context.platform.clock.monotonicMs();
     const dueFaults = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
-    for (const tracked of dueFaults) tracked.recheckAtMs = nowMs + tracked.backoff.nextDelayMs();
+    for (const trackedFault of dueFaults) trackedFault.recheckAtMs = nowMs + trackedFault.backoff.nextDelayMs();
     await this.#verifyAll(dueFaults);
     this.#scheduleRecheck();
   }
@@ -206,7 +209,8 @@ export class ArchiveIntegrity {
   async #verifyAll(faults: readonly TrackedFault[]): Promise<void> {
     try {
       // The reader reports each outcome to `#handleEvent`.
-      for (const file of new Set(faults.map((tracked) => tracked.file))) await this.#options.reader?.verify(file);
+      for (const file of new Set(faults.map((trackedFault) => trackedFault.file)))
+        await this.#options.reader?.verify(file);
     } catch {
       // During an outage, the tracked faults remain unchanged.
     }

@@ -21,7 +21,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type TombstonePart, collectDeletedIds } from '../store/log/tombstone-record.ts';
 import { type ArchiveReader, UnindexedFilesError } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
-import type { FileAcceptance } from './file-acceptance.ts';
+import type { FileAcceptor } from './file-acceptor.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles } from './live-files.ts';
 import { findAdoptedFiles } from './ownership.ts';
@@ -42,38 +42,38 @@ export interface PurgeStep {
 export interface PurgerOptions {
   readonly node: RaftNode;
   readonly worker: ArchiveWorker;
-  /** See `ArchiveOptions`. */
+  /** Finds the files that may contain a trace. If absent, a purge reads every file. */
   readonly reader?: Pick<ArchiveReader, 'locateTrace'> | null;
-  readonly acceptance?: Pick<FileAcceptance, 'pending'>;
+  readonly acceptance?: Pick<FileAcceptor, 'pendingRequest'>;
 }
 
 /** Maximum number of files that one entry replaces. */
 const maxFilesPerEntry = 8;
 /**
- * Maximum number of faulty files to retry per attempt. New files wait during an attempt, and thousands of files can be
- * in cold storage.
+ * Maximum number of faulty files to retry per attempt. The limit is low because no new file is archived during an
+ * attempt, and thousands of files can be faulty at once, for example in cold storage.
  */
 const maxFaultyRetries = 8;
 
 /** An instance lives only as long as this node remains the leader. */
 export class ArchivePurger {
   readonly #options: PurgerOptions;
-  /** By file name: whether the file may contain traces that were deleted up to `#checkedUpTo`. */
+  /** Maps each file name to whether the file may contain traces deleted through the log index `#checkedThrough`. */
   readonly #mayHaveDeletedTraces = new Map<string, boolean>();
-  #checkedUpTo: LogIndex | null = null;
-  /** Keyed by file name, least recently tried first. */
+  #checkedThrough: LogIndex | null = null;
+  /** The faults of files that could not be purged, keyed by file name, least recently tried first. */
   readonly #faultyFiles = new Map<string, readonly FileFault[]>();
   /**
    * Identifies the last sweep that ran despite a faulty file, by the indexes of the latest deletion and the latest
    * `archive` entry at that time.
    */
-  #lastSweepWithFaults: string | null = null;
+  #lastFaultySweepKey: string | null = null;
   #nextSweepAtMs: number;
-  /** The index up to which the log was archived at the last sweep. */
-  #sweptTo: LogIndex | null = null;
+  /** The last log index that was archived at the time of the last sweep. */
+  #sweptThrough: LogIndex | null = null;
   #retryAtMs = 0;
   readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
-  #failure: string | null = null;
+  #failureMessage: string | null = null;
 
   constructor(options: PurgerOptions) {
     this.#options = options;
@@ -82,7 +82,7 @@ export class ArchivePurger {
 
   /** The error of the last attempt, or null if it succeeded. */
   get failure(): string | null {
-    return this.#failure;
+    return this.#failureMessage;
   }
 
   get #nowMs(): number {
@@ -94,30 +94,30 @@ export class ArchivePurger {
 
   /**
    * Performs a bounded amount of purge work. Returns the entry to propose, or null. Failures are recorded instead of
-   * thrown, so that new files never wait for a failing deletion. The next new file ends at or after
-   * `nextFileLastIndex`.
+   * thrown, so that new files never wait for a failing deletion. `nextFileLastIndex` is a lower bound on the last log
+   * index of the next file to be archived.
    */
   async runStep(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<PurgeStep | null> {
     if (group.tombstoneTracker.isRebuilding) return null;
     const acceptanceStep = await this.#rewriteAcceptedFile(group, archive);
     if (acceptanceStep !== null || group.tombstones.isEmpty) return acceptanceStep;
     // A new deletion does not wait for the backoff that a faulty file has caused.
-    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedUpTo !== group.tombstones.newest;
+    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedThrough !== group.tombstones.newest;
     if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;
     try {
       const step = await this.#purgeOrSweep(group, archive, nextFileLastIndex);
-      this.#failure = null;
+      this.#failureMessage = null;
       this.#backoff.reset();
       return step;
     } catch (error) {
       const { message } = toError(error);
       if (error instanceof ArchiveFileError) await this.#sweepDespiteFaults(group, archive);
-      if (message !== this.#failure)
+      if (message !== this.#failureMessage)
         this.#options.node.context.logger.warn(
           { error: message },
           'deleted traces are still in the archive: it is tried again',
         );
-      this.#failure = message;
+      this.#failureMessage = message;
       this.#retryAtMs = this.#nowMs + this.#backoff.nextDelayMs();
       return null;
     }
@@ -126,15 +126,18 @@ export class ArchivePurger {
   /** Rewrites the file that an operator has accepted, if there is one. */
   async #rewriteAcceptedFile(group: LogGroup, archive: ArchiveState): Promise<PurgeStep | null> {
     const { acceptance, node, worker } = this.#options;
-    const pendingAcceptance = acceptance?.pending ?? null;
+    const pendingAcceptance = acceptance?.pendingRequest ?? null;
     if (pendingAcceptance === null) return null;
     const { file, sha256 } = pendingAcceptance;
-    const cleanTo = group.replica.status.applied;
+    const purgedThrough = group.replica.status.applied;
     try {
-      // Apply all deletions, because the contents may come from an old copy.
-      const traceIds = collectDeletedIds(await this.#loadDeletions(group), { after: emptyLog.index, upTo: cleanTo });
+      // Apply all deletions, because the accepted contents may come from an old copy of the file.
+      const traceIds = collectDeletedIds(await this.#loadDeletions(group), {
+        after: emptyLog.index,
+        upTo: purgedThrough,
+      });
       const heldTraceIds = node.context.archiveJournal.holds.map(({ traceId }) => traceId);
-      const files = await worker.purge({ file, traceIds, cleanTo, accepted: { sha256, heldTraceIds } });
+      const files = await worker.purge({ file, traceIds, cleanTo: purgedThrough, accepted: { sha256, heldTraceIds } });
       this.#retryAtMs = 0;
       const atMs = node.context.platform.clock.nowMs();
       return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
@@ -147,10 +150,10 @@ export class ArchivePurger {
   /** Orphans and old versions can contain deleted traces too, and removing them need not wait for a faulty file. */
   async #sweepDespiteFaults(group: LogGroup, archive: ArchiveState): Promise<void> {
     const sweepKey = `${group.tombstones.newest} ${archive.newest.index}`;
-    if (this.#lastSweepWithFaults === sweepKey) return;
+    if (this.#lastFaultySweepKey === sweepKey) return;
     try {
       await this.#sweep(archive, false);
-      this.#lastSweepWithFaults = sweepKey;
+      this.#lastFaultySweepKey = sweepKey;
     } catch {
       // The next attempt repeats the sweep. The file's fault is the more useful error to report.
     }
@@ -164,7 +167,7 @@ export class ArchivePurger {
     const unpurgedFiles = listUnpurgedFiles(entries, deletionIndex);
     const isDone = watermark >= deletionIndex && unpurgedFiles.length === 0;
     // An orphan can be deleted only once its range is archived, so schedule a sweep whenever the archive advances.
-    if (archive.to !== this.#sweptTo)
+    if (archive.to !== this.#sweptThrough)
       this.#nextSweepAtMs = Math.min(this.#nextSweepAtMs, this.#nowMs + this.#nodeLimits.archiveSweepAfterMs);
     if (isDone && this.#nowMs < this.#nextSweepAtMs) return null;
     const atMs = platform.clock.nowMs();
@@ -179,16 +182,16 @@ export class ArchivePurger {
     // range is archived.
     if (!isDone && nextFileLastIndex < deletionIndex) return null;
     await this.#sweep(archive, !isDone);
-    const isUnchanged = isDone && archive.to === this.#sweptTo;
+    const isUnchanged = isDone && archive.to === this.#sweptThrough;
     this.#nextSweepAtMs =
       this.#nowMs + (isUnchanged ? limits.archiveSweepEveryMs : this.#nodeLimits.archiveSweepAfterMs);
-    this.#sweptTo = archive.to;
+    this.#sweptThrough = archive.to;
     return isDone ? null : { what: 'clean', to: archive.to, names: [], files: [], cleanTo: deletionIndex, atMs };
   }
 
   /**
-   * Rewrites a batch of the unpurged files. An empty `names` result means that none remain. Rejects if every remaining
-   * file fails.
+   * Rewrites a batch of the unpurged files. An empty `names` in the result means that no file needs rewriting. Rejects
+   * if every remaining file fails.
    */
   async #rewriteFiles(
     group: LogGroup,
@@ -196,8 +199,8 @@ export class ArchivePurger {
     deletionIndex: LogIndex,
   ): Promise<{ readonly names: readonly string[]; readonly files: readonly ArchivedFile[] }> {
     // This index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the deletions are
-    // loaded, so they are complete up to it.
-    const cleanTo = group.replica.status.applied;
+    // loaded, so that the loaded list includes every deletion through this index.
+    const purgedThrough = group.replica.status.applied;
     const deletions = await this.#loadDeletions(group);
     const names: string[] = [];
     const files: ArchivedFile[] = [];
@@ -205,9 +208,9 @@ export class ArchivePurger {
     await this.#findAffectedFiles(unpurgedFiles, deletions, deletionIndex);
     for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurgedFiles)) {
       this.#faultyFiles.delete(file.name);
-      const traceIds = collectDeletedIds(deletions, { after: previousWatermark, upTo: cleanTo });
+      const traceIds = collectDeletedIds(deletions, { after: previousWatermark, upTo: purgedThrough });
       try {
-        const rewrittenFiles = await this.#options.worker.purge({ file, traceIds, cleanTo });
+        const rewrittenFiles = await this.#options.worker.purge({ file, traceIds, cleanTo: purgedThrough });
         if (rewrittenFiles[0]?.name === file.name) {
           this.#mayHaveDeletedTraces.set(file.name, false);
           continue;
@@ -237,11 +240,11 @@ export class ArchivePurger {
    */
   #selectCandidates(unpurgedFiles: readonly UnpurgedFile[]): readonly UnpurgedFile[] {
     const affectedFiles = unpurgedFiles.filter(({ file }) => this.#mayHaveDeletedTraces.get(file.name) === true);
-    const byName = new Map(affectedFiles.map((candidate) => [candidate.file.name, candidate]));
-    for (const name of this.#faultyFiles.keys()) if (!byName.has(name)) this.#faultyFiles.delete(name);
+    const candidatesByName = new Map(affectedFiles.map((candidate) => [candidate.file.name, candidate]));
+    for (const name of this.#faultyFiles.keys()) if (!candidatesByName.has(name)) this.#faultyFiles.delete(name);
     return [
       ...affectedFiles.filter(({ file }) => !this.#faultyFiles.has(file.name)),
-      ...[...this.#faultyFiles.keys()].slice(0, maxFaultyRetries).flatMap((name) => byName.get(name) ?? []),
+      ...[...this.#faultyFiles.keys()].slice(0, maxFaultyRetries).flatMap((name) => candidatesByName.get(name) ?? []),
     ];
   }
 
@@ -252,13 +255,16 @@ export class ArchivePurger {
     deletionIndex: LogIndex,
   ): Promise<void> {
     const { reader = null } = this.#options;
-    if (this.#checkedUpTo !== deletionIndex) this.#mayHaveDeletedTraces.clear();
-    this.#checkedUpTo = deletionIndex;
+    if (this.#checkedThrough !== deletionIndex) this.#mayHaveDeletedTraces.clear();
+    this.#checkedThrough = deletionIndex;
     const uncheckedFiles = unpurgedFiles.filter(({ file }) => !this.#mayHaveDeletedTraces.has(file.name));
     if (uncheckedFiles.length === 0) return;
     const files = uncheckedFiles.map(({ file }) => file);
     const affectedNames = new Set(reader === null ? files.map(({ name }) => name) : []);
-    const lowestWatermark = uncheckedFiles.reduce((min, { cleanTo }) => (cleanTo < min ? cleanTo : min), deletionIndex);
+    const lowestWatermark = uncheckedFiles.reduce(
+      (min, { cleanTo: purgedThrough }) => (purgedThrough < min ? purgedThrough : min),
+      deletionIndex,
+    );
     const traceIds =
       reader === null
         ? new Uint8Array(0)
@@ -280,15 +286,18 @@ export class ArchivePurger {
   }
 
   async #loadDeletions({ metadata }: LogGroup): Promise<readonly TombstonePart[]> {
-    const { erased } = metadata.current;
-    return erased === undefined ? [] : this.#options.node.context.tombstoneJournal.loadUpTo(erased);
+    const { erased: tombstoneState } = metadata.current;
+    return tombstoneState === undefined ? [] : this.#options.node.context.tombstoneJournal.loadUpTo(tombstoneState);
   }
 
   async #sweep({ epoch, to, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {
     const { entries } = this.#options.node.context.archiveJournal;
     const files = listLiveFiles(entries);
-    const adopted = findAdoptedFiles(entries, epoch);
+    const adoptedFiles = findAdoptedFiles(entries, epoch);
     const names = new Set(files.map(({ name }) => name));
-    await this.#options.worker.sweep({ epoch, to, newest: newest.index, names, completesDeletion, adopted }, files);
+    await this.#options.worker.sweep(
+      { epoch, to, newest: newest.index, names, completesDeletion, adopted: adoptedFiles },
+      files,
+    );
   }
 }

@@ -35,7 +35,7 @@ export interface CandidateTrace {
   /** 32 hex digits. */
   readonly traceId: string;
   /** Upper bound on the start times of the trace's spans that pass the prefilter. */
-  readonly newestNs: bigint;
+  readonly latestStartNs: bigint;
 }
 
 export interface CandidateResult {
@@ -44,7 +44,7 @@ export interface CandidateResult {
   readonly skipped: readonly FileFault[];
 }
 
-/** A Parquet file as it is stored now, whatever the log records. */
+/** The size, hash and span count of a Parquet file as it is stored now, which may differ from its record in the log. */
 export interface StoredContents {
   readonly bytes: number;
   readonly sha256: string;
@@ -81,7 +81,7 @@ export interface ArchiveReader {
   verify(file: ArchivedFile): Promise<readonly FileFault[]>;
   /** Returns null if the Parquet file does not exist. */
   inspect(file: ArchivedFile): Promise<StoredContents | null>;
-  /** Sets the listener for the outcome of every verification, whichever call caused it. */
+  /** Sets the listener that receives the outcome of every file verification, including those that reads trigger. */
   watch(listener: ArchiveListener): void;
   close(): Promise<void>;
 }
@@ -94,17 +94,17 @@ export interface ReadableArchive {
 }
 
 /**
- * Rejects with `unavailable` if one of the `skipped` files was in `filesAtStart`, but has since expired or been
- * rewritten. Such a file is not faulty, and the read must restart with the current files.
+ * Rejects with `unavailable` if one of `skippedFiles` was in `filesAtStart`, but has since expired or been rewritten.
+ * That file is not faulty, and the read must restart with the current files.
  */
 export async function requireStillArchived(
   archive: ReadableArchive,
   filesAtStart: readonly ArchivedFile[],
-  skipped: readonly FileFault[],
+  skippedFiles: readonly FileFault[],
 ): Promise<void> {
-  if (skipped.length === 0) return;
+  if (skippedFiles.length === 0) return;
   const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => toSpansKey(name)));
   const removedKeys = toKeys(filesAtStart).difference(toKeys(await archive.files()));
-  if (skipped.some(({ name }) => removedKeys.has(name)))
+  if (skippedFiles.some(({ name }) => removedKeys.has(name)))
     throw new QuorateError('unavailable', 'an archive file expired or was rewritten while it was read: retry');
 }

@@ -62,20 +62,27 @@ export const createStalledProgress = (lagMs: number): ArchiverProgress => ({
 });
 
 /**
- * Estimates how long the cluster takes to write `bytes` more bytes at its recent rate. Returns null if the rate is
+ * Estimates how long the cluster takes to write `remainingBytes` at its recent rate. Returns null if the rate is
  * unknown.
  */
-export function estimateTimeToFillMs(windows: readonly WindowInfo[], nowMs: number, bytes: number): number | null {
+export function estimateTimeToFillMs(
+  windows: readonly WindowInfo[],
+  nowMs: number,
+  remainingBytes: number,
+): number | null {
   const recentWindows = windows.filter(({ timeMs }) => timeMs > nowMs - rateWindowMs);
   const [oldestWindow] = recentWindows;
   const writtenBytes = recentWindows.slice(1).reduce((sum, window) => sum + window.bytes, 0);
   if (oldestWindow === undefined || writtenBytes === 0) return null;
-  return (Math.max(0, bytes) * (nowMs - oldestWindow.timeMs)) / writtenBytes;
+  return (Math.max(0, remainingBytes) * (nowMs - oldestWindow.timeMs)) / writtenBytes;
 }
 
 const rateWindowMs = 6 * hourMs;
 
-/** `timeToDiskFullMs` is null if it cannot be estimated. */
+/**
+ * Returns the alarm for a lagging or stalled archive, or null if there is none. `timeToDiskFullMs` is null if it cannot
+ * be estimated.
+ */
 export function formatArchiveAlarm(
   { lagMs, failure }: ArchiverProgress,
   timeToDiskFullMs: number | null,

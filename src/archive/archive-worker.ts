@@ -17,7 +17,7 @@ export interface WriteTask {
    * True if the log lists no file yet, so that the location may be empty. Otherwise an empty location is an error,
    * because it may be an unmounted disk.
    */
-  readonly isNew: boolean;
+  readonly isNewArchive: boolean;
   /** The cluster's epoch, as eight hex digits. It prefixes each file name. */
   readonly epoch: string;
   readonly first: LogIndex;
@@ -33,15 +33,15 @@ export interface WriteTask {
    */
   readonly isUrgent?: boolean;
   /**
-   * Streams the block entries in [from, last] in batches. May be called repeatedly, for example after the process has
-   * crashed.
+   * Streams the block entries in [fromIndex, last] in batches. May be called repeatedly, for example after the process
+   * has crashed.
    */
-  readonly blocks: (from: LogIndex) => AsyncIterable<readonly Entry[]>;
+  readonly readBlocks: (fromIndex: LogIndex) => AsyncIterable<readonly Entry[]>;
   /**
    * Streams the block entries of the minute before and after the range, which also affect how long a trace is retained.
    * Empty if there are no retention rules.
    */
-  readonly adjacentBlocks: () => AsyncIterable<readonly Entry[]>;
+  readonly readAdjacentBlocks: () => AsyncIterable<readonly Entry[]>;
 }
 
 /** A request to purge deleted traces from a file. */
@@ -55,7 +55,7 @@ export interface PurgeTask {
 }
 
 export interface AcceptedContents {
-  /** Null if the operator accepts that the file is missing. */
+  /** The hash of the accepted contents, or null if the operator accepts that the file is missing. */
   readonly sha256: string | null;
   /** The task fails if the file has lost one of these traces. */
   readonly heldTraceIds: readonly string[];
@@ -76,8 +76,8 @@ export interface ArchiveWorker {
    */
   purge(task: PurgeTask): Promise<readonly ArchivedFile[]>;
   /**
-   * Deletes orphans left by late uploads and crashed writers (sweep.ts). The sweep reads only the filters of `files`,
-   * because only those can be verified.
+   * Deletes orphans left by late uploads and crashed writers (sweep.ts). The sweep reads the filters of `files` only,
+   * because the log records no hash with which to verify any other filter.
    */
   sweep(task: SweepTask, files?: readonly ArchivedFile[]): Promise<void>;
   /**
@@ -85,14 +85,14 @@ export interface ArchiveWorker {
    */
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]>;
   /**
-   * Deletes expired files, and any copies of held traces made from them that the log does not list. `copies` names the
-   * copies that the log does list, and is null if no trace was ever held. Missing files are ignored. Old versions in a
-   * bucket are deleted too; if that is not permitted, the listener receives a warning.
+   * Deletes expired files, and any copies of held traces made from them that the log does not list. `listedCopies`
+   * names the copies that the log does list, and is null if no trace was ever held. Missing files are ignored. Old
+   * versions in a bucket are deleted too; if that is not permitted, the listener receives a warning.
    */
-  remove(files: readonly ArchivedFile[], copies: readonly string[] | null): Promise<void>;
+  remove(files: readonly ArchivedFile[], listedCopies: readonly string[] | null): Promise<void>;
   /** Deletes all files that have exactly one of these ranges in their names. */
   removeRanges(ranges: readonly FileNameRange[]): Promise<void>;
-  /** Sets the listener for verifications and removals, whichever call caused them. */
+  /** Sets the listener that receives the outcome of every file verification and removal. */
   watch?(listener: ArchiveListener): void;
   close(): Promise<void>;
 }

@@ -27,7 +27,7 @@ import {
   idleProgress,
 } from './archive-status.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
-import { encodeFiles } from './write-delegator.ts';
+import { encodeFileRecords } from './write-delegator.ts';
 import { type ArchiveOptions, Archiver } from './archiver.ts';
 import { type Ownership, getOwnership } from './ownership.ts';
 import { Prover } from './prover.ts';
@@ -45,7 +45,7 @@ export interface OwnershipStatus {
 
 const notTakenOverMessage =
   'this cluster was restored or recovered, and has not taken over its archive: run `quorate archive take-over`';
-const inheritedAlarm = `${notTakenOverMessage}. Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files`;
+const inheritedAlarmMessage = `${notTakenOverMessage}. Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files`;
 
 export class Archive {
   readonly integrity: ArchiveIntegrity;
@@ -72,12 +72,14 @@ export class Archive {
     const { reader = null, worker = null } = options ?? {};
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
     this.#archiver = options && new Archiver(node, { ...options, acceptance: this.integrity.acceptance });
-    this.takeOverService = new TakeOverService(node, options?.worker.control ?? null, (change) => this.change(change));
+    this.takeOverService = new TakeOverService(node, options?.worker.control ?? null, (change) =>
+      this.requestChange(change),
+    );
     const { link } = node.context;
     link.register({
       'write-archive': ({ first, last, seenTo }, { node: leader }) =>
         void (this.#archiver?.writeForLeader({ first, last, seenTo }) ?? Promise.resolve(null)).then((files) =>
-          link.send(leader, { kind: 'archive-written', first, last, payload: encodeFiles(files ?? []) }),
+          link.send(leader, { kind: 'archive-written', first, last, payload: encodeFileRecords(files ?? []) }),
         ),
       'change-archive': ({ requestId, change }, sender) =>
         void proposeArchiveChange(node, this.#archiver, change).then(
@@ -129,7 +131,7 @@ export class Archive {
     const progress = this.#getProgress(group, archive);
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
-    const isBlocked = ownership === 'inherited' && this.#archiver !== null;
+    const isAwaitingTakeOver = ownership === 'inherited' && this.#archiver !== null;
     const sumOverFiles = (getValue: (file: ArchivedFile) => number): number =>
       files.reduce((total, file) => total + getValue(file), 0);
     return {
@@ -145,8 +147,10 @@ export class Archive {
       archivedToMs: files.length === 0 ? null : files.reduce((latest, { lastMs }) => Math.max(latest, lastMs), 0),
       ...progress,
       ...this.integrity.status,
-      ...(isBlocked ? { failure: notTakenOverMessage } : {}),
-      alarm: isBlocked ? inheritedAlarm : formatArchiveAlarm(progress, this.#estimateTimeToDiskFullMs(group)),
+      ...(isAwaitingTakeOver ? { failure: notTakenOverMessage } : {}),
+      alarm: isAwaitingTakeOver
+        ? inheritedAlarmMessage
+        : formatArchiveAlarm(progress, this.#estimateTimeToDiskFullMs(group)),
       ownership,
       awaitsTakeOver: ownership !== 'owned',
       unadoptedFiles: entries.findLast((entry) => entry.what === 'taken-over')?.skipped.length ?? 0,
@@ -183,7 +187,7 @@ export class Archive {
   /**
    * Submits an operator's change. Any node accepts it and forwards it to the leader. Rejects if the leader rejects it.
    */
-  change(change: ArchiveChange): Promise<void> {
+  requestChange(change: ArchiveChange): Promise<void> {
     // The journal is read from disk, which may hang.
     return withTimeout(this.#node.context.platform.clock, this.#submitChange(change), {
       timeoutMs: limits.readDeadlineMs,

@@ -53,7 +53,7 @@ import type { LocationControl } from './location-control.ts';
 import { type ArchiveRange, RangeSplitter } from './range-splitter.ts';
 import { buildClaim, hasEverListedFiles, getOwnership } from './ownership.ts';
 import { StatePublisher } from './state-publisher.ts';
-import { TakeOver } from './take-over.ts';
+import { TakeOverAttempt } from './take-over.ts';
 import { readAdjacentBlocks } from './adjacent-blocks.ts';
 import { WriteDelegator } from './write-delegator.ts';
 
@@ -61,7 +61,7 @@ export interface ArchiveOptions extends Pick<PurgerOptions, 'acceptance'> {
   /** The value of --archive, for messages and status. */
   readonly location: string;
   readonly settings: ArchiveSettings;
-  /** Without `control`, the location has no owner, and cannot be taken over. */
+  /** Without `worker.control`, the location has no owner, and cannot be taken over. */
   readonly worker: ArchiveWorker & { readonly control?: LocationControl };
   /** Finds the files that may contain a trace. If absent, a purge reads every file. */
   readonly reader?: ArchiveReader | null;
@@ -98,21 +98,21 @@ export class Archiver {
   readonly #options: ArchiveOptions;
   readonly #pollSleeper: Sleeper;
   #isStopped = false;
-  #loop: Promise<void> | null = null;
+  #loopPromise: Promise<void> | null = null;
   /** Null unless this node is the leader. */
   #splitter: RangeSplitter | null = null;
-  /** The index up to which the log is archived. `#splitter` starts after this entry. */
-  #archivedTo = emptyLog.index;
+  /** The last log index that is archived. `#splitter` starts after this entry. */
+  #archivedThrough = emptyLog.index;
   /** Files that are written but not yet recorded in the log, keyed by the first index of their range. */
   readonly #writtenFiles = new Map<LogIndex, readonly ArchivedFile[]>();
   readonly #delegator: WriteDelegator;
   /** The write in progress, for this node or for the leader. Writes run one at a time to bound the worker's memory. */
   #activeWrite: Promise<void> | null = null;
   /**
-   * Files that were removed or skipped up to this entry have been deleted from the object store. Null until the first
-   * such cleanup by this leader.
+   * Files that log entries through this index removed or skipped have been deleted from the object store. Null until
+   * this leader's first cleanup.
    */
-  #removedUpTo: LogIndex | null = null;
+  #cleanedUpThrough: LogIndex | null = null;
   #nextExpiryAtMs = 0;
   #holdsAtLastExpiry: readonly Hold[] = [];
   #expiryClock = new ArchiveExpiryClock();
@@ -121,10 +121,13 @@ export class Archiver {
   /** Null unless this node is the leader. */
   #publisher: StatePublisher | null = null;
   #isOwnerChecked = false;
-  /** Makes writing due files alternate with purging, so that neither starves the other. */
-  #didPurgeLast = false;
+  /**
+   * Whether the previous poll ran a purge step. Purging alternates with writing due files, so that neither starves the
+   * other.
+   */
+  #didLastPollPurge = false;
   #failure: Error | null = null;
-  /** Per node: the spans written under this node's leadership, and the time spent writing them. */
+  /** For each node, the number of spans that it has written under this node's leadership, and the time that took. */
   readonly #writeStats = new Map<NodeId, { readonly spans: number; readonly elapsedMs: number }>();
   #failingSinceMs: number | null = null;
   #lastWriteDurationMs = 0;
@@ -137,23 +140,24 @@ export class Archiver {
     this.#delegator = new WriteDelegator({
       node,
       worker: options.worker,
-      onWritten: (range, files, writer, elapsedMs) => this.#recordWritten(range, files, writer, elapsedMs),
+      onWritten: (range, files, writerId, elapsedMs) => this.#recordWritten(range, files, writerId, elapsedMs),
     });
     const { archiveJournal, log } = node.context;
-    options.worker.control?.guard(() => buildClaim(archiveJournal.entries, log.clusterId ?? ''));
+    options.worker.control?.enforceOwnership(() => buildClaim(archiveJournal.entries, log.clusterId ?? ''));
   }
 
   /** Starts the background loop. Call this once the node is running. */
   start(): void {
-    this.#loop = this.#run();
+    this.#loopPromise = this.#run();
   }
 
   /** The oldest range that is ready to be written. Null if there is none, or if this node is not the leader. */
   get nextDueRange(): ArchiveRange | null {
     const { group, context } = this.#node;
-    const archivedTo = (group && getArchiveState(group.metadata.current, context.log.clusterId)?.to) ?? emptyLog.index;
+    const archivedThrough =
+      (group && getArchiveState(group.metadata.current, context.log.clusterId)?.to) ?? emptyLog.index;
     // The archive may have advanced since the last poll.
-    return this.#splitter?.dueRanges.find(({ first }) => first > archivedTo) ?? null;
+    return this.#splitter?.dueRanges.find(({ first }) => first > archivedThrough) ?? null;
   }
 
   /** The range that an operator may skip: the next due one, or everything up to an entry that no node can supply. */
@@ -166,7 +170,7 @@ export class Archiver {
       this.#node.context.logReader.getRepairError(nextIndex) === null
     )
       return nextDueRange;
-    return { first: asIndex(this.#archivedTo + 1), last: nextIndex };
+    return { first: asIndex(this.#archivedThrough + 1), last: nextIndex };
   }
 
   /** Polls immediately and resets the backoff. Called after an operator has changed something. */
@@ -178,14 +182,14 @@ export class Archiver {
   get progress(): ArchiverProgress {
     const { nextDueRange } = this;
     const { log, platform } = this.#node.context;
-    const group = this.#groupIfLeader;
+    const group = this.#leaderGroup;
     if (group === null) return idleProgress;
     // The lag is how long the next due range has waited. If no range is due, for example because the log is unreadable,
     // it is the duration of the current failure.
     const lagMs =
       nextDueRange === null
         ? platform.clock.monotonicMs() - (this.#failingSinceMs ?? Infinity)
-        : group.expiry.computeEntryTimeMs(log.lastTimeMs) - nextDueRange.dueMs;
+        : group.expiry.computeEntryTimeMs(log.lastTimeMs) - nextDueRange.dueAtMs;
     return {
       nextMs: this.#splitter?.periodEndMs ?? null,
       lagMs: Math.max(0, Math.round(lagMs)),
@@ -227,7 +231,7 @@ export class Archiver {
   #handleFailure(error: Error): number {
     const { logger } = this.#node.context;
     // The next leader will retry.
-    if (this.#isStopped || this.#groupIfLeader === null) return this.#node.context.limits.archiveLookMs;
+    if (this.#isStopped || this.#leaderGroup === null) return this.#node.context.limits.archiveLookMs;
     // An operator skipped the range that was being written, and it has expired.
     if (error instanceof NotInLogError) this.#splitter = null;
     const isNewError = this.#failure?.message !== error.message;
@@ -241,18 +245,18 @@ export class Archiver {
     return this.#backoff.nextDelayMs();
   }
 
-  get #groupIfLeader(): LogGroup | null {
+  get #leaderGroup(): LogGroup | null {
     const { group } = this.#node;
     return group?.replica.status.role === 'leader' ? group : null;
   }
 
   async #poll(): Promise<void> {
-    const group = this.#groupIfLeader;
+    const group = this.#leaderGroup;
     if (group === null) {
       this.#splitter = null;
       this.#writtenFiles.clear();
       this.#delegator.reset();
-      this.#removedUpTo = null;
+      this.#cleanedUpThrough = null;
       this.#expiryClock = new ArchiveExpiryClock();
       this.#purger = null;
       this.#publisher = null;
@@ -266,7 +270,7 @@ export class Archiver {
     }
     const ownership = getOwnership(await this.#node.context.archiveJournal.loadUpTo(archive));
     if (ownership !== 'owned')
-      this.#options.acceptance?.pending?.fail(
+      this.#options.acceptance?.pendingRequest?.fail(
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
       );
     if (ownership === 'taking-over') return this.#takeOver();
@@ -277,9 +281,9 @@ export class Archiver {
     if (getOwnership(this.#node.context.archiveJournal.entries) !== 'owned') return;
     const [range] = splitter.dueRanges;
     const nextFileLastIndex = range?.last ?? asIndex(splitter.nextIndex - 1);
-    this.#didPurgeLast =
-      (range === undefined || !this.#didPurgeLast) && (await this.#purge(group, archive, nextFileLastIndex));
-    if (this.#didPurgeLast) return;
+    this.#didLastPollPurge =
+      (range === undefined || !this.#didLastPollPurge) && (await this.#purge(group, archive, nextFileLastIndex));
+    if (this.#didLastPollPurge) return;
     if (range === undefined) {
       this.#advanceLogTimeIfIdle(group, splitter);
       await this.#expireFiles(group, archive);
@@ -295,8 +299,8 @@ export class Archiver {
 
   /**
    * Proposes an `inherit` entry, and returns true, if the location belongs to this cluster's predecessor. All nodes
-   * then report that files are missing from their journal. A recovered cluster lacks that entry if it was recovered by
-   * 0.6.0 or older, or if its log ends before the archive began.
+   * then report that files are missing from their journal. A recovery normally appends that entry itself, except with
+   * Quorate 0.6.0 or older, or if the recovered log ends before the archive began.
    */
   async #inheritFromPredecessor(group: LogGroup, archive: ArchiveState): Promise<boolean> {
     const { control } = this.#options.worker;
@@ -327,7 +331,7 @@ export class Archiver {
     this.#purger = null;
     this.#publisher = null;
     const isStopped = (): boolean => this.#isStopped;
-    await new TakeOver({ node: this.#node, control: worker.control, settings, isStopped }).run(request);
+    await new TakeOverAttempt({ node: this.#node, control: worker.control, settings, isStopped }).run(request);
   }
 
   async #publishState(group: LogGroup): Promise<void> {
@@ -365,11 +369,11 @@ export class Archiver {
     this.#recordWritten(localRange, files, toNodeId(self), this.#lastWriteDurationMs);
   }
 
-  #recordWritten({ first }: ArchiveRange, files: readonly ArchivedFile[], writer: NodeId, elapsedMs: number): void {
+  #recordWritten({ first }: ArchiveRange, files: readonly ArchivedFile[], writerId: NodeId, elapsedMs: number): void {
     this.#writtenFiles.set(first, files);
-    const stats = this.#writeStats.get(writer) ?? { spans: 0, elapsedMs: 0 };
+    const stats = this.#writeStats.get(writerId) ?? { spans: 0, elapsedMs: 0 };
     const spans = files.reduce((sum, file) => sum + file.spans, stats.spans);
-    this.#writeStats.set(writer, { spans, elapsedMs: stats.elapsedMs + elapsedMs });
+    this.#writeStats.set(writerId, { spans, elapsedMs: stats.elapsedMs + elapsedMs });
   }
 
   /** Writes a range that the leader delegated to this node. Returns null if the node cannot do so now. */
@@ -383,7 +387,7 @@ export class Archiver {
     // Unapplied entries may still change, and an archived range is never written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
     const settings = findArchiveSettings(await context.archiveJournal.loadUpTo(archive).catch(() => []), first);
-    const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#groupIfLeader === null;
+    const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#leaderGroup === null;
     if (
       settings === null ||
       !isAvailable ||
@@ -410,7 +414,8 @@ export class Archiver {
   #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
     const { links } = this.#node.context.archiveJournal;
     const { proofs = false, ...settings } = this.#options.settings;
-    // Older nodes would write the same files without a Merkle tree.
+    // Enable proofs only once all nodes support them, because older nodes would write the same files without a Merkle
+    // tree.
     const hasProofs = proofs && replica.status.formatLevel >= minFormatLevelForProofs;
     const record: ArchiveRecord = {
       ...step,
@@ -426,10 +431,10 @@ export class Archiver {
     const { archiveJournal, limits: nodeLimits, platform } = this.#node.context;
     // Read the applied index first: the journal loaded below has the settings only for files that start at or before
     // this index.
-    const { applied } = replica.status;
+    const { applied: appliedIndex } = replica.status;
     await archiveJournal.loadUpTo(archive);
     let splitter = this.#splitter;
-    if (splitter === null || (this.#archivedTo !== archive.to && !splitter.dropArchived(archive.to)))
+    if (splitter === null || (this.#archivedThrough !== archive.to && !splitter.dropRangesThrough(archive.to)))
       splitter = new RangeSplitter({
         // Entries that expired before they were archived are lost, so continue with the first remaining one.
         first: asIndex(Math.max(archive.to, replica.base.position.index) + 1),
@@ -439,9 +444,9 @@ export class Archiver {
         getRawBytes: ({ payload }) => new BlockReader(payload, platform.codec).rawBytes,
       });
     this.#splitter = splitter;
-    this.#archivedTo = archive.to;
-    while (splitter.nextIndex <= applied && splitter.dueRanges.length < maxLookaheadRanges && !this.#isStopped) {
-      const batch = await this.#readEntries(splitter.nextIndex, applied).catch((error: unknown) => {
+    this.#archivedThrough = archive.to;
+    while (splitter.nextIndex <= appliedIndex && splitter.dueRanges.length < maxLookaheadRanges && !this.#isStopped) {
+      const batch = await this.#readEntries(splitter.nextIndex, appliedIndex).catch((error: unknown) => {
         if (splitter.dueRanges.length === 0) throw error;
         return null;
       });
@@ -460,12 +465,12 @@ export class Archiver {
   async #expireFiles(group: LogGroup, archive: ArchiveState): Promise<void> {
     const { archiveJournal, limits: nodeLimits, platform } = this.#node.context;
     const { entries } = archiveJournal;
-    if (this.#removedUpTo !== archive.newest.index) {
-      const files = listFilesToDelete(entries, this.#removedUpTo);
+    if (this.#cleanedUpThrough !== archive.newest.index) {
+      const files = listFilesToDelete(entries, this.#cleanedUpThrough);
       if (files.length > 0) await this.#options.worker.remove(files, listHeldCopies(archiveJournal));
       const skippedRanges = listSkippedRanges(entries);
       if (skippedRanges.length > 0) await this.#options.worker.removeRanges(skippedRanges);
-      this.#removedUpTo = archive.newest.index;
+      this.#cleanedUpThrough = archive.newest.index;
     }
     const nowMs = platform.clock.monotonicMs();
     const timeMs = this.#expiryClock.advance(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
@@ -523,17 +528,17 @@ export class Archiver {
     return !hasEverListedFiles(this.#node.context.archiveJournal.entries);
   }
 
-  #write(range: Omit<ArchiveRange, 'dueMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
+  #write(range: Omit<ArchiveRange, 'dueAtMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
     const { first, last, settings } = range;
     const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
     const tombstoneSnapshot = tombstones.asOf(tombstones.newest);
-    const readBlocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> =>
-      this.#readBlocks(from, last, tombstoneSnapshot);
+    const readBlocks = (fromIndex: LogIndex): AsyncGenerator<readonly Entry[]> =>
+      this.#readBlocks(fromIndex, last, tombstoneSnapshot);
     const { keep, proofs = false } = settings;
     const pendingFiles = this.#options.worker.write({
       cluster: this.#node.context.log.clusterId ?? '',
-      isNew: this.#isNewArchive,
+      isNewArchive: this.#isNewArchive,
       epoch: this.#epoch,
       first,
       last,
@@ -541,8 +546,8 @@ export class Archiver {
       keep,
       proofs,
       isUrgent,
-      blocks: readBlocks,
-      adjacentBlocks: () => this.#readAdjacentBlocks(range, tombstoneSnapshot),
+      readBlocks,
+      readAdjacentBlocks: () => this.#readAdjacentBlocks(range, tombstoneSnapshot),
     });
     const clearActiveWrite = (): void => {
       this.#activeWrite = null;
@@ -551,13 +556,13 @@ export class Archiver {
     return pendingFiles;
   }
 
-  #readAdjacentBlocks(range: Omit<ArchiveRange, 'dueMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
+  #readAdjacentBlocks(range: Omit<ArchiveRange, 'dueAtMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
     const { archiveJournal, limits: nodeLimits, log } = this.#node.context;
-    const { metadata: currentMetadata, index, replica } = this.#node.requireGroup();
+    const { metadata: metadataTracker, index, replica } = this.#node.requireGroup();
     // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
     // assigned to different files. The log's base is checked too, because it can be ahead of what this node has
     // applied.
-    const archivedIndexes = [currentMetadata.current, replica.base.facts].map(
+    const archivedIndexes = [metadataTracker.current, replica.base.facts].map(
       (metadata) => (metadata && getArchiveState(metadata, log.clusterId)?.to) ?? 0,
     );
     if (Math.max(...archivedIndexes) >= range.first)
@@ -566,11 +571,11 @@ export class Archiver {
       );
     return readAdjacentBlocks(range, {
       marginMs: nodeLimits.archiveAroundMs,
-      archiveStart: archiveJournal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
+      archiveStartIndex: archiveJournal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
       base: replica.base.position.index,
       windows: index.windows,
-      readEntries: (from, last) => this.#readEntries(from, last),
-      readBlocks: (from, last) => this.#readBlocks(from, last, tombstones),
+      readEntries: (fromIndex, last) => this.#readEntries(fromIndex, last),
+      readBlocks: (fromIndex, last) => this.#readBlocks(fromIndex, last, tombstones),
     });
   }
 
@@ -610,7 +615,7 @@ export class Archiver {
     this.#isStopped = true;
     this.#pollSleeper.wake();
     await this.#options.worker.close();
-    await this.#loop;
+    await this.#loopPromise;
   }
 }
 

@@ -27,15 +27,15 @@ export interface CompliancePlan {
 }
 
 export interface ComplianceInput {
-  readonly published: readonly PublishedState[];
+  readonly publishedStates: readonly PublishedState[];
   readonly holds: readonly Hold[];
   /** Holds from a journal that this cluster does not continue. */
-  readonly otherHolds: readonly Hold[];
+  readonly abandonedHolds: readonly Hold[];
   /** The names of the files that are new to the journal. */
-  readonly newNames: readonly string[];
+  readonly newFileNames: readonly string[];
   readonly tombstones: Pick<TombstoneSet, 'has'>;
-  /** The last entries of the previous clusters' logs whose holds this cluster inherited in full. */
-  readonly inheritedLogs: readonly LogVersion[];
+  /** The last log entry of each previous cluster from which this cluster inherited a complete list of holds. */
+  readonly inheritedLogEnds: readonly LogVersion[];
   /** Holds placed up to this time came from the previous cluster. */
   readonly inheritedAtMs: number;
   readonly nowMs: number;
@@ -47,16 +47,18 @@ export const unknownHoldTicket = 'held by the previous cluster';
 const toIdBytes = (traceId: string): Uint8Array => Buffer.from(traceId, 'hex');
 
 /**
- * Whether a log that ends at `logEnd` contains the entries that `published` was derived from (Leader Completeness and
- * Log Matching). Comparing indexes is not enough: the log of a deposed leader can be longer and still lack a committed
+ * Whether a log that ends at `logEnd` contains all entries through `publishedVersion` (Leader Completeness and Log
+ * Matching). Comparing indexes is not enough: the log of a deposed leader can be longer and still lack a committed
  * hold.
  */
-const isCoveredBy = (published: LogVersion, logEnd: LogVersion): boolean =>
-  logEnd.epoch === published.epoch && logEnd.term >= published.term && logEnd.index >= published.index;
+const isCoveredBy = (publishedVersion: LogVersion, logEnd: LogVersion): boolean =>
+  logEnd.epoch === publishedVersion.epoch &&
+  logEnd.term >= publishedVersion.term &&
+  logEnd.index >= publishedVersion.index;
 
 export function planCompliance(input: ComplianceInput): CompliancePlan {
-  const { published, holds, tombstones, inheritedAtMs, nowMs } = input;
-  const deletionParts = published.flatMap((state) =>
+  const { publishedStates, holds, tombstones, inheritedAtMs, nowMs } = input;
+  const deletionParts = publishedStates.flatMap((state) =>
     state.kind === 'deletions' ? decodeDeletions(state.list, 'the published list of deletions').parts : [],
   );
   const deletedTraces = toTraceSet(Buffer.concat(deletionParts.map(({ traceIds }) => traceIds)));
@@ -75,12 +77,14 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
 
   // Ignore a published list of holds if an inherited log already covers it. It adds nothing, and may be stale: it would
   // restore a hold that has since been released.
-  const newerHolds = published.flatMap((state) =>
-    state.kind === 'holds' && !input.inheritedLogs.some((logEnd) => isCoveredBy(state.asOf, logEnd)) ? state.holds : [],
+  const newerHolds = publishedStates.flatMap((state) =>
+    state.kind === 'holds' && !input.inheritedLogEnds.some((logEnd) => isCoveredBy(state.asOf, logEnd))
+      ? state.holds
+      : [],
   );
-  const previousHolds = [...input.otherHolds, ...newerHolds];
+  const previousHolds = [...input.abandonedHolds, ...newerHolds];
   const heldIds = new Set([...holds, ...previousHolds].map(({ traceId }) => traceId));
-  const impliedHolds = input.newNames
+  const impliedHolds = input.newFileNames
     .flatMap((name) => parseHeldTraceId(name) ?? [])
     .filter((traceId) => !heldIds.has(traceId))
     .map((traceId) => ({ traceId, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));

@@ -14,8 +14,9 @@ export class ArchiveExpiryClock {
   #lastReading: { readonly timeMs: number; readonly atMs: number } | null = null;
 
   /**
-   * Advances the clock and returns its time, or null while nothing may expire. Call this frequently: if one call
-   * advances less than the rate limit allows, the difference does not carry over. `safeTimeMs` comes from `ClockGuard`.
+   * Advances the clock and returns its time, or null while nothing may expire. `nowMs` is monotonic time, and
+   * `safeTimeMs` comes from `ClockGuard`. Call this frequently, because an unused part of the rate limit does not carry
+   * over to the next call.
    */
   advance(nowMs: number, safeTimeMs: number | null, listFiles: () => readonly ArchivedFile[]): number | null {
     const lastReading = this.#lastReading ?? { timeMs: getInitialTimeMs(listFiles()), atMs: nowMs };

@@ -28,22 +28,24 @@ export interface FileNameParts {
 
 const formatIndex = (index: LogIndex): string => String(index).padStart(12, '0');
 
-const formatRevisionSuffix = (cleanTo: LogIndex): string => (cleanTo === 0 ? '' : `-c${formatIndex(cleanTo)}`);
+const formatRevisionSuffix = (purgedThrough: LogIndex): string =>
+  purgedThrough === 0 ? '' : `-c${formatIndex(purgedThrough)}`;
 
-export const formatFileName = ({ epoch, keep, firstMs, first, last, cleanTo }: FileNameParts): string =>
-  `keep=${keep}/date=${new Date(firstMs).toISOString().slice(0, 10)}/${epoch}-${formatIndex(first)}-${formatIndex(last)}${formatRevisionSuffix(cleanTo)}`;
+export const formatFileName = ({ epoch, keep, firstMs, first, last, cleanTo: purgedThrough }: FileNameParts): string =>
+  `keep=${keep}/date=${new Date(firstMs).toISOString().slice(0, 10)}/${epoch}-${formatIndex(first)}-${formatIndex(last)}${formatRevisionSuffix(purgedThrough)}`;
 
 /**
- * Returns the name of a file after the traces deleted up to `cleanTo` have been purged from it. Revisions always
- * increase, even for an adopted file, whose revision comes from another log and can be ahead of this one.
+ * Returns the name of a file after the deletions through the log index `purgedThrough` have been purged from it.
+ * Revisions always increase, even for an adopted file, whose revision comes from another log and can be ahead of this
+ * one.
  */
-export function toPurgedName(name: string, cleanTo: LogIndex): string {
+export function toPurgedName(name: string, purgedThrough: LogIndex): string {
   const revision = parseRevision(name);
-  return withRevision(name, revision < cleanTo ? cleanTo : asIndex(revision + cleanTo));
+  return withRevision(name, revision < purgedThrough ? purgedThrough : asIndex(revision + purgedThrough));
 }
 
-const withRevision = (name: string, cleanTo: LogIndex): string =>
-  name.replace(/(?:-c\d+)?$/, formatRevisionSuffix(cleanTo));
+const withRevision = (name: string, purgedThrough: LogIndex): string =>
+  name.replace(/(?:-c\d+)?$/, formatRevisionSuffix(purgedThrough));
 
 export const parseRevision = (name: string): number => parseFileRange(name)?.cleanTo ?? 0;
 
@@ -70,8 +72,10 @@ export type FileNameRange = Pick<FileNameParts, 'epoch' | 'first' | 'last'>;
 export function parseFileRange(name: string): (FileNameRange & Pick<FileNameParts, 'cleanTo'>) | null {
   const pattern = /\/(?:adopted-)?([\da-f]{8})-(\d{12,16})-(\d{12,16})(?:-c(\d{12,16}))?(?:-[\da-f]{32})?$/;
   const [, epoch = '', ...digitGroups] = pattern.exec(name) ?? [];
-  const [first, last, cleanTo] = digitGroups.map((digits) => asIndex(Number(digits ?? 0)));
-  return first === undefined || last === undefined || cleanTo === undefined ? null : { epoch, first, last, cleanTo };
+  const [first, last, purgedThrough] = digitGroups.map((digits) => asIndex(Number(digits ?? 0)));
+  return first === undefined || last === undefined || purgedThrough === undefined
+    ? null
+    : { epoch, first, last, cleanTo: purgedThrough };
 }
 
 /** The object keys of a Parquet file and its filter, relative to the archive's location. */

@@ -1,6 +1,6 @@
 /**
- * The filter that accompanies each archive file. It reports which row groups may contain a trace or an attribute, with
- * false positives but no false negatives.
+ * The filter file that accompanies each archive file. It is a probabilistic index that reports which row groups may
+ * contain a trace or an attribute, with false positives but no false negatives.
  *
  *   checksum u32 | header length u32 | header | trace fingerprints of each row group | 16 parts
  *
@@ -21,7 +21,7 @@ import {
 import { computeShardBytes, getFilterShard, filterShards, ValueFilter } from '../store/blocks/value-filter.ts';
 import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
 
-/** The header has one of these per row group. Serialized as JSON. */
+/** Describes one row group in the header, which is serialized as JSON. */
 interface GroupHeader {
   readonly spans: number;
   readonly traceBytes: number;
@@ -29,10 +29,10 @@ interface GroupHeader {
 }
 
 const formatVersion = 2;
-const headerOffset = checksumBytes + 4;
+const headerOffsetBytes = checksumBytes + 4;
 const maxValueFilterBytes = 131_072;
 /** Salting gives a value independent false positives in each row group. */
-const computeSalt = (group: number): number => mix32(group + 1);
+const computeSalt = (rowGroupIndex: number): number => mix32(rowGroupIndex + 1);
 
 /** Hashes an attribute's key and value, as they appear in the queryable columns. */
 export const hashAttribute = (key: Uint8Array, value: Uint8Array): number =>
@@ -54,7 +54,7 @@ export class FilterBuilder {
   }
 
   /** Finishes the current row group, which consists of these spans. */
-  endGroup(rows: readonly { readonly raw: Uint8Array; readonly traceIdOffset: number }[]): void {
+  finishRowGroup(rows: readonly { readonly raw: Uint8Array; readonly traceIdOffset: number }[]): void {
     const fingerprints = new FingerprintTable();
     for (const { raw, traceIdOffset } of rows) fingerprints.add(computeFingerprint(raw, traceIdOffset));
     const traces = new Uint8Array(fingerprintBytes * fingerprints.size);
@@ -78,15 +78,15 @@ export class FilterBuilder {
       JSON.stringify({ format: formatVersion, groups: this.#groups.map(({ header }) => header) }),
     );
     const prefix = Buffer.concat([
-      new Uint8Array(headerOffset),
+      new Uint8Array(headerOffsetBytes),
       headerJson,
       ...this.#groups.map(({ traces }) => traces),
     ]);
     prefix.writeUInt32BE(headerJson.length, checksumBytes);
     writeChecksum(prefix);
-    const parts = Array.from({ length: filterShards }, (_, part) => {
+    const parts = Array.from({ length: filterShards }, (_, partIndex) => {
       const shards = this.#groups.map(({ header: { shardBytes: shardBytesInGroup }, shards: groupShards }) =>
-        groupShards.subarray(part * shardBytesInGroup, (part + 1) * shardBytesInGroup),
+        groupShards.subarray(partIndex * shardBytesInGroup, (partIndex + 1) * shardBytesInGroup),
       );
       const bytes = Buffer.concat([new Uint8Array(checksumBytes), ...shards]);
       writeChecksum(bytes);
@@ -99,7 +99,7 @@ export class FilterBuilder {
 /** Reads a whole filter file, or only its prefix. */
 export class FilterReader {
   readonly #groups: readonly GroupHeader[];
-  readonly #traces: readonly DataView[];
+  readonly #fingerprintViews: readonly DataView[];
   /** The length of everything before the parts. */
   readonly prefixBytes: number;
   readonly #errorContext: string;
@@ -107,14 +107,15 @@ export class FilterReader {
   /** Throws `CorruptionError`. */
   constructor(file: Uint8Array, errorContext: string) {
     this.#errorContext = errorContext;
-    const headerEnd = file.length < headerOffset ? Infinity : headerOffset + toDataView(file).getUint32(checksumBytes);
+    const headerEnd =
+      file.length < headerOffsetBytes ? Infinity : headerOffsetBytes + toDataView(file).getUint32(checksumBytes);
     if (headerEnd > file.length) throw new CorruptionError(errorContext, 'it is cut');
-    this.#groups = parseHeader(file.subarray(headerOffset, headerEnd), errorContext);
+    this.#groups = parseHeader(file.subarray(headerOffsetBytes, headerEnd), errorContext);
     this.prefixBytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
     if (this.prefixBytes > file.length) throw new CorruptionError(errorContext, 'it is cut');
     verifyChecksum(file.subarray(0, this.prefixBytes), errorContext);
     let offset = headerEnd;
-    this.#traces = this.#groups.map(({ traceBytes }) => {
+    this.#fingerprintViews = this.#groups.map(({ traceBytes }) => {
       offset += traceBytes;
       return toDataView(file.subarray(offset - traceBytes, offset));
     });
@@ -122,7 +123,7 @@ export class FilterReader {
 
   /** Yields the trace fingerprints of every row group. */
   *listTraces(): Generator<readonly [fingerprint: Fingerprint, group: number], void, void> {
-    for (const [group, view] of this.#traces.entries())
+    for (const [group, view] of this.#fingerprintViews.entries())
       for (let offset = 0; offset < view.byteLength; offset += fingerprintBytes)
         yield [readFingerprint(view, offset), group];
   }
@@ -152,15 +153,15 @@ export class FilterReader {
 }
 
 function parseHeader(header: Uint8Array, errorContext: string): readonly GroupHeader[] {
-  let parsed: { readonly format: number; readonly groups: readonly GroupHeader[] };
+  let parsedHeader: { readonly format: number; readonly groups: readonly GroupHeader[] };
   try {
-    parsed = JSON.parse(Buffer.from(header).toString()) as typeof parsed;
+    parsedHeader = JSON.parse(Buffer.from(header).toString()) as typeof parsedHeader;
   } catch {
     throw new CorruptionError(errorContext, 'its header cannot be read');
   }
-  if (parsed.format === formatVersion) return parsed.groups;
+  if (parsedHeader.format === formatVersion) return parsedHeader.groups;
   const reason =
-    parsed.format < formatVersion
+    parsedHeader.format < formatVersion
       ? 'a development version of Quorate wrote it, so this archive needs a new place'
       : 'a newer version of Quorate wrote it';
   throw new CorruptionError(errorContext, reason);

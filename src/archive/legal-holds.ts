@@ -72,10 +72,12 @@ export async function findHoldsInRange(
   const affectedHolds: Hold[] = [];
   for (let start = 0; start < holds.length; start += lookupConcurrency) {
     const batch = holds.slice(start, start + lookupConcurrency);
-    const blocks = await Promise.all(
+    const blockIndexesByHold = await Promise.all(
       batch.map(({ traceId }) => traceIndex.lookup(computeFingerprint(Buffer.from(traceId, 'hex')))),
     );
-    affectedHolds.push(...batch.filter((_, i) => blocks[i]?.some((block) => block >= first && block <= last)));
+    affectedHolds.push(
+      ...batch.filter((_, i) => blockIndexesByHold[i]?.some((blockIndex) => blockIndex >= first && blockIndex <= last)),
+    );
   }
   return affectedHolds;
 }

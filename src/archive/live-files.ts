@@ -41,7 +41,7 @@ export const getPurgeWatermark = (entries: readonly JournalEntry[]): LogIndex =>
 /** Returns the live files that may still contain traces deleted up to `deletionIndex`. */
 export function listUnpurgedFiles(entries: readonly JournalEntry[], deletionIndex: LogIndex): readonly UnpurgedFile[] {
   const liveFiles = new Set(listLiveFiles(entries));
-  const unpurged: UnpurgedFile[] = [];
+  const unpurgedFiles: UnpurgedFile[] = [];
   // The watermark of a `clean` entry applies to all files that were added before it.
   let watermark = asIndex(0);
   for (const entry of entries.toReversed()) {
@@ -49,10 +49,10 @@ export function listUnpurgedFiles(entries: readonly JournalEntry[], deletionInde
     if (watermark >= deletionIndex) break;
     for (const file of getAddedFiles(entry)) {
       const cleanTo = asIndex(Math.max(watermark, file.cleanTo));
-      if (cleanTo < deletionIndex && liveFiles.has(file)) unpurged.push({ file, cleanTo });
+      if (cleanTo < deletionIndex && liveFiles.has(file)) unpurgedFiles.push({ file, cleanTo });
     }
   }
-  return unpurged;
+  return unpurgedFiles;
 }
 
 /** The progress of one deletion in the archive. These fields are part of the HTTP API. */
@@ -115,7 +115,10 @@ export const listHeldCopies = ({
     ? null
     : listLiveFiles(entries).flatMap(({ name }) => (parseHeldTraceId(name) === null ? [] : [name]));
 
-/** A skipped range is cleaned up repeatedly for this many journal entries, because an upload may finish late. */
+/**
+ * The files of a skipped range are deleted again and again until this many newer journal entries exist, because an
+ * upload may finish late.
+ */
 const skipLookbackEntries = 32;
 
 /**

@@ -10,7 +10,8 @@ export interface OwnerClaim {
   /** True if the log has never listed a file, so the location may be new. */
   readonly isNew: boolean;
   /**
-   * The name of the newest file. If that file exists, the location is the right one even without an ownership marker.
+   * The name of the newest file. If the store has that file, the location belongs to this cluster even if its ownership
+   * marker is missing.
    */
   readonly newest: string | null;
   /** The epochs of this cluster and of all clusters whose files the log lists. */
@@ -39,11 +40,13 @@ export interface LocationSurvey {
   /** The names of the Parquet files that have a filter. */
   readonly names: readonly string[];
   readonly namesWithoutFilter: readonly string[];
-  /** Whether any cluster has published state here. Only clusters that respect the fence do. */
+  /**
+   * Whether any cluster has published its state in this location. Only clusters that respect the fence publish state.
+   */
   readonly hasState: boolean;
   /** The state that other clusters have published. */
-  readonly published: readonly PublishedState[];
-  readonly unreadableState: readonly SkippedFile[];
+  readonly publishedStates: readonly PublishedState[];
+  readonly unreadableStateFiles: readonly SkippedFile[];
 }
 
 /** The part of a file's record that can be derived from its bytes. */
@@ -53,8 +56,8 @@ export interface LocationOperations {
   /** Reads the location's owner, file names and published state, without changing anything. */
   readonly survey: (request: { readonly epoch: string }) => Promise<LocationSurvey>;
   /**
-   * Makes `cluster` the owner, and fences the clusters with these epochs. Rejects unless the marker names `from` or
-   * `cluster`, so a repeated call cannot undo a later take-over.
+   * Makes `cluster` the owner, and fences the clusters with these epochs. `from` is the ID of the expected previous
+   * owner. Rejects unless the marker names `from` or `cluster`, so a repeated call cannot undo a later take-over.
    */
   readonly fence: (request: {
     readonly cluster: string;
@@ -78,7 +81,7 @@ export type LocationRequest<Operation extends keyof LocationOperations = keyof L
 
 export interface LocationControl extends LocationOperations {
   /** Makes every later write and removal by the worker first check that this cluster owns the location. */
-  readonly guard: (getClaim: () => OwnerClaim) => void;
+  readonly enforceOwnership: (getClaim: () => OwnerClaim) => void;
 }
 
 /**
@@ -86,10 +89,10 @@ export interface LocationControl extends LocationOperations {
  */
 export function createLocationControl(
   send: (request: LocationRequest) => Promise<unknown>,
-  guard: LocationControl['guard'],
+  enforceOwnership: LocationControl['enforceOwnership'],
 ): LocationControl {
   return {
-    guard,
+    enforceOwnership,
     survey: (request) => send({ operation: 'survey', ...request }) as Promise<LocationSurvey>,
     inspect: (request) => send({ operation: 'inspect', ...request }) as Promise<FileContents>,
     fence: async (request) => void (await send({ operation: 'fence', ...request })),

@@ -28,33 +28,33 @@ export const listEpochs = (names: readonly string[]): readonly string[] => [
   ...new Set(names.flatMap((name) => parseFileRange(name)?.epoch ?? [])),
 ];
 
-export function buildClaim(entries: readonly JournalEntry[], cluster: string): OwnerClaim {
-  // Only the owner may write a missing marker.
-  if (getOwnership(entries) !== 'owned') return { cluster, isNew: false, newest: null, epochs: [] };
+export function buildClaim(entries: readonly JournalEntry[], clusterId: string): OwnerClaim {
+  // Only the owner may write a missing marker, so return a claim that gives no evidence of ownership.
+  if (getOwnership(entries) !== 'owned') return { cluster: clusterId, isNew: false, newest: null, epochs: [] };
   const names = entries.flatMap(getAddedFiles).map(({ name }) => name);
   const [newestFile] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
   return {
-    cluster,
+    cluster: clusterId,
     isNew: names.length === 0,
     newest: newestFile?.name ?? null,
-    epochs: [getClusterEpoch(cluster), ...listEpochs(names)],
+    epochs: [getClusterEpoch(clusterId), ...listEpochs(names)],
   };
 }
 
 /** Classifies the files that came from other clusters, for the sweep. `epoch` is that of this cluster. */
 export function findAdoptedFiles(entries: readonly JournalEntry[], epoch: string): AdoptedFiles {
   const current = new Map<string, string | null>();
-  const exempt = new Set<string>();
-  if (!entries.some(({ what }) => what === 'take-over')) return { current, exempt };
+  const exemptStems = new Set<string>();
+  if (!entries.some(({ what }) => what === 'take-over')) return { current, exemptStems };
   for (const entry of entries) {
-    if (entry.what === 'adopt') for (const name of entry.names) exempt.add(toStem(name));
+    if (entry.what === 'adopt') for (const name of entry.names) exemptStems.add(toStem(name));
     for (const { name } of getAddedFiles(entry)) {
-      exempt.delete(toStem(name));
+      exemptStems.delete(toStem(name));
       if (entry.what === 'adopt' || parseFileRange(name)?.epoch !== epoch) current.set(toStem(name), null);
     }
   }
   for (const { name } of listLiveFiles(entries)) if (current.has(toStem(name))) current.set(toStem(name), name);
   const skippedFiles = entries.findLast((entry) => entry.what === 'taken-over')?.skipped ?? [];
-  for (const { name } of skippedFiles) exempt.add(toStem(name));
-  return { current, exempt };
+  for (const { name } of skippedFiles) exemptStems.add(toStem(name));
+  return { current, exemptStems };
 }

@@ -60,8 +60,8 @@ export class Prover {
   }
 
   /**
-   * When spans stored now become provable, which is the end of the current period. Null if that file will have no
-   * Merkle tree.
+   * The time at which spans that are stored now become provable, which is the end of the current period. Null if their
+   * file will have no Merkle tree.
    */
   get #provableFromMs(): number | null {
     const { archiveJournal, log, platform } = this.#node.context;

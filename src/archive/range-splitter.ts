@@ -15,8 +15,8 @@ export interface ArchiveRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
   readonly settings: ArchiveSettings;
-  /** The entry time from which the range can be written. */
-  readonly dueMs: number;
+  /** The range can be written once the log has an entry with this time or a later one. */
+  readonly dueAtMs: number;
   /** The last entry of the margin after the range. Equals `last` if there are no retention rules. */
   readonly seenTo: LogIndex;
 }
@@ -63,13 +63,13 @@ export class RangeSplitter {
     return this.#periodEndMs;
   }
   /**
-   * The entry time that the next range is waiting for, or null if there are no entries. For a range without spans, this
-   * is the time after which the minute before the range is no longer needed, so that the spans in that minute can
-   * expire (src/replication/maintenance/archive-lookback.ts).
+   * The entry time that the log must reach for the next range to advance, or null if there are no entries. For a range
+   * without spans, this is the time after which the minute before the range is no longer needed, so that the spans in
+   * that minute can expire (src/replication/maintenance/archive-lookback.ts).
    */
   get awaitedTimeMs(): number | null {
     const marginEndMs = this.#firstEntryMs === null ? null : this.#firstEntryMs + this.#options.marginMs;
-    return this.#pendingRanges[0]?.dueMs ?? this.#periodEndMs ?? marginEndMs;
+    return this.#pendingRanges[0]?.dueAtMs ?? this.#periodEndMs ?? marginEndMs;
   }
   /** The ranges that are ready to be written, oldest first. */
   get dueRanges(): readonly ArchiveRange[] {
@@ -94,8 +94,8 @@ export class RangeSplitter {
 
   #closeRange(nextIndex: LogIndex, timeMs: number): void {
     const settings = this.#settings;
-    const dueMs = timeMs + (settings.keep.length > 0 ? this.#options.marginMs : 0);
-    this.#pendingRanges.push({ first: this.#firstIndex, last: asIndex(nextIndex - 1), settings, dueMs });
+    const dueAtMs = timeMs + (settings.keep.length > 0 ? this.#options.marginMs : 0);
+    this.#pendingRanges.push({ first: this.#firstIndex, last: asIndex(nextIndex - 1), settings, dueAtMs });
     this.#firstIndex = nextIndex;
     this.#firstEntryMs = timeMs;
     this.#settings = this.#options.getSettings(nextIndex);
@@ -106,7 +106,7 @@ export class RangeSplitter {
   #promoteDueRanges(nextIndex: LogIndex, timeMs: number): void {
     for (
       let [range] = this.#pendingRanges;
-      range !== undefined && range.dueMs <= timeMs;
+      range !== undefined && range.dueAtMs <= timeMs;
       [range] = this.#pendingRanges
     ) {
       this.#pendingRanges.shift();
@@ -115,7 +115,7 @@ export class RangeSplitter {
   }
 
   /** Drops the due ranges up to `index`. Returns false, and drops nothing, unless one of them ends exactly there. */
-  dropArchived(index: LogIndex): boolean {
+  dropRangesThrough(index: LogIndex): boolean {
     const position = this.#dueRanges.findIndex(({ last }) => last === index);
     this.#dueRanges.splice(0, position + 1);
     return position >= 0;

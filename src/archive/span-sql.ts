@@ -23,7 +23,7 @@ const replacementCharacter = '\ufffd';
 const maxDurationNs = 1n << 62n;
 const toMicros = (ns: bigint): bigint => ns / 1_000n;
 
-const unbounded: SqlBounds = { may: 'true', must: 'false' };
+const trivialBounds: SqlBounds = { may: 'true', must: 'false' };
 const createExactBounds = (sql: string): SqlBounds => ({ may: sql, must: sql });
 const createUpperBound = (may: string): SqlBounds => ({ may, must: 'false' });
 
@@ -35,7 +35,10 @@ export const buildSpanSql = (condition: SpanCondition, { fromNs, toNs }: TimeRan
     computeBounds(condition).may,
   ]);
 
-/** DuckDB has no shorter literal that works without its time zone extension. */
+/**
+ * Formats a TIMESTAMPTZ literal with an explicit offset. DuckDB has no shorter literal that works without its time zone
+ * extension.
+ */
 function formatTimestamp(ns: bigint): string {
   const us = toMicros(ns);
   const text = new Date(Number(us / 1_000n)).toISOString();
@@ -47,10 +50,10 @@ const sqlOr = (parts: readonly string[]): string => joinPredicates(parts, 'false
 
 /** Joins predicates with AND or OR, and folds constants. `identity` is the operator's identity element. */
 function joinPredicates(parts: readonly string[], identity: 'true' | 'false', operator: string): string {
-  const absorbing = identity === 'true' ? 'false' : 'true';
-  if (parts.includes(absorbing)) return absorbing;
-  const remaining = parts.filter((part) => part !== identity);
-  return remaining.length < 2 ? (remaining[0] ?? identity) : `(${remaining.join(operator)})`;
+  const absorbingElement = identity === 'true' ? 'false' : 'true';
+  if (parts.includes(absorbingElement)) return absorbingElement;
+  const remainingParts = parts.filter((part) => part !== identity);
+  return remainingParts.length < 2 ? (remainingParts[0] ?? identity) : `(${remainingParts.join(operator)})`;
 }
 
 const sqlNot = (sql: string): string => (sql === 'true' ? 'false' : sql === 'false' ? 'true' : `NOT ${sql}`);
@@ -84,7 +87,7 @@ function computeLeafBounds(condition: LeafCondition): SqlBounds {
       // A span without the attribute can match a pattern or an empty string.
       return hasNonEmptyLiteral(condition.test)
         ? createUpperBound(buildAttributeSql('service.version', condition.test))
-        : unbounded;
+        : trivialBounds;
     case 'span-kind':
       return computeEnumBounds('SpanKind', kindNames[condition.value]);
     case 'status':
@@ -95,7 +98,7 @@ function computeLeafBounds(condition: LeafCondition): SqlBounds {
       return createExactBounds("(replace(ParentSpanId, '0', '') = '')");
     case 'duration': {
       const { operator, ns } = condition;
-      if (ns >= maxDurationNs) return unbounded;
+      if (ns >= maxDurationNs) return trivialBounds;
       return {
         may: `(Duration ${operator} ${ns} OR Duration < 0)`,
         must: `(Duration ${operator} ${ns} AND Duration >= 0)`,
@@ -104,17 +107,17 @@ function computeLeafBounds(condition: LeafCondition): SqlBounds {
     case 'attribute':
       return createUpperBound(buildAttributeSql(condition.key, condition.test));
     default:
-      return unbounded;
+      return trivialBounds;
   }
 }
 
 const computeEnumBounds = (column: string, name: string | undefined): SqlBounds =>
-  name === undefined ? unbounded : createExactBounds(`(${column} = '${name}')`);
+  name === undefined ? trivialBounds : createExactBounds(`(${column} = '${name}')`);
 
 const hasNonEmptyLiteral = (test: StringTest): boolean => test.kind !== 'pattern' && test.text !== '';
 
 function computeStringBounds(column: string, test: StringTest): SqlBounds {
-  if (test.kind === 'pattern' || !isExpressible(test.text)) return unbounded;
+  if (test.kind === 'pattern' || !isExpressible(test.text)) return trivialBounds;
   const literal = quoteString(test.text);
   const sql = test.kind === 'equals' ? `(${column} = ${literal})` : `starts_with(${column}, ${literal})`;
   return test.text.includes(replacementCharacter) ? createUpperBound(sql) : createExactBounds(sql);

@@ -24,7 +24,7 @@ export class StatePublisher {
   readonly #publishedIndexes = new Map<PublishedState['kind'], number>();
   #retryAtMs = 0;
   readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
-  #failure: string | null = null;
+  #failureMessage: string | null = null;
 
   constructor(node: RaftNode, control: LocationControl) {
     this.#node = node;
@@ -33,23 +33,23 @@ export class StatePublisher {
 
   /** The error of the last attempt, or null if it succeeded. */
   get failure(): string | null {
-    return this.#failure;
+    return this.#failureMessage;
   }
 
   /** Call this only while the cluster owns the archive, and after the journal is loaded. Never rejects. */
   async publish(group: LogGroup): Promise<void> {
     const { logger, platform } = this.#node.context;
-    // The presence of published state also signals to a take-over that every member respects the fence.
+    // Publish only once every member respects the fence, because a take-over treats published state as proof of that.
     if (group.replica.status.formatLevel < minFormatLevelForTakeOver || group.tombstoneTracker.isRebuilding) return;
     if (platform.clock.monotonicMs() < this.#retryAtMs) return;
     try {
       await this.#publishChanges(group);
-      this.#failure = null;
+      this.#failureMessage = null;
       this.#backoff.reset();
     } catch (error) {
       const { message } = toError(error);
-      if (message !== this.#failure) logger.warn({ error: message }, 'failed to publish state to the archive');
-      this.#failure = message;
+      if (message !== this.#failureMessage) logger.warn({ error: message }, 'failed to publish state to the archive');
+      this.#failureMessage = message;
       this.#retryAtMs = platform.clock.monotonicMs() + this.#backoff.nextDelayMs();
     }
   }

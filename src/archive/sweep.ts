@@ -45,7 +45,7 @@ export interface AdoptedFiles {
   /** The live name for each stem, or null if the file has expired or all its traces were deleted. */
   readonly current: ReadonlyMap<string, string | null>;
   /** Stems that are never swept: their files were missing or unreadable, and a later take-over can adopt them. */
-  readonly exempt: ReadonlySet<string>;
+  readonly exemptStems: ReadonlySet<string>;
 }
 
 /** The operations of an `ObjectStore` that a sweep needs. */
@@ -63,12 +63,12 @@ const maxFilterBytes = 2 ** 30;
 /**
  * Deletes the files that the log will never list, including filters without a Parquet file. Throws `CorruptionError`.
  */
-export async function sweep(store: SweepStore, task: SweepTask): Promise<void> {
+export async function sweepOrphans(store: SweepStore, task: SweepTask): Promise<void> {
   await store.removeStaleTempFiles(task.completesDeletion ?? false);
-  await removeMatching(store, (name) => isOrphan(store, name, task));
+  await removeMatchingFiles(store, (name) => isOrphan(store, name, task));
   const newestName = [...task.names].at(-1);
   const isOrphanKey = async (key: string): Promise<boolean> => {
-    const name = parseKey(key);
+    const name = parseObjectKey(key);
     return name !== null && isOrphan(store, name, task);
   };
   await store.removeVersions?.(isOrphanKey, newestName === undefined ? null : toSpansKey(newestName));
@@ -76,7 +76,7 @@ export async function sweep(store: SweepStore, task: SweepTask): Promise<void> {
 
 /** Deletes every file that covers exactly one of these ranges. */
 export function removeRanges(store: SweepStore, ranges: readonly FileNameRange[]): Promise<void> {
-  return removeMatching(store, (name) => {
+  return removeMatchingFiles(store, (name) => {
     const { epoch, first, last } = parseFileRange(name) ?? {};
     return ranges.some((range) => range.epoch === epoch && range.first === first && range.last === last);
   });
@@ -86,7 +86,7 @@ async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promi
   const { epoch, to: archivedTo, newest: latestEntryIndex, names, adopted } = task;
   const range = parseFileRange(name);
   if (adopted !== undefined && range !== null && !names.has(name)) {
-    if (adopted.exempt.has(toStem(name))) return false;
+    if (adopted.exemptStems.has(toStem(name))) return false;
     if (range.epoch !== epoch || adopted.current.has(toStem(name)))
       return isAdoptedOrphan(store, name, adopted, latestEntryIndex);
   }
@@ -102,7 +102,8 @@ async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promi
 }
 
 /**
- * `name` is not a live file. A later entry can list only a revision above both the current one and `latestEntryIndex`.
+ * Whether `name`, which is not a live file, is an obsolete revision or copy of an adopted file. A later entry can list
+ * only a revision above both the live revision and `latestEntryIndex`.
  */
 async function isAdoptedOrphan(
   store: SweepStore,
@@ -126,25 +127,31 @@ async function isAdoptedOrphan(
   return sources.length > 0 || liveNameByStem.has(stem);
 }
 
-/** Returns true if the filter is missing, because a later leader may have expired that file and listed the copy. */
+/**
+ * Whether the file's filter may list the trace. Returns true if the filter is missing, because a later leader may have
+ * expired that file and listed the copy of the held trace.
+ */
 async function mayHaveTrace(store: SweepStore, name: string, traceId: string): Promise<boolean> {
   const filter = await store.read(toFilterKey(name), 0, maxFilterBytes);
   const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
   return filter === null || new FilterReader(filter, `the filter ${name}`).findGroupsWithTrace(fingerprint).length > 0;
 }
 
-async function removeMatching(store: SweepStore, matches: (name: string) => boolean | Promise<boolean>): Promise<void> {
+async function removeMatchingFiles(
+  store: SweepStore,
+  matches: (name: string) => boolean | Promise<boolean>,
+): Promise<void> {
   const keys: string[] = [];
   for (const prefix of ['spans/', 'filters/'])
     for await (const { key } of store.list(prefix)) {
-      const name = parseKey(key);
+      const name = parseObjectKey(key);
       if (name !== null && (await matches(name))) keys.push(key);
     }
   for (const key of keys) await store.remove(key);
 }
 
 /** Returns the name of the file that a spans or filter key belongs to, or null for any other key. */
-export function parseKey(key: string): string | null {
+export function parseObjectKey(key: string): string | null {
   const [, spansName, filterName] = /^(?:spans\/(.+)\.parquet|filters\/(.+)\.filter)$/.exec(key) ?? [];
   return spansName ?? filterName ?? null;
 }

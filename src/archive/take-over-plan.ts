@@ -37,10 +37,10 @@ export async function planTakeOver(
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
   const { entries, holds } = archiveJournal;
   const nowMs = platform.clock.nowMs();
-  const adoption = planAdoption({
+  const adoptionPlan = planAdoption({
     entries,
     survey,
-    otherRecords: (abandonedJournal?.entries ?? []).flatMap(({ index, payload }) =>
+    abandonedRecords: (abandonedJournal?.entries ?? []).flatMap(({ index, payload }) =>
       getAddedFiles({ ...decodeArchiveRecord(payload), index }),
     ),
     epoch: getClusterEpoch(clusterId),
@@ -48,13 +48,13 @@ export async function planTakeOver(
     shouldRename: !inPlace && !survey.hasState,
     nowMs,
   });
-  const compliance = planCompliance({
-    published: survey.published,
+  const compliancePlan = planCompliance({
+    publishedStates: survey.publishedStates,
     holds,
-    otherHolds: abandonedJournal?.holds ?? [],
-    newNames: adoption.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
+    abandonedHolds: abandonedJournal?.holds ?? [],
+    newFileNames: adoptionPlan.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
     tombstones: group.tombstones,
-    inheritedLogs: entries.flatMap((entry) =>
+    inheritedLogEnds: entries.flatMap((entry) =>
       entry.what === 'inherit' && entry.holdsAsOf !== undefined
         ? [{ epoch: getClusterEpoch(entry.cluster), ...entry.holdsAsOf }]
         : [],
@@ -63,15 +63,15 @@ export async function planTakeOver(
     nowMs,
   });
   const warnings = [
-    ...compliance.conflicts.map(
+    ...compliancePlan.conflicts.map(
       ({ traceId, ticket }) =>
         `the previous cluster deleted trace ${traceId}, but this cluster holds it for ${JSON.stringify(ticket)}, so it is not deleted here`,
     ),
-    ...survey.unreadableState.map(
+    ...survey.unreadableStateFiles.map(
       ({ name, reason }) => `${name} is corrupt (${reason}), so the holds, deletions or checksums in it are lost`,
     ),
   ];
-  return { ...adoption, ...compliance, warnings };
+  return { ...adoptionPlan, ...compliancePlan, warnings };
 }
 
 /** The response of `GET /api/v1/cluster/archive/take-over`. */
@@ -110,14 +110,14 @@ export async function previewTakeOver(
   { inPlace, acceptLoss }: TakeOverOptions,
 ): Promise<TakeOverPreview> {
   const { archiveJournal, log } = node.context;
-  const owner = survey.owner?.cluster ?? null;
-  const plan = await planTakeOver(node, survey, { from: owner, inPlace });
+  const ownerId = survey.owner?.cluster ?? null;
+  const plan = await planTakeOver(node, survey, { from: ownerId, inPlace });
   const { adoptions, addedHolds, endedHolds, warnings } = plan;
   const getNames = (files: readonly { readonly name: string }[]): readonly string[] => files.map(({ name }) => name);
   const lastTakeOver = archiveJournal.entries.findLast((entry) => entry.what === 'taken-over');
   return {
-    owner,
-    isOwner: owner === log.clusterId,
+    owner: ownerId,
+    isOwner: ownerId === log.clusterId,
     refusal: findRejectionReason(node, survey, plan, acceptLoss),
     hasState: survey.hasState,
     newFiles: getNames(adoptions.filter(({ replaces }) => replaces === null)),

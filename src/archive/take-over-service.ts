@@ -17,11 +17,7 @@ export class TakeOverService {
   readonly #submitChange: (change: ArchiveChange) => Promise<void>;
 
   /** `control` is null without --archive. */
-  constructor(
-    node: RaftNode,
-    control: LocationControl | null,
-    submitChange: (submitChange: ArchiveChange) => Promise<void>,
-  ) {
+  constructor(node: RaftNode, control: LocationControl | null, submitChange: (change: ArchiveChange) => Promise<void>) {
     this.#node = node;
     this.#control = control;
     this.#submitChange = submitChange;

@@ -29,8 +29,8 @@ import { listEpochs } from './ownership.ts';
 import { planTakeOver, type TakeOverPlan } from './take-over-plan.ts';
 
 /**
- * `to` is the index up to which the log is archived, and defaults to its current value. `isSnapshot` marks a list of
- * all holds.
+ * An `archive` record without the fields that `#commitArchiveEntry` adds. `to` is the last archived log index, and
+ * defaults to its current value. `isSnapshot` marks a record that lists all holds rather than a change to them.
  */
 type TakeOverStep<Variant = ArchiveRecord> = Variant extends ArchiveRecord
   ? Omit<Variant, 'epoch' | 'previous' | 'settings' | 'to'> & { readonly to?: LogIndex; readonly isSnapshot?: boolean }
@@ -46,13 +46,13 @@ export interface TakeOverDeps {
 /** Maximum number of files per `adopt` entry. */
 const maxFilesPerEntry = 500;
 /**
- * Maximum number of files per `adopt` entry that have to be read. This is low because a renamed file cannot be found
- * until its entry is applied.
+ * Maximum number of files per `adopt` entry that have to be inspected or renamed. This is low because a renamed file
+ * cannot be found until its entry is applied.
  */
 const maxReadsPerEntry = 4;
 const pollIntervalMs = 20;
 
-export class TakeOver {
+export class TakeOverAttempt {
   readonly #deps: TakeOverDeps;
   readonly #group: LogGroup;
   readonly #term: number;
@@ -81,12 +81,12 @@ export class TakeOver {
     const plan = await planTakeOver(node, await control.survey({ epoch }), request);
     await this.#changeHolds(plan);
     for (const deletion of plan.deletions) await this.#proposeDeletion(deletion);
-    await this.#adoptAll(plan.adoptions);
+    await this.#adoptFiles(plan.adoptions);
     await this.#dropAbsentFiles(plan);
 
     const skipped = [...plan.skipped, ...this.#skippedFiles];
     const warnings = [...plan.warnings, ...this.#warnings];
-    await this.#commit(() => {
+    await this.#commitArchiveEntry(() => {
       if (archiveJournal.entries.findLast(({ what }) => what === 'take-over')?.index !== request.index)
         throw new Error('the take-over was requested again, so it starts over');
       return { what: 'taken-over', skipped, warnings };
@@ -101,7 +101,7 @@ export class TakeOver {
   async #changeHolds({ addedHolds: added, endedHolds: ended }: TakeOverPlan): Promise<void> {
     if (added.length === 0 && ended.length === 0) return;
     const { archiveJournal } = this.#deps.node.context;
-    await this.#commit(() => ({
+    await this.#commitArchiveEntry(() => ({
       what: 'holds',
       holdsBack: true,
       ...createHoldsUpdate(archiveJournal.holdsEntries, { added, ended }),
@@ -112,9 +112,10 @@ export class TakeOver {
     const { tombstoneJournal, archiveJournal } = this.#deps.node.context;
     const { metadata, replica } = this.#group;
     const traces = toTraceSet(deletion.traceIds);
-    await this.#append(async () => {
-      const { erased } = metadata.current;
-      const latestTombstone = erased === undefined ? undefined : (await tombstoneJournal.loadUpTo(erased)).at(-1);
+    await this.#appendEntry(async () => {
+      const { erased: tombstoneState } = metadata.current;
+      const latestTombstone =
+        tombstoneState === undefined ? undefined : (await tombstoneJournal.loadUpTo(tombstoneState)).at(-1);
       await this.#readJournal();
       if (archiveJournal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
         throw new Error('a hold was placed during the take-over, so it starts over');
@@ -129,11 +130,11 @@ export class TakeOver {
     });
   }
 
-  async #adoptAll(adoptions: readonly Adoption[]): Promise<void> {
+  async #adoptFiles(adoptions: readonly Adoption[]): Promise<void> {
     let [names, files, readCount] = [[] as string[], [] as ArchivedFile[], 0];
     for (const [index, adoption] of adoptions.entries()) {
       this.#assertLeading();
-      const file = await this.#adopt(adoption);
+      const file = await this.#adoptFile(adoption);
       if (file !== null) files.push(file);
       if (file !== null && adoption.replaces !== null) names.push(adoption.replaces.name);
       if (adoption.record === null || adoption.renameTo !== null) readCount += 1;
@@ -141,13 +142,13 @@ export class TakeOver {
         files.length >= maxFilesPerEntry || readCount >= maxReadsPerEntry || index === adoptions.length - 1;
       if (!shouldFlush || files.length === 0) continue;
       const step = { what: 'adopt', names, files, holdsBack: true } as const;
-      await this.#commit(() => step);
+      await this.#commitArchiveEntry(() => step);
       [names, files, readCount] = [[], [], 0];
     }
   }
 
   /** Returns null if the file cannot be read, which does not prevent other files from being adopted. */
-  async #adopt(adoption: Adoption): Promise<ArchivedFile | null> {
+  async #adoptFile(adoption: Adoption): Promise<ArchivedFile | null> {
     const { node, control, settings } = this.#deps;
     const { record, renameTo } = adoption;
     let { name } = adoption;
@@ -163,17 +164,18 @@ export class TakeOver {
         await control.rename({ from: name, to: renameTo });
         name = renameTo;
       } catch (error) {
-        // If only the removal failed, the Parquet file may no longer have its old name.
+        // If the copy succeeded and only the removal of the original failed, the Parquet file may no longer have its
+        // old name.
         if ((await control.survey({ epoch: this.#epoch })).names.includes(renameTo)) name = renameTo;
         this.#warnings.push(
           `renaming ${adoption.name} failed, so the previous cluster may still be able to change it: ${toError(error).message}`,
         );
       }
-    const everyMs = Math.max(settings.everyMs, node.context.archiveJournal.entries.at(-1)?.settings.everyMs ?? 0);
+    const periodMs = Math.max(settings.everyMs, node.context.archiveJournal.entries.at(-1)?.settings.everyMs ?? 0);
     return buildAdoptedFile(adoption, {
       name,
       contents,
-      everyMs,
+      everyMs: periodMs,
       nowMs: Math.round(node.context.platform.clock.nowMs()),
     });
   }
@@ -181,7 +183,7 @@ export class TakeOver {
   async #dropAbsentFiles({ removed, missing }: TakeOverPlan): Promise<void> {
     const names = [...removed, ...missing].map(({ name }) => name);
     if (names.length === 0) return;
-    await this.#commit(({ to }) => ({
+    await this.#commitArchiveEntry(({ to }) => ({
       what: 'adopt',
       names,
       files: [],
@@ -194,14 +196,19 @@ export class TakeOver {
    * Returns the index after which archiving resumes. If the log still has the spans of missing files, they are archived
    * again.
    */
-  #findResumeIndex(archivedTo: LogIndex, missingFiles: readonly ArchivedFile[]): LogIndex {
+  #findResumeIndex(archivedThrough: LogIndex, missingFiles: readonly ArchivedFile[]): LogIndex {
     const { entries } = this.#deps.node.context.archiveJournal;
     // Do not rewind past files that this cluster wrote, because they would get the same names again.
-    if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return archivedTo;
-    const base = this.#group.replica.base.position.index;
-    const recoverableFiles = missingFiles.filter(({ name, last }) => last > base && parseHeldTraceId(name) === null);
+    if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return archivedThrough;
+    const baseIndex = this.#group.replica.base.position.index;
+    const recoverableFiles = missingFiles.filter(
+      ({ name, last: lastIndex }) => lastIndex > baseIndex && parseHeldTraceId(name) === null,
+    );
     return asIndex(
-      recoverableFiles.reduce((min: number, { first }) => Math.min(min, Math.max(base, first - 1)), archivedTo),
+      recoverableFiles.reduce(
+        (min: number, { first }) => Math.min(min, Math.max(baseIndex, first - 1)),
+        archivedThrough,
+      ),
     );
   }
 
@@ -209,9 +216,9 @@ export class TakeOver {
    * Appends an `archive` entry, which `buildStep` derives from the current journal, so that it continues exactly where
    * the previous entry ended (rule J2).
    */
-  #commit(buildStep: (archive: ArchiveState) => TakeOverStep): Promise<void> {
+  #commitArchiveEntry(buildStep: (archive: ArchiveState) => TakeOverStep): Promise<void> {
     const { archiveJournal } = this.#deps.node.context;
-    return this.#append(async () => {
+    return this.#appendEntry(async () => {
       const archive = await this.#readJournal();
       const settings = archiveJournal.entries.at(-1)?.settings ?? this.#deps.settings;
       const { isSnapshot = false, ...step } = buildStep(archive);
@@ -222,16 +229,16 @@ export class TakeOver {
   }
 
   /** Retries `propose` while the replica is busy, and resolves once the entry is applied. */
-  async #append(propose: () => Promise<boolean>): Promise<void> {
+  async #appendEntry(propose: () => Promise<boolean>): Promise<void> {
     const { clock } = this.#deps.node.context.platform;
     const { replica } = this.#group;
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (let isAppended = false; !isAppended;) {
       this.#assertLeading();
       isAppended = await propose();
-      const { last } = replica.status;
+      const { last: lastIndex } = replica.status;
       const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollIntervalMs;
-      const isReady = (): boolean => replica.status.applied >= last && clock.monotonicMs() >= notBeforeMs;
+      const isReady = (): boolean => replica.status.applied >= lastIndex && clock.monotonicMs() >= notBeforeMs;
       if (!(await waitUntil(clock, isReady, { deadlineMs, pollIntervalMs })))
         throw new Error('a step of the take-over was not committed in time');
     }

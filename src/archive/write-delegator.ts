@@ -21,10 +21,10 @@ interface Assignment {
 }
 
 /** Encodes file records for an `archive-written` message. */
-export const encodeFiles = (files: readonly ArchivedFile[]): Uint8Array => Buffer.from(JSON.stringify(files));
+export const encodeFileRecords = (files: readonly ArchivedFile[]): Uint8Array => Buffer.from(JSON.stringify(files));
 
 /** Returns null if the payload is malformed. */
-function decodeFiles(payload: Uint8Array): readonly ArchivedFile[] | null {
+function decodeFileRecords(payload: Uint8Array): readonly ArchivedFile[] | null {
   try {
     return list(archivedFile)(JSON.parse(Buffer.from(payload).toString()));
   } catch {
@@ -36,7 +36,12 @@ export interface WriteDelegatorOptions {
   readonly node: RaftNode;
   readonly worker: Pick<ArchiveWorker, 'hasFiles'>;
   /** Called once a follower's files for a range have been verified. */
-  readonly onWritten: (range: ArchiveRange, files: readonly ArchivedFile[], writer: NodeId, elapsedMs: number) => void;
+  readonly onWritten: (
+    range: ArchiveRange,
+    files: readonly ArchivedFile[],
+    writerId: NodeId,
+    elapsedMs: number,
+  ) => void;
 }
 
 export class WriteDelegator {
@@ -49,7 +54,7 @@ export class WriteDelegator {
   constructor(options: WriteDelegatorOptions) {
     this.#options = options;
     options.node.context.link.register({
-      'archive-written': (response, from) => void this.#handleResponse(response, from),
+      'archive-written': (response, sender) => void this.#handleResponse(response, sender),
     });
   }
 
@@ -60,7 +65,8 @@ export class WriteDelegator {
   isAssigned({ first }: ArchiveRange, timeoutMs: number): boolean {
     const { peers } = this.#options.node.context;
     for (const [nodeId, { assignedAtMs, range }] of this.#assignments)
-      if (peers.get(nodeId)?.connected !== true || this.#nowMs - assignedAtMs > timeoutMs) this.#revoke(nodeId);
+      if (peers.get(nodeId)?.connected !== true || this.#nowMs - assignedAtMs > timeoutMs)
+        this.#revokeAssignment(nodeId);
       else if (range.first === first) return true;
     return false;
   }
@@ -93,7 +99,7 @@ export class WriteDelegator {
     return this.#options.node.context.platform.clock.monotonicMs();
   }
 
-  #revoke(nodeId: NodeId): void {
+  #revokeAssignment(nodeId: NodeId): void {
     this.#assignments.delete(nodeId);
     this.#backoffUntilMs.set(nodeId, this.#nowMs + limits.archiveRetryMsMax);
   }
@@ -105,11 +111,11 @@ export class WriteDelegator {
     const assignment = this.#assignments.get(nodeId);
     if (assignment?.range.first !== first || assignment.range.last !== last) return;
     const elapsedMs = Math.max(1, this.#nowMs - assignment.assignedAtMs);
-    const files = decodeFiles(payload);
+    const files = decodeFileRecords(payload);
     const isValid = files !== null && (await this.#verifyFiles(assignment.range, files));
     if (this.#assignments.get(nodeId) !== assignment) return;
     if (!isValid) {
-      this.#revoke(nodeId);
+      this.#revokeAssignment(nodeId);
       return;
     }
     this.#assignments.delete(nodeId);
@@ -119,8 +125,8 @@ export class WriteDelegator {
   /** Every range contains at least one span, so an empty list of files is invalid. */
   async #verifyFiles({ first, last }: ArchiveRange, files: readonly ArchivedFile[]): Promise<boolean> {
     const coversRange = files.every((file) => {
-      const parsed = parseFileRange(file.name);
-      return [file, parsed].every((range) => range?.first === first && range.last === last);
+      const nameRange = parseFileRange(file.name);
+      return [file, nameRange].every((range) => range?.first === first && range.last === last);
     });
     return files.length > 0 && coversRange && (await this.#options.worker.hasFiles(files).catch(() => false));
   }

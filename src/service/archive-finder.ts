@@ -82,7 +82,7 @@ async function* findCandidates(
       });
       for (const error of result.skipped) skipped.set(error.name, error);
       const candidates = result.traces;
-      const resumeNs: bigint | null = candidates.length < limit ? null : (candidates.at(-1)?.newestNs ?? null);
+      const resumeNs: bigint | null = candidates.length < limit ? null : (candidates.at(-1)?.latestStartNs ?? null);
       if (resumeNs !== null && resumeNs >= toNs) {
         // All candidates have their newest span in the same microsecond, so the time cursor cannot advance.
         limit *= 2;
@@ -90,9 +90,9 @@ async function* findCandidates(
       }
       const endNs = toNs;
       yield {
-        traces: candidates.map(({ traceId, newestNs }) => ({
+        traces: candidates.map(({ traceId, latestStartNs }) => ({
           id: Buffer.from(traceId, 'hex').toString('latin1'),
-          newestNs: newestNs < endNs ? newestNs : endNs,
+          newestNs: latestStartNs < endNs ? latestStartNs : endNs,
         })),
         searchedToNs:
           resumeNs === null || (nextRangeEndNs !== null && nextRangeEndNs > resumeNs) ? nextRangeEndNs : resumeNs,

@@ -96,7 +96,7 @@ class FakeLeader {
     const range = { first, last, seenTo: last, settings };
     const options = {
       marginMs,
-      archiveStart: emptyLog.index,
+      archiveStartIndex: emptyLog.index,
       base: base.position.index,
       windows,
       readEntries,

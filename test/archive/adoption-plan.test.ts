@@ -8,7 +8,7 @@ import { planCompliance } from '../../src/archive/compliance-plan.ts';
 import { toPurgedName, toHeldCopyName, toAdoptedName, parseRevision } from '../../src/archive/file-name.ts';
 import { listFilesToDelete, listLiveFiles } from '../../src/archive/live-files.ts';
 import { findAdoptedFiles } from '../../src/archive/ownership.ts';
-import { sweep } from '../../src/archive/sweep.ts';
+import { sweepOrphans } from '../../src/archive/sweep.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
@@ -38,9 +38,16 @@ function plan(
   { entries = createJournal(written), shouldRename = false, nowMs = dateMs } = {},
 ) {
   const owner = { cluster: 'c', writer: 'nodes' } as const;
-  const survey = { owner, names, namesWithoutFilter: [], hasState: false, published: [], unreadableState: [] };
+  const survey = {
+    owner,
+    names,
+    namesWithoutFilter: [],
+    hasState: false,
+    publishedStates: [],
+    unreadableStateFiles: [],
+  };
   const { adoptions, removed, missing } = planAdoption({
-    ...{ entries, survey, otherRecords: [], epoch, hadOtherOwner: true, shouldRename, nowMs },
+    ...{ entries, survey, abandonedRecords: [], epoch, hadOtherOwner: true, shouldRename, nowMs },
   });
   return {
     adopted: adoptions.map(({ name, renameTo }) => (renameTo === null ? name : `rename ${name}`)),
@@ -138,7 +145,7 @@ describe('the sweep after a take-over', () => {
       remove: (removedName) => void stored.delete(removedName),
       delay: () => Promise.resolve(),
     });
-    await sweep(store, {
+    await sweepOrphans(store, {
       epoch,
       to: asIndex(99),
       newest: asIndex(110),
@@ -177,13 +184,13 @@ test.each([
     parts: [{ ...part, traceIds: Buffer.from(traceId, 'hex') }],
   });
   const result = planCompliance({
-    published: [{ kind: 'deletions', list }],
+    publishedStates: [{ kind: 'deletions', list }],
     holds: [{ traceId, ticket: 'case 12', sinceMs, by: 'ada' }],
     ...{
-      otherHolds: [],
-      newNames: [],
+      abandonedHolds: [],
+      newFileNames: [],
       tombstones: toTraceSet(new Uint8Array(0)),
-      inheritedLogs: [],
+      inheritedLogEnds: [],
       inheritedAtMs: 10,
       nowMs: 30,
     },
@@ -200,12 +207,12 @@ test.for([
 ] as const)('handles a published hold that this cluster lacks when the inherited log %s', ([, end, isAdded]) => {
   const hold = { traceId: '1'.repeat(32), ticket: 'case 12', sinceMs: 5, by: 'ada' };
   const { addedHolds } = planCompliance({
-    published: [{ kind: 'holds', holds: [hold], asOf: { epoch: 'aaaaaaaa', term: 3, index: 40 } }],
-    inheritedLogs: [end],
+    publishedStates: [{ kind: 'holds', holds: [hold], asOf: { epoch: 'aaaaaaaa', term: 3, index: 40 } }],
+    inheritedLogEnds: [end],
     ...{
       holds: [],
-      otherHolds: [],
-      newNames: [],
+      abandonedHolds: [],
+      newFileNames: [],
       tombstones: toTraceSet(new Uint8Array(0)),
       inheritedAtMs: 10,
       nowMs: 30,

@@ -12,21 +12,21 @@ function createBlockEntry(index: number): Entry {
 }
 
 test('an archive record lists the files of a range, and survives an encoding round trip', async () => {
-  const blocks = async function* (from: number): AsyncGenerator<Entry[]> {
+  const readBlocks = async function* (from: number): AsyncGenerator<Entry[]> {
     yield [createBlockEntry(2), createBlockEntry(3)].filter(({ index }) => index >= from);
   };
   const files = await new MemoryWorker().write({
     ...{
       cluster: 'c',
-      isNew: true,
+      isNewArchive: true,
       epoch: '687f40c2',
       first: asIndex(2),
       last: asIndex(4),
       keep: [],
       cleanTo: asIndex(0),
-      blocks,
+      readBlocks,
     },
-    adjacentBlocks: () => blocks(4),
+    readAdjacentBlocks: () => readBlocks(4),
   });
   expect(files).toMatchObject([
     { name: 'keep=always/date=1970-01-01/687f40c2-000000000002-000000000004', firstMs: 2_000 },

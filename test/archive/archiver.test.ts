@@ -190,7 +190,7 @@ test('a skipped range leaves no file in the object store, despite late uploads a
   const orphans = [...worker.files].filter(([name]) => name !== before);
   expect(orphans).toHaveLength(1);
   const expected = asIndex(cluster.leader?.runningStore.archive.status?.archivedTo ?? 0);
-  await cluster.scheduler.complete(cluster.nodes[0].runningStore.archive.change({ what: 'skip', expected }));
+  await cluster.scheduler.complete(cluster.nodes[0].runningStore.archive.requestChange({ what: 'skip', expected }));
   worker.write = write;
   await cluster.runFor(2_000);
   expect([...worker.files.keys()]).toEqual([before]);
@@ -270,7 +270,7 @@ test('a leader without --archive warns that expiry is blocked, until the archive
 
   const [follower] = cluster.nodes.filter((node) => node !== cluster.leader) as [ClusterNode];
   const expected = asIndex(getStatus()?.archivedTo ?? 0);
-  await cluster.scheduler.complete(follower.runningStore.archive.change({ what: 'stop', expected }));
+  await cluster.scheduler.complete(follower.runningStore.archive.requestChange({ what: 'stop', expected }));
   await cluster.runFor(20_000);
   expect(getStatus()).toMatchObject({ holdsBack: false, alarm: null, lagMs: 0 });
   expect(getTrimmedIndex()).toBeGreaterThan(before);

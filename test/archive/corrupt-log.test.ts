@@ -37,7 +37,7 @@ test('reports an entry that is corrupt on all nodes, and lets an operator skip t
 
   const expected = getStatus()?.archivedTo ?? node.runningStore.archive.status?.archivedTo;
   if (expected === undefined) throw new Error('there is an archive');
-  await cluster.scheduler.complete(node.runningStore.archive.change({ what: 'skip', expected }));
+  await cluster.scheduler.complete(node.runningStore.archive.requestChange({ what: 'skip', expected }));
   await cluster.runFor(30_000);
   expect(getStatus()).toMatchObject({ failure: null, lagMs: 0 });
   expect([...worker.files.values()].flat().map(({ index }) => index)).toEqual([indexByTrace.get(3)]);

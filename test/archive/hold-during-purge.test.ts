@@ -29,7 +29,7 @@ test('a hold placed during a purge does not leave the deleted trace in the archi
     purgeCount += 1;
     if (purgeCount > 1) return;
     const { archive } = node.runningStore;
-    await archive.change({
+    await archive.requestChange({
       what: 'hold',
       traceId: toHexTraceId(3),
       ticket: 'case 12',

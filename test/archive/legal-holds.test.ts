@@ -47,12 +47,12 @@ class HoldCluster extends StoreCluster {
       by: 'ada',
       seen: archive.latestEntryIndex,
     } as const;
-    return this.scheduler.complete(archive.change(change).then(() => null, getMessage));
+    return this.scheduler.complete(archive.requestChange(change).then(() => null, getMessage));
   }
 
   async release(trace: number, ticket: string | null = null, via = this.follower): Promise<string | null> {
     const change = { what: 'release', traceId: toHexTraceId(trace), ticket } as const;
-    return this.scheduler.complete(via.runningStore.archive.change(change).then(() => null, getMessage));
+    return this.scheduler.complete(via.runningStore.archive.requestChange(change).then(() => null, getMessage));
   }
 
   /**
@@ -163,7 +163,7 @@ test('rejects a skip or stop that would lose spans of a held trace', async () =>
   const abandon = async (what: 'skip' | 'stop'): Promise<string | null> => {
     const { archive } = cluster.follower.runningStore;
     const expected = asIndex(archive.status?.archivedTo ?? 0);
-    return cluster.scheduler.complete(archive.change({ what, expected }).then(() => null, getMessage));
+    return cluster.scheduler.complete(archive.requestChange({ what, expected }).then(() => null, getMessage));
   };
   await cluster.write(cluster.nodes[0], [2]);
   await cluster.runFor(2 * everyMs + 2_000);

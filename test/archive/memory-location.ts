@@ -12,14 +12,16 @@ export class MemoryLocation extends MemoryWorker {
   readonly state = new Map<PublishedState['kind'], { readonly epoch: string; readonly state: PublishedState }>();
 
   readonly control: LocationControl = {
-    guard: () => undefined,
+    enforceOwnership: () => undefined,
     survey: async ({ epoch }) => ({
       owner: this.owner === null ? null : { cluster: this.owner, writer: 'nodes' },
       names: [...this.files.keys()],
       namesWithoutFilter: [],
       hasState: this.state.size > 0,
-      published: [...this.state.values()].filter((published) => published.epoch !== epoch).map(({ state }) => state),
-      unreadableState: [],
+      publishedStates: [...this.state.values()]
+        .filter((published) => published.epoch !== epoch)
+        .map(({ state }) => state),
+      unreadableStateFiles: [],
     }),
     fence: async ({ cluster }) => void (this.owner = cluster),
     inspect: async ({ name }) => {

@@ -1,7 +1,7 @@
 /** Presents in-memory archive files as an object store, so that tests and the simulator run the production sweep. */
 import { toFilterKey, toSpansKey } from '../../src/archive/file-name.ts';
 import { FilterBuilder } from '../../src/archive/filter-file.ts';
-import { parseKey, type SweepStore } from '../../src/archive/sweep.ts';
+import { parseObjectKey, type SweepStore } from '../../src/archive/sweep.ts';
 import { scanTraceIds } from '../sim/deleted-traces.ts';
 
 export interface MemoryFiles {
@@ -23,13 +23,13 @@ export function createMemoryStore(files: MemoryFiles): SweepStore {
     },
     async read(key, start, end) {
       await files.delay();
-      const name = parseKey(key);
+      const name = parseObjectKey(key);
       if (name === null || key !== toFilterKey(name)) throw new Error(`only filters can be read, not ${key}`);
       const payloads = files.payloads(name);
       return payloads === undefined ? null : buildFilter(payloads).subarray(start, end);
     },
     async remove(key) {
-      const name = parseKey(key);
+      const name = parseObjectKey(key);
       if (name === null || key !== toSpansKey(name)) return;
       await files.delay();
       files.remove(name);
@@ -40,7 +40,7 @@ export function createMemoryStore(files: MemoryFiles): SweepStore {
 
 function buildFilter(payloads: readonly Uint8Array[]): Uint8Array {
   const builder = new FilterBuilder();
-  builder.endGroup(
+  builder.finishRowGroup(
     payloads.flatMap(scanTraceIds).map((traceId) => ({ raw: Buffer.from(traceId, 'hex'), traceIdOffset: 0 })),
   );
   return builder.finish();

@@ -1,7 +1,7 @@
 /** An in-memory archive worker, which stores each file as a list of log entries. */
 import type { ArchiveWorker, PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import { toPurgedName, formatFileName, toHeldCopyName, type FileNameRange } from '../../src/archive/file-name.ts';
-import { removeRanges, sweep, type SweepTask } from '../../src/archive/sweep.ts';
+import { removeRanges, sweepOrphans, type SweepTask } from '../../src/archive/sweep.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
@@ -39,20 +39,20 @@ export class MemoryWorker implements ArchiveWorker {
     last,
     keep,
     cleanTo,
-    blocks,
-    adjacentBlocks,
+    readBlocks,
+    readAdjacentBlocks,
   }: WriteTask): Promise<readonly ArchivedFile[]> {
     if (this.failureMessage !== null) throw new Error(this.failureMessage);
     this.writeCount += 1;
     await this.delay();
     const entries: Entry[] = [];
-    for await (const batch of blocks(first)) entries.push(...batch);
+    for await (const batch of readBlocks(first)) entries.push(...batch);
     const [firstEntry, lastEntry] = [entries[0], entries.at(-1)];
     if (firstEntry === undefined || lastEntry === undefined) return [];
     const folder = keep[0] === undefined ? 'always' : `${keep[0].days}d`;
     const name = formatFileName({ epoch, keep: folder, firstMs: firstEntry.timeMs, first, last, cleanTo });
     const adjacentEntries: Entry[] = [];
-    for await (const batch of adjacentBlocks()) adjacentEntries.push(...batch);
+    for await (const batch of readAdjacentBlocks()) adjacentEntries.push(...batch);
     this.files.set(name, entries);
     this.adjacentEntries.set(name, adjacentEntries);
     const bytes = entries.reduce((sum, { payload }) => sum + payload.length, 0);
@@ -88,7 +88,7 @@ export class MemoryWorker implements ArchiveWorker {
   }
 
   sweep(task: SweepTask): Promise<void> {
-    return sweep(this.#store, task);
+    return sweepOrphans(this.#store, task);
   }
 
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]> {

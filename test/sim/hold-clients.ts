@@ -30,14 +30,14 @@ export class HoldClients {
     const { archive } = target.store;
     const { holds } = archive;
     if (holds.length > 0 && random.below(3) === 0) {
-      await awaitResponse(target, archive.change({ what: 'release', ...random.pick(holds) }));
+      await awaitResponse(target, archive.requestChange({ what: 'release', ...random.pick(holds) }));
       return;
     }
     const ticket = `case ${random.below(3)}`;
     const traceId = random.pick(traces);
     await awaitResponse(
       target,
-      archive.change({ what: 'hold', traceId, ticket, by: 'a client', seen: archive.latestEntryIndex }),
+      archive.requestChange({ what: 'hold', traceId, ticket, by: 'a client', seen: archive.latestEntryIndex }),
     );
   }
 }

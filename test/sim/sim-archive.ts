@@ -6,7 +6,7 @@
 import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import type { PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import { toPurgedName, formatFileName, toHeldCopyName, parseHeldTraceId } from '../../src/archive/file-name.ts';
-import { removeRanges, sweep } from '../../src/archive/sweep.ts';
+import { removeRanges, sweepOrphans } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
@@ -172,7 +172,7 @@ export class SimArchive {
           const prepared = purgeFile(task, stored);
           return prepared === null ? [task.file] : upload(prepared);
         },
-        sweep: (task) => sweep(bucket, task),
+        sweep: (task) => sweepOrphans(bucket, task),
         hasFiles: (archivedFiles) => Promise.resolve(archivedFiles.every(({ name }) => this.#files.has(name))),
         copyTraces: async (file, traceIds) => {
           await sleep(random.between(10, 400));
@@ -341,13 +341,13 @@ function purgeFile({ file, traceIds, cleanTo }: PurgeTask, stored: StoredFile): 
 }
 
 async function prepareFile(
-  { epoch, first, last, cleanTo, blocks, adjacentBlocks }: WriteTask,
+  { epoch, first, last, cleanTo, readBlocks, readAdjacentBlocks }: WriteTask,
   keep: string,
 ): Promise<readonly PreparedFile[]> {
   const entries: Entry[] = [];
-  for await (const batch of blocks(first)) entries.push(...batch);
+  for await (const batch of readBlocks(first)) entries.push(...batch);
   const adjacentHashes: string[] = [];
-  for await (const batch of adjacentBlocks()) adjacentHashes.push(...batch.map(({ hash }) => hash));
+  for await (const batch of readAdjacentBlocks()) adjacentHashes.push(...batch.map(({ hash }) => hash));
   const [firstEntry, lastEntry] = [entries[0], entries.at(-1)];
   if (firstEntry === undefined || lastEntry === undefined) return [];
   const file: ArchivedFile = {

@@ -86,10 +86,17 @@ test(
         const blocksInRange = entries.filter(
           ({ index, kind }) => kind === 'block' && index >= range.first && index <= range.last,
         );
-        const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
+        const readBlocks = async function* (): AsyncGenerator<readonly Entry[]> {
           yield blocksInRange;
         };
-        await worker.write({ ...range, cluster: clusterId, isNew: true, keep: [], blocks, adjacentBlocks: blocks });
+        await worker.write({
+          ...range,
+          cluster: clusterId,
+          isNewArchive: true,
+          keep: [],
+          readBlocks,
+          readAdjacentBlocks: readBlocks,
+        });
       }
     } finally {
       await worker.close();

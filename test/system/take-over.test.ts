@@ -115,8 +115,8 @@ class ArchivingNode {
   /** The file records are published after the holds and the deletions. */
   async waitUntilPublished(location: string): Promise<void> {
     const countRecords = async (): Promise<number> => {
-      const { published } = await readPublishedState(openObjectStore(location), '');
-      return published.flatMap((state) => (state.kind === 'files' ? state.files : [])).length;
+      const { publishedStates } = await readPublishedState(openObjectStore(location), '');
+      return publishedStates.flatMap((state) => (state.kind === 'files' ? state.files : [])).length;
     };
     await expect.poll(() => countRecords().catch(() => null)).toBe((await this.status()).files);
   }

@@ -19,7 +19,7 @@ export async function archiveRoutes(
   const serve = createRouter(server, clock);
 
   serve(routes.changeArchive, async ({ body }) => {
-    await archive.change(body);
+    await archive.requestChange(body);
     return archive.status;
   });
 

@@ -37,20 +37,22 @@ export async function holdRoutes(
         `no span of trace ${traceId} is stored: check the trace id; the trace may also have expired`,
       );
     const actor = principal.name.slice(0, limits.ticketCharactersMax);
-    await archive.change({ what: 'hold', traceId, ticket, by: actor, seen: seenEntryIndex }).catch((error: unknown) => {
-      if (!isMissing || !(error instanceof QuorateError) || error.code !== 'conflict') throw error;
-      throw new QuorateError('conflict', error.message, { details: { isStored: false } });
-    });
+    await archive
+      .requestChange({ what: 'hold', traceId, ticket, by: actor, seen: seenEntryIndex })
+      .catch((error: unknown) => {
+        if (!isMissing || !(error instanceof QuorateError) || error.code !== 'conflict') throw error;
+        throw new QuorateError('conflict', error.message, { details: { isStored: false } });
+      });
     // Check for a deletion only after placing the hold, because a deletion can commit between the lookup and the hold.
     if (cluster.isDeleted(Buffer.from(traceId, 'hex'))) {
-      await archive.change({ what: 'release', traceId, ticket });
+      await archive.requestChange({ what: 'release', traceId, ticket });
       throw new QuorateError('conflict', `trace ${traceId} was deleted, so it cannot be held`);
     }
     return { holds: archive.holds.filter((hold) => hold.traceId === traceId) };
   });
 
   serve(routes.releaseHold, async ({ query: { ticket }, params: { traceId } }) => {
-    await archive.change({ what: 'release', traceId, ticket });
+    await archive.requestChange({ what: 'release', traceId, ticket });
     return { holds: archive.holds.filter((hold) => hold.traceId === traceId) };
   });
 }

@@ -8,7 +8,7 @@ import { fullSha256 } from '../../platform/digest.ts';
 import { toFilterKey, toSpansKey } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import type { FileContents } from '../location-control.ts';
-import { hashBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
+import { merkleHashSizeBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
 import { type ObjectStore, ObjectStoreError } from './object-store/object-store.ts';
 
 const chunkBytes = 4 * MiB;
@@ -30,18 +30,18 @@ export async function inspectFile(store: ObjectStore, name: string): Promise<Fil
   // The Merkle tree leaves follow the filter's last part, which is the one for the highest attribute hash.
   const leaves = filter.subarray(new FilterReader(filter, `the filter ${name}`).getPartRange(0xffff_ffff).end);
   const hash = createHash('sha256');
-  let bytes = 0;
+  let sizeBytes = 0;
   for await (const chunk of readChunks(store, toSpansKey(name))) {
     hash.update(chunk);
-    bytes += chunk.length;
+    sizeBytes += chunk.length;
   }
   return {
-    ...(await readStartTimes(store, toSpansKey(name), bytes)),
-    bytes,
+    ...(await readStartTimes(store, toSpansKey(name), sizeBytes)),
+    bytes: sizeBytes,
     sha256: hash.digest('hex'),
     filterBytes: filter.length,
     filterSha256: fullSha256(filter).toString('hex'),
-    ...(leaves.length > 0 && leaves.length % hashBytes === 0 ? { tree: buildMerkleTree(leaves) } : {}),
+    ...(leaves.length > 0 && leaves.length % merkleHashSizeBytes === 0 ? { tree: buildMerkleTree(leaves) } : {}),
   };
 }
 
@@ -83,27 +83,27 @@ async function readStartTimes(
 export async function renameFile(store: ObjectStore, oldName: string, newName: string): Promise<void> {
   for (const toKey of [toFilterKey, toSpansKey]) await copyObject(store, toKey(oldName), toKey(newName));
   for (const toKey of [toSpansKey, toFilterKey]) await store.remove(toKey(oldName));
-  // Otherwise the old versions would outlive the file's expiry.
-  for (const toKey of [toSpansKey, toFilterKey]) await store.removeVersionsOf?.(toKey(oldName));
+  // In a versioned bucket, the versions under the old name would otherwise outlive the file's expiry.
+  for (const toKey of [toSpansKey, toFilterKey]) await store.removeAllVersions?.(toKey(oldName));
 }
 
 async function copyObject(store: ObjectStore, sourceKey: string, targetKey: string): Promise<void> {
   const path = await store.createTempPath();
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
-  let bytes = 0;
+  let sizeBytes = 0;
   try {
     const tempFile = await open(path, 'wx');
     try {
       for await (const chunk of readChunks(store, sourceKey)) {
         await tempFile.writeFile(chunk);
         for (const hash of [sha256, md5]) hash.update(chunk);
-        bytes += chunk.length;
+        sizeBytes += chunk.length;
       }
       await tempFile.sync();
     } finally {
       await tempFile.close();
     }
-    await store.put(targetKey, { path, bytes, sha256: sha256.digest('hex'), md5: md5.digest('hex') });
+    await store.putFile(targetKey, { path, bytes: sizeBytes, sha256: sha256.digest('hex'), md5: md5.digest('hex') });
   } finally {
     await rm(path, { force: true });
   }

@@ -2,7 +2,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ArchiveOptions } from '../archiver.ts';
-import { ReadingProcess, searchesDirectory } from './reading-process.ts';
+import { ReadingProcess, searchDirectoryName } from './reading-process.ts';
 import { createWritingProcess } from './writing-process.ts';
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -17,8 +17,8 @@ export interface ArchiveProcessConfig {
 }
 
 /** The subdirectory of `--data` for new files that have not been uploaded yet. */
-const writerDirectory = 'archive-drafts';
-const readerDirectory = 'archive';
+const writerDirectoryName = 'archive-drafts';
+const readerDirectoryName = 'archive';
 
 export function createArchiveOptions(
   { location, everyMs, keep, proofs = false }: ArchiveProcessConfig,
@@ -27,19 +27,19 @@ export function createArchiveOptions(
   return {
     location,
     settings: { everyMs, keep, ...(proofs ? { proofs } : {}) },
-    worker: createWritingProcess({ location, directory: join(dataDir, writerDirectory) }),
+    worker: createWritingProcess({ location, directory: join(dataDir, writerDirectoryName) }),
   };
 }
 
 export const createArchiveReader = (config: ArchiveProcessConfig, dataDir: string): ReadingProcess =>
-  new ReadingProcess({ ...config, directory: join(dataDir, readerDirectory) });
+  new ReadingProcess({ ...config, directory: join(dataDir, readerDirectoryName) });
 
 /**
  * Removes the temporary files of killed archive processes, because they hold spans that a deletion would not reach. Call this only once the
  * store is open, which guarantees that no other node uses the directory.
  */
 export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logger): Promise<void> {
-  for (const path of [join(dataDir, writerDirectory), join(dataDir, readerDirectory, searchesDirectory)])
+  for (const path of [join(dataDir, writerDirectoryName), join(dataDir, readerDirectoryName, searchDirectoryName)])
     try {
       // Keep the directory itself, because a new writer may be starting.
       for (const name of (await readdir(path).catch(ignoreNotFound)) ?? [])

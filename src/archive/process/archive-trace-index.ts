@@ -36,7 +36,7 @@ const retryDelayMs = 15_000;
  * A new node can take minutes to build its index. Lookups that start more than this long into a build fail instead of
  * waiting.
  */
-const buildWaitMs = 2_000;
+const maxBuildWaitMs = 2_000;
 /** Expired files stay in the index until they outnumber the live files by this many. */
 const compactionSlackFiles = 1_000;
 
@@ -57,20 +57,21 @@ const emptyState: IndexState = { names: [], fileNumbers: new Map(), runs: [] };
 export class ArchiveTraceIndex {
   readonly #directory: string;
   readonly #fetchFilter: (file: ArchivedFile) => Promise<Uint8Array>;
-  readonly #nowMs: () => number;
-  readonly #shutdown = new AbortController();
+  readonly #getNowMs: () => number;
+  readonly #shutdownController = new AbortController();
   #state = emptyState;
-  #opening: Promise<void> | null = null;
+  #openPromise: Promise<void> | null = null;
   /** Serializes changes to the index. */
   #changeQueue: Promise<unknown> = Promise.resolve();
   #activeBuild: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
   #failure: { readonly error: unknown; readonly retryAtMs: number } | null = null;
   /**
-   * Keyed by file name. Copied on every removal, so that a lookup can keep the version that matches its index state.
+   * The files whose traces could not be listed, keyed by file name. The map is copied on every removal, so that a
+   * running lookup keeps the version that matches its index state.
    */
   #faultyFiles = new Map<string, FaultyFile>();
   #isRetrying = false;
-  /** Each of these files is in the index or in `#faultyFiles`. */
+  /** The list of files that was last checked. Each of them is in the index or in `#faultyFiles`. */
   #coveredFiles: readonly ArchivedFile[] = [];
 
   /** `fetchFilter` reads the prefix of a file's filter, which lists its traces, from the archive. */
@@ -81,7 +82,7 @@ export class ArchiveTraceIndex {
   ) {
     this.#directory = directory;
     this.#fetchFilter = fetchFilter;
-    this.#nowMs = nowMs;
+    this.#getNowMs = nowMs;
   }
 
   async locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
@@ -90,7 +91,7 @@ export class ArchiveTraceIndex {
         (state) => ({ ...state, failure: null }),
         (error: unknown) => ({ ...this.#state, faulty: this.#faultyFiles, failure: toError(error) }),
       );
-      this.#shutdown.signal.throwIfAborted();
+      this.#shutdownController.signal.throwIfAborted();
       try {
         const groupsByFile = await findRowGroups(runs, computeFingerprint(traceId));
         const locations = [...groupsByFile].flatMap(([fileNumber, groups]) => {
@@ -98,16 +99,16 @@ export class ArchiveTraceIndex {
           return file === undefined ? [] : [{ file, groups }];
         });
         if (failure === null && faulty.size === 0) return locations;
-        const unindexed = files.filter(({ name }) => !fileNumbers.has(name));
-        if (failure !== null) throw new UnindexedFilesError(failure, locations, unindexed);
-        if (unindexed.length === 0) return locations;
-        void this.#retryFaultyFiles(unindexed);
-        const faults = unindexed.flatMap(({ name }) => faulty.get(name)?.fault ?? []);
-        throw new UnindexedFilesError(new ArchiveFileError(faults), locations, unindexed);
+        const unindexedFiles = files.filter(({ name }) => !fileNumbers.has(name));
+        if (failure !== null) throw new UnindexedFilesError(failure, locations, unindexedFiles);
+        if (unindexedFiles.length === 0) return locations;
+        void this.#retryFaultyFiles(unindexedFiles);
+        const faults = unindexedFiles.flatMap(({ name }) => faulty.get(name)?.fault ?? []);
+        throw new UnindexedFilesError(new ArchiveFileError(faults), locations, unindexedFiles);
       } catch (error) {
         if (error instanceof UnindexedFilesError) throw error;
-        const isReplaced = this.#state.runs !== runs;
-        if (isRetry || !(isReplaced || error instanceof CorruptionError)) throw error;
+        const wereRunsReplaced = this.#state.runs !== runs;
+        if (isRetry || !(wereRunsReplaced || error instanceof CorruptionError)) throw error;
         // Another lookup may already have reset the corrupt index.
         await this.#enqueueChange(async () => (this.#state.runs === runs ? this.#reset() : undefined));
       }
@@ -122,13 +123,16 @@ export class ArchiveTraceIndex {
     this.#coveredFiles = [];
   }
 
-  /** Retries the files that have waited longest. It tries only a few, because thousands can be in cold storage. */
+  /**
+   * Retries the faulty files that have waited longest. Only a few are retried, because thousands can be in cold
+   * storage.
+   */
   async #retryFaultyFiles(files: readonly ArchivedFile[]): Promise<void> {
     if (this.#isRetrying) return;
     this.#isRetrying = true;
     const getRetryAtMs = ({ name }: ArchivedFile): number => this.#faultyFiles.get(name)?.retryAtMs ?? Infinity;
     const dueFiles = files
-      .filter((file) => getRetryAtMs(file) <= this.#nowMs())
+      .filter((file) => getRetryAtMs(file) <= this.#getNowMs())
       .sort((a, b) => getRetryAtMs(a) - getRetryAtMs(b));
     for (const file of dueFiles.slice(0, fetchConcurrency))
       await this.#fetchFilter(file).then(
@@ -140,21 +144,21 @@ export class ArchiveTraceIndex {
   }
 
   #recordFault({ name }: ArchivedFile, fault: FileFault | undefined): void {
-    if (fault !== undefined) this.#faultyFiles.set(name, { fault, retryAtMs: this.#nowMs() + retryDelayMs });
+    if (fault !== undefined) this.#faultyFiles.set(name, { fault, retryAtMs: this.#getNowMs() + retryDelayMs });
   }
 
   /** Resolves with an index state that covers all these files, except those in `faulty`. */
   async #ensureIndexed(
     files: readonly ArchivedFile[],
   ): Promise<IndexState & { readonly faulty: ReadonlyMap<string, FaultyFile> }> {
-    this.#shutdown.signal.throwIfAborted();
-    this.#opening ??= this.#enqueueChange(() => this.#open());
-    await this.#opening;
+    this.#shutdownController.signal.throwIfAborted();
+    this.#openPromise ??= this.#enqueueChange(() => this.#loadManifest());
+    await this.#openPromise;
     while (this.#listUnindexedFiles(files).length > 0) {
-      const nowMs = this.#nowMs();
+      const nowMs = this.#getNowMs();
       if (this.#failure !== null && nowMs < this.#failure.retryAtMs) throw this.#failure.error;
       const { sinceMs, done } = (this.#activeBuild ??= { sinceMs: nowMs, done: this.#indexFiles(files) });
-      if (nowMs - sinceMs > buildWaitMs) {
+      if (nowMs - sinceMs > maxBuildWaitMs) {
         const progress = `${this.#state.names.length} of ${files.length}`;
         throw new QuorateError('unavailable', `this node still reads which traces the archive has: ${progress} files`);
       }
@@ -184,7 +188,7 @@ export class ArchiveTraceIndex {
       }
       this.#failure = null;
     } catch (error) {
-      this.#failure = { error, retryAtMs: this.#nowMs() + retryDelayMs };
+      this.#failure = { error, retryAtMs: this.#getNowMs() + retryDelayMs };
       throw error;
     } finally {
       this.#activeBuild = null;
@@ -194,13 +198,13 @@ export class ArchiveTraceIndex {
   /** Indexes a batch from the start of `unindexedFiles`. An unreadable file does not block the others. */
   async #addRun(unindexedFiles: readonly ArchivedFile[]): Promise<void> {
     const filters = new Map<string, FilterReader>();
-    let bytes = 0;
+    let prefixBytesTotal = 0;
     for (
       let start = 0;
-      start < unindexedFiles.length && filters.size < maxFilesPerRun && bytes < maxBytesPerRun;
+      start < unindexedFiles.length && filters.size < maxFilesPerRun && prefixBytesTotal < maxBytesPerRun;
       start += fetchConcurrency
     ) {
-      this.#shutdown.signal.throwIfAborted();
+      this.#shutdownController.signal.throwIfAborted();
       const batch = unindexedFiles.slice(start, start + fetchConcurrency);
       const loadFilter = async (file: ArchivedFile): Promise<void> => {
         const filterPrefix = await this.#fetchFilter(file).catch((error: unknown) => {
@@ -211,7 +215,7 @@ export class ArchiveTraceIndex {
         if (filterPrefix === null) return;
         const filter = new FilterReader(filterPrefix, `the filter ${file.name}`);
         filters.set(file.name, filter);
-        bytes += filter.prefixBytes;
+        prefixBytesTotal += filter.prefixBytes;
       };
       const failure = (await Promise.allSettled(batch.map(loadFilter))).find((result) => result.status === 'rejected');
       // Fail early, or every file would be tried while the archive is unreachable.
@@ -223,7 +227,7 @@ export class ArchiveTraceIndex {
     await this.#commitState([...names, ...filters.keys()], [...runs, newRun]);
   }
 
-  /** `files` are the current live files. */
+  /** Merges the newest runs, and drops expired files if there are too many. `files` are the current live files. */
   async #mergeRuns(files: readonly ArchivedFile[]): Promise<void> {
     const { names, runs } = this.#state;
     const needsCompaction = names.length > 2 * files.length + compactionSlackFiles;
@@ -258,7 +262,7 @@ export class ArchiveTraceIndex {
     const path = join(this.#directory, name);
     await mkdir(this.#directory, { recursive: true });
     try {
-      await writeRun(path, sources, { renumbering: fileNumbers, signal: this.#shutdown.signal });
+      await writeRun(path, sources, { renumbering: fileNumbers, signal: this.#shutdownController.signal });
       return await openRun(this.#directory, name);
     } catch (error) {
       await rm(path, { force: true });
@@ -266,7 +270,10 @@ export class ArchiveTraceIndex {
     }
   }
 
-  /** The last of `runs` is the new one. */
+  /**
+   * Atomically replaces the manifest, and removes obsolete runs. The last element of `runs` must be the newly written
+   * run.
+   */
   async #commitState(names: readonly string[], runs: readonly IndexRun[]): Promise<void> {
     const manifestPath = join(this.#directory, 'table');
     const previousRuns = this.#state.runs;
@@ -294,7 +301,7 @@ export class ArchiveTraceIndex {
     this.#coveredFiles = [];
   }
 
-  async #open(): Promise<void> {
+  async #loadManifest(): Promise<void> {
     const openedRuns: IndexRun[] = [];
     try {
       const manifest = decodeJsonRecord(await readFile(join(this.#directory, 'table')), 'the table of archived traces');
@@ -321,14 +328,14 @@ export class ArchiveTraceIndex {
     for (const { file } of runs) await file.close();
   }
 
-  #enqueueChange(work: () => Promise<void>): Promise<void> {
-    const done = this.#changeQueue.then(work);
+  #enqueueChange(applyChange: () => Promise<void>): Promise<void> {
+    const done = this.#changeQueue.then(applyChange);
     this.#changeQueue = done.catch(() => undefined);
     return done;
   }
 
   async close(): Promise<void> {
-    this.#shutdown.abort(new QuorateError('unavailable', 'this node stops: ask another one'));
+    this.#shutdownController.abort(new QuorateError('unavailable', 'this node stops: ask another one'));
     await this.#enqueueChange(() => this.#closeRuns());
   }
 }

@@ -13,10 +13,10 @@ import { QuorateError } from '../../common/errors.ts';
 import { duckDbBindingUrl, duckDbWorkerUrl } from '../../common/program-files.ts';
 
 const memoryLimitMb = 150;
-/** Where DuckDB's own installer puts the executable. */
+/** The directory in which the official DuckDB installer puts the executable. */
 const installerDirectory = join(homedir(), '.duckdb/cli/latest');
 const maxErrorLength = 300;
-const resultFile = 'result.csv';
+const resultFileName = 'result.csv';
 
 /**
  * Returns the path of an executable, or null for the bundled library. `configuredPath` is the value of `--duckdb`, or
@@ -46,7 +46,7 @@ const isExecutable = (path: string): Promise<boolean> =>
   );
 
 export interface DuckDbQuery {
-  /** The result of `findDuckDb`. */
+  /** The result of `findDuckDb`: a path, or null for the bundled library. */
   readonly program: string | null;
   /** A single statement. */
   readonly sql: string;
@@ -70,8 +70,8 @@ export async function runDuckDbQuery({ program, sql, directory, signal }: DuckDb
     program === null
       ? [
           process.execPath,
-          [fileURLToPath(duckDbWorkerUrl), resultFile],
-          `COPY (${sql}) TO '${resultFile}' (FORMAT csv, HEADER false)`,
+          [fileURLToPath(duckDbWorkerUrl), resultFileName],
+          `COPY (${sql}) TO '${resultFileName}' (FORMAT csv, HEADER false)`,
         ]
       : [program, ['-init', '/dev/null', '-batch', '-bail', '-csv', '-noheader'], sql];
   const child = spawn(command, args, {
@@ -86,14 +86,14 @@ export async function runDuckDbQuery({ program, sql, directory, signal }: DuckDb
     if (child.pid !== undefined && child.exitCode === null) process.kill(-child.pid, 'SIGKILL');
   };
   signal.addEventListener('abort', kill, { once: true });
-  const exited = new Promise<number | null>((resolve, reject) => {
+  const exitCodePromise = new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
     child.once('close', resolve);
   });
   // DuckDB may exit before it has read all its input. It then reports the cause on stderr.
   child.stdin.on('error', () => undefined);
   child.stdin.end(`${[...settings, statement].join(';\n')};\n`);
-  const [exitCode, stdout, stderr] = await Promise.all([exited, text(child.stdout), text(child.stderr)]);
+  const [exitCode, stdout, stderr] = await Promise.all([exitCodePromise, text(child.stdout), text(child.stderr)]);
   signal.removeEventListener('abort', kill);
   signal.throwIfAborted();
   if (exitCode !== 0 || /\berror:/i.test(stderr)) throw toQueryError(stderr);

@@ -25,14 +25,14 @@ import {
   toFilterObject,
   type RecordedObject,
   toSpansObject,
-  type VerifiedFiles,
+  type VerifyingReader,
 } from './object-store/verified-files.ts';
 
 /** Size of the cache of recently read row groups. Many traces of one search are in the same row group. */
 const maxCacheBytes = 48 * MiB;
 
 export interface FileReaderOptions {
-  readonly files: VerifiedFiles;
+  readonly files: VerifyingReader;
   /** The path of the DuckDB executable, or null to find one automatically. */
   readonly duckdb: string | null;
   /** Holds copies of files while they are being searched. */
@@ -75,11 +75,14 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     return readMerkleLeaves(this.#options.files, file);
   }
 
-  /** The only operation that reads unverified bytes. It reveals nothing about their spans except the count. */
+  /**
+   * Describes the file as it is stored now. This is the only operation that reads unverified bytes, and it reveals
+   * nothing about their spans except the count.
+   */
   async inspect(file: ArchivedFile): Promise<StoredContents | null> {
     const { files } = this.#options;
     const { key } = toSpansObject(file);
-    const checksum = await files.download(key, () => undefined);
+    const checksum = await files.streamUnverified(key, () => undefined);
     if (checksum === null) return null;
     const slice = async (start: number, end = checksum.bytes): Promise<ArrayBuffer> =>
       new Uint8Array((await files.store.read(key, start, end)) ?? []).buffer;
@@ -88,17 +91,17 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
   }
 
   /**
-   * DuckDB cannot verify files, so it reads verified copies of the required columns, even if the archive is a local
-   * directory.
+   * Searches the files with DuckDB. DuckDB cannot verify files, so it reads verified copies of the required columns,
+   * even if the archive is a local directory.
    */
   async findCandidates({ files, where, limit, signal }: CandidateQuery): Promise<CandidateResult> {
-    const program = await findDuckDb(this.#options.duckdb);
+    const executablePath = await findDuckDb(this.#options.duckdb);
     const { scratchDirectory } = this.#options;
     await mkdir(scratchDirectory, { recursive: true });
     const directory = await mkdtemp(join(scratchDirectory, 'search-'));
     try {
       const paths: string[] = [];
-      const skipped: FileFault[] = [];
+      const skippedFiles: FileFault[] = [];
       const isColumnNeeded = (column: string): boolean => isColumnUsed(column, where);
       for (const file of files) {
         signal.throwIfAborted();
@@ -108,20 +111,20 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
           paths.push(path);
         } catch (error) {
           if (!(error instanceof ArchiveFileError)) throw error;
-          skipped.push(...listSkippedFiles(error));
+          skippedFiles.push(...listSkippedFiles(error));
         }
       }
-      if (paths.length === 0) return { traces: [], skipped };
+      if (paths.length === 0) return { traces: [], skipped: skippedFiles };
       const pathList = paths.map((path) => `'${path.replaceAll("'", "''")}'`).join(', ');
       const sql = `SELECT TraceId, max(epoch_us(Timestamp)) AS newest
         FROM read_parquet([${pathList}], hive_partitioning = false) WHERE ${where}
         GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${limit}`;
-      const rows = await runDuckDbQuery({ program, sql, directory, signal });
+      const rows = await runDuckDbQuery({ program: executablePath, sql, directory, signal });
       const traces = rows.map(([traceId = '', startUs = '0']) => ({
         traceId,
         newestNs: BigInt(startUs) * nsPerUs + nsPerUs - 1n,
       }));
-      return { traces, skipped };
+      return { traces, skipped: skippedFiles };
     } finally {
       await rm(directory, { recursive: true, force: true });
     }
@@ -142,8 +145,8 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
 
   #readCached(object: RecordedObject, start: number, end: number): Promise<Uint8Array> {
     const cacheKey = `${object.sha256} ${start} ${end}`;
-    const cached = this.#cache.get(cacheKey);
-    if (cached !== undefined) return cached;
+    const cachedBytes = this.#cache.get(cacheKey);
+    if (cachedBytes !== undefined) return cachedBytes;
     // Copy the range, because a view would retain the whole blocks that surround it.
     const bytes = this.#options.files.read(object, start, end).then((view) => new Uint8Array(view));
     this.#cache.set(cacheKey, bytes, end - start);

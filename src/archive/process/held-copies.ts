@@ -12,11 +12,11 @@ import { FileReader } from './file-reader.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readSpanBatches } from './parquet/row-groups.ts';
-import type { VerifiedFiles } from './object-store/verified-files.ts';
+import type { VerifyingReader } from './object-store/verified-files.ts';
 
-/** Skips traces that the file does not contain. The same file always produces the same bytes. */
+/** Returns the records of the copies, and skips traces that the file does not contain. The output is deterministic. */
 export async function copyHeldTraces(
-  verifiedFiles: VerifiedFiles,
+  verifiedFiles: VerifyingReader,
   codec: Codec,
   file: ArchivedFile,
   traceIds: readonly string[],
@@ -46,36 +46,36 @@ export async function copyHeldTraces(
 }
 
 /**
- * Deletes the copies made from an expired file that the log does not list. They are left behind if the leader crashed,
- * or the trace was released, while they were being made. `listedCopies` names the copies that the log does list.
- * Returns the deleted keys.
+ * Deletes the copies of held traces that were made from an expired file, but that the log does not list. They are left
+ * behind if the leader crashed, or the trace was released, while they were being made. `listedCopies` names the copies
+ * that the log does list. Returns the deleted keys.
  */
 export async function removeOrphanedCopies(
-  verifiedFiles: VerifiedFiles,
+  verifiedFiles: VerifyingReader,
   file: ArchivedFile,
   listedCopies: ReadonlySet<string>,
 ): Promise<readonly string[]> {
   const { store } = verifiedFiles;
   const prefix = toHeldCopyName(file.name, '');
-  const orphans: string[] = [];
+  const orphanNames: string[] = [];
   for await (const { key } of store.list(`${dirname(toFilterKey(prefix))}/`)) {
     const name = key.replace(/^filters\/|\.filter$/g, '');
-    if (name.startsWith(prefix) && !listedCopies.has(name)) orphans.push(name);
+    if (name.startsWith(prefix) && !listedCopies.has(name)) orphanNames.push(name);
   }
-  if (orphans.length === 0) return [];
+  if (orphanNames.length === 0) return [];
   // Delete only copies of this file's traces. A file with another retention rule can have the same range, and its
   // copies may be about to be recorded in the log.
   const fileTraces = new Set<Fingerprint>();
   for (const [fingerprint] of await listTraces(createReader(verifiedFiles), file).catch(() => []))
     fileTraces.add(fingerprint);
-  const keys = orphans
+  const keys = orphanNames
     .filter((name) => fileTraces.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
     .flatMap((name) => [toSpansKey(name), toFilterKey(name)]);
   for (const key of keys) await store.remove(key);
   return keys;
 }
 
-const createReader = (verifiedFiles: VerifiedFiles): FileReader =>
+const createReader = (verifiedFiles: VerifyingReader): FileReader =>
   new FileReader({ files: verifiedFiles, duckdb: null, scratchDirectory: '' });
 
 const listTraces = async (
@@ -92,10 +92,10 @@ async function* readTraceBlocks(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for (const group of groups)
     for (const message of await reader.readTrace(id, [{ file, groups: [group] }])) {
-      const walked = walkExportSync(message, noSpanLimits);
-      for (let nextSpan = 0; nextSpan < walked.spanCount;) {
+      const walkedExport = walkExportSync(message, noSpanLimits);
+      for (let nextSpanIndex = 0; nextSpanIndex < walkedExport.spanCount;) {
         const builder = new BlockBuilder({ codec, bootId: '0'.repeat(32) });
-        nextSpan = builder.add(message, walked, nextSpan);
+        nextSpanIndex = builder.add(message, walkedExport, nextSpanIndex);
         yield builder.seal(0, file.firstMs).payload;
       }
     }

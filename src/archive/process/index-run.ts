@@ -20,7 +20,7 @@ import type { FilterReader } from '../filter-file.ts';
 const bucketCount = 65_536;
 const headerBytes = checksumBytes + 4 * bucketCount;
 const entryBytes = 8;
-/** Exceeds the number of row groups in any file. */
+/** An upper bound on the number of row groups in a file. An entry stores `fileNumber * maxRowGroups + rowGroup`. */
 const maxRowGroups = 1_024;
 /** A merge copies about this many bytes per step, so that it does not block the node's other work. */
 const mergeStepBytes = 512 * KiB;
@@ -41,8 +41,9 @@ export interface IndexRun extends BucketedEntries {
 
 const getBucket = (fingerprint: Fingerprint): number => Math.floor(fingerprint / 0x1_0000_0000);
 const getLowBits = (fingerprint: Fingerprint): number => fingerprint % 0x1_0000_0000;
-const getBucketStart = (ends: Uint32Array, bucket: number): number => (bucket === 0 ? 0 : (ends[bucket - 1] as number));
-export const countEntries = ({ ends }: BucketedEntries): number => ends[bucketCount - 1] as number;
+const getBucketStart = (bucketEnds: Uint32Array, bucket: number): number =>
+  bucket === 0 ? 0 : (bucketEnds[bucket - 1] as number);
+export const countEntries = ({ ends: bucketEnds }: BucketedEntries): number => bucketEnds[bucketCount - 1] as number;
 
 /** Returns the row groups that may contain the trace, keyed by file number. */
 export async function findRowGroups(
@@ -57,9 +58,9 @@ export async function findRowGroups(
     const view = toDataView(entries as Uint8Array);
     for (let offset = 0; offset < view.byteLength; offset += entryBytes) {
       if (view.getUint32(offset) !== lowBits) continue;
-      const position = view.getUint32(offset + 4);
-      const fileNumber = Math.floor(position / maxRowGroups);
-      groups.set(fileNumber, [...(groups.get(fileNumber) ?? []), position % maxRowGroups]);
+      const packedLocation = view.getUint32(offset + 4);
+      const fileNumber = Math.floor(packedLocation / maxRowGroups);
+      groups.set(fileNumber, [...(groups.get(fileNumber) ?? []), packedLocation % maxRowGroups]);
     }
   }
   return groups;
@@ -73,35 +74,37 @@ export async function buildEntries(
   filters: readonly FilterReader[],
   firstFileNumber: number,
 ): Promise<BucketedEntries> {
-  const ends = new Uint32Array(bucketCount);
+  const bucketEnds = new Uint32Array(bucketCount);
   for (const filter of filters) {
     for (const [fingerprint] of filter.listTraces())
-      ends[getBucket(fingerprint)] = (ends[getBucket(fingerprint)] as number) + 1;
+      bucketEnds[getBucket(fingerprint)] = (bucketEnds[getBucket(fingerprint)] as number) + 1;
     await nextTurn();
   }
   for (let bucket = 1; bucket < bucketCount; bucket += 1)
-    ends[bucket] = (ends[bucket] as number) + getBucketStart(ends, bucket);
+    bucketEnds[bucket] = (bucketEnds[bucket] as number) + getBucketStart(bucketEnds, bucket);
   const cursors = new Uint32Array(bucketCount);
-  cursors.set(ends.subarray(0, -1), 1);
-  const bytes = new Uint8Array(entryBytes * (ends[bucketCount - 1] as number));
+  cursors.set(bucketEnds.subarray(0, -1), 1);
+  const bytes = new Uint8Array(entryBytes * (bucketEnds[bucketCount - 1] as number));
   const view = toDataView(bytes);
   for (const [filterIndex, filter] of filters.entries()) {
     for (const [fingerprint, group] of filter.listTraces()) {
-      const entry = cursors[getBucket(fingerprint)] as number;
-      cursors[getBucket(fingerprint)] = entry + 1;
-      view.setUint32(entryBytes * entry, getLowBits(fingerprint));
-      view.setUint32(entryBytes * entry + 4, (firstFileNumber + filterIndex) * maxRowGroups + group);
+      const entryIndex = cursors[getBucket(fingerprint)] as number;
+      cursors[getBucket(fingerprint)] = entryIndex + 1;
+      view.setUint32(entryBytes * entryIndex, getLowBits(fingerprint));
+      view.setUint32(entryBytes * entryIndex + 4, (firstFileNumber + filterIndex) * maxRowGroups + group);
     }
     await nextTurn();
   }
   const getBucketEntries = (bucket: number): Uint8Array => {
-    const [start, end] = [getBucketStart(ends, bucket), ends[bucket] as number];
+    const [start, end] = [getBucketStart(bucketEnds, bucket), bucketEnds[bucket] as number];
     return start === end ? noEntries : bytes.subarray(entryBytes * start, entryBytes * end);
   };
   return {
-    ends,
+    ends: bucketEnds,
     read: async (firstBucket, endBucket) =>
-      Array.from({ length: endBucket - firstBucket }, (_, n) => getBucketEntries(firstBucket + n)),
+      Array.from({ length: endBucket - firstBucket }, (_, bucketOffset) =>
+        getBucketEntries(firstBucket + bucketOffset),
+      ),
   };
 }
 
@@ -124,7 +127,7 @@ export async function writeRun(
     2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / bucketBytes))),
   );
   const header = new Uint8Array(headerBytes);
-  const ends = toDataView(header);
+  const bucketEnds = toDataView(header);
   let entryCount = 0;
   const file = await open(path, 'w');
   try {
@@ -139,11 +142,11 @@ export async function writeRun(
         .reduce((sum, { length }) => sum + length, checksumBytes * bucketsPerStep);
       const bytes = new Uint8Array(chunkBytes);
       let offset = 0;
-      for (let n = 0; n < bucketsPerStep; n += 1) {
+      for (let bucketOffset = 0; bucketOffset < bucketsPerStep; bucketOffset += 1) {
         const start = offset;
         offset += checksumBytes;
         for (const source of bucketsBySource) {
-          const entries = source[n] ?? noEntries;
+          const entries = source[bucketOffset] ?? noEntries;
           if (entries.length === 0) continue;
           const output = renumbering === null ? entries : renumberEntries(entries, renumbering);
           bytes.set(output, offset);
@@ -151,7 +154,7 @@ export async function writeRun(
         }
         if (offset > start + checksumBytes) writeChecksum(bytes.subarray(start, offset));
         entryCount += (offset - start - checksumBytes) / entryBytes;
-        ends.setUint32(checksumBytes + 4 * (firstBucket + n), entryCount);
+        bucketEnds.setUint32(checksumBytes + 4 * (firstBucket + bucketOffset), entryCount);
       }
       await file.writeFile(bytes.subarray(0, offset));
     }
@@ -167,43 +170,47 @@ function renumberEntries(entries: Uint8Array, renumbering: ReadonlyMap<number, n
   const view = toDataView(output);
   let outputOffset = 0;
   for (let offset = 0; offset < output.length; offset += entryBytes) {
-    const position = view.getUint32(offset + 4);
-    const fileNumber = renumbering.get(Math.floor(position / maxRowGroups));
+    const packedLocation = view.getUint32(offset + 4);
+    const fileNumber = renumbering.get(Math.floor(packedLocation / maxRowGroups));
     if (fileNumber === undefined) continue;
     view.setUint32(outputOffset, view.getUint32(offset));
-    view.setUint32(outputOffset + 4, fileNumber * maxRowGroups + (position % maxRowGroups));
+    view.setUint32(outputOffset + 4, fileNumber * maxRowGroups + (packedLocation % maxRowGroups));
     outputOffset += entryBytes;
   }
   return output.subarray(0, outputOffset);
 }
 
-/** Throws `CorruptionError`, as do the run's reads. */
+/** Opens a run file. Throws `CorruptionError` if its header is corrupt. Later reads throw it for a corrupt bucket. */
 export async function openRun(directory: string, name: string): Promise<IndexRun> {
   const file = await open(join(directory, name));
-  const context = `the table of archived traces (${name})`;
+  const errorContext = `the table of archived traces (${name})`;
   const readBytes = async (start: number, length: number): Promise<Uint8Array> => {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, start);
-    if (bytesRead < length) throw new CorruptionError(context, 'it is cut');
+    if (bytesRead < length) throw new CorruptionError(errorContext, 'it is cut');
     return buffer;
   };
   try {
-    const header = toDataView(verifyChecksum(await readBytes(0, headerBytes), context));
-    const ends = new Uint32Array(bucketCount);
-    for (let bucket = 0; bucket < bucketCount; bucket += 1) ends[bucket] = header.getUint32(4 * bucket);
+    const header = toDataView(verifyChecksum(await readBytes(0, headerBytes), errorContext));
+    const bucketEnds = new Uint32Array(bucketCount);
+    for (let bucket = 0; bucket < bucketCount; bucket += 1) bucketEnds[bucket] = header.getUint32(4 * bucket);
     const getBucketOffset = (bucket: number): number =>
-      headerBytes + checksumBytes * bucket + entryBytes * getBucketStart(ends, bucket);
+      headerBytes + checksumBytes * bucket + entryBytes * getBucketStart(bucketEnds, bucket);
     const read = async (firstBucket: number, endBucket: number): Promise<Uint8Array[]> => {
       const start = getBucketOffset(firstBucket);
       const bytes = await readBytes(start, getBucketOffset(endBucket) - start);
-      return Array.from({ length: endBucket - firstBucket }, (_, n) => {
-        if (getBucketStart(ends, firstBucket + n) === ends[firstBucket + n]) return noEntries;
+      return Array.from({ length: endBucket - firstBucket }, (_, bucketOffset) => {
+        if (getBucketStart(bucketEnds, firstBucket + bucketOffset) === bucketEnds[firstBucket + bucketOffset])
+          return noEntries;
         return verifyChecksum(
-          bytes.subarray(getBucketOffset(firstBucket + n) - start, getBucketOffset(firstBucket + n + 1) - start),
-          context,
+          bytes.subarray(
+            getBucketOffset(firstBucket + bucketOffset) - start,
+            getBucketOffset(firstBucket + bucketOffset + 1) - start,
+          ),
+          errorContext,
         );
       });
     };
-    return { name, file, ends, read };
+    return { name, file, ends: bucketEnds, read };
   } catch (error) {
     await file.close();
     throw error;

@@ -50,9 +50,9 @@ export async function publishState(store: ObjectStore, epoch: string, state: Pub
 export async function readPublishedState(
   store: ObjectStore,
   ownEpoch: string,
-): Promise<Pick<LocationSurvey, 'hasState' | 'published' | 'unreadableState'>> {
-  const published: PublishedState[] = [];
-  const unreadableState: SkippedFile[] = [];
+): Promise<Pick<LocationSurvey, 'hasState' | 'publishedStates' | 'unreadableStateFiles'>> {
+  const publishedStates: PublishedState[] = [];
+  const unreadableStateFiles: SkippedFile[] = [];
   let hasState = false;
   for await (const { key, bytes } of store.list(statePrefix)) {
     const [, epoch, kind = '', checksum] = keyPattern.exec(key) ?? [];
@@ -63,10 +63,10 @@ export async function readPublishedState(
     if (content === null) continue;
     try {
       if (sha256Hex(content) !== checksum) throw new Error('its checksum does not match');
-      published.push(decodeState(kind, content));
+      publishedStates.push(decodeState(kind, content));
     } catch (error) {
-      unreadableState.push({ name: key, reason: toError(error).message });
+      unreadableStateFiles.push({ name: key, reason: toError(error).message });
     }
   }
-  return { hasState, published, unreadableState };
+  return { hasState, publishedStates, unreadableStateFiles };
 }

@@ -19,37 +19,37 @@ import { readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readStoredSpans } from './parquet/stored-spans.ts';
-import { toFilterObject, toSpansObject, type VerifiedFiles } from './object-store/verified-files.ts';
+import { toFilterObject, toSpansObject, type VerifyingReader } from './object-store/verified-files.ts';
 
-/** See `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
-export async function purgeFile(verifiedFiles: VerifiedFiles, task: PurgeTask): Promise<readonly ArchivedFile[]> {
-  const { file, traceIds, cleanTo, accepted } = task;
+/** Implements `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
+export async function purgeFile(verifiedFiles: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
+  const { file, traceIds, cleanTo: purgedThrough, accepted } = task;
   const { store } = verifiedFiles;
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
     const sourceExists = await downloadSource(verifiedFiles, task, sourcePath);
-    const written = !sourceExists
+    const writtenFile = !sourceExists
       ? null
       : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(traceIds))).catch(
           (error: unknown) => {
             throw new Error(`archive file ${toSpansKey(file.name)} could not be rewritten: ${toError(error).message}`);
           },
         );
-    if (accepted !== undefined) await requireHeldTraces(verifiedFiles, file, accepted, written);
-    if (written === null) return [];
-    if (written.spans === file.spans && accepted === undefined) return [file];
+    if (accepted !== undefined) await requireHeldTraces(verifiedFiles, file, accepted, writtenFile);
+    if (writtenFile === null) return [];
+    if (writtenFile.spans === file.spans && accepted === undefined) return [file];
     // The old Merkle tree is kept, so a span that was altered in an accepted file can never be proven.
     const leaves = await readMerkleLeaves(verifiedFiles, file).catch(ignoreLostFile);
-    const record = { ...file, name: buildNextName(task), cleanTo };
-    return [await storeFile(store, record, { path, written: { ...written, leaves } })];
+    const record = { ...file, name: buildNextName(task), cleanTo: purgedThrough };
+    return [await storeFile(store, record, { path, written: { ...writtenFile, leaves } })];
   } finally {
     for (const tempPath of [sourcePath, path]) await rm(tempPath, { force: true });
   }
 }
 
-/** Returns false if the file does not exist and its loss was accepted. */
+/** Downloads the file to be purged to `path`. Returns false if it does not exist and its loss was accepted. */
 async function downloadSource(
-  verifiedFiles: VerifiedFiles,
+  verifiedFiles: VerifyingReader,
   { file, accepted }: PurgeTask,
   path: string,
 ): Promise<boolean> {
@@ -58,10 +58,10 @@ async function downloadSource(
   const append = (chunk: Uint8Array): Promise<void> => localFile.writeFile(chunk);
   try {
     if (accepted === undefined) {
-      await verifiedFiles.copy(object, append);
+      await verifiedFiles.streamVerified(object, append);
       return true;
     }
-    const checksum = await verifiedFiles.download(object.key, append);
+    const checksum = await verifiedFiles.streamUnverified(object.key, append);
     if ((checksum?.sha256 ?? null) !== accepted.sha256)
       throw new Error(`archive file ${object.key} has changed since it was inspected: inspect it again`);
     return checksum !== null;
@@ -71,11 +71,11 @@ async function downloadSource(
 }
 
 /** Increases the revision. In the name of a held copy, the trace ID stays at the end. */
-function buildNextName({ file: { name }, cleanTo }: PurgeTask): string {
+function buildNextName({ file: { name }, cleanTo: purgedThrough }: PurgeTask): string {
   const traceId = parseHeldTraceId(name);
   return traceId === null
-    ? toPurgedName(name, cleanTo)
-    : `${toPurgedName(name.slice(0, -traceId.length - 1), cleanTo)}-${traceId}`;
+    ? toPurgedName(name, purgedThrough)
+    : `${toPurgedName(name.slice(0, -traceId.length - 1), purgedThrough)}-${traceId}`;
 }
 
 /**
@@ -92,10 +92,10 @@ function ignoreLostFile(error: unknown): null {
  * Rejects if the new file lacks a held trace that the original contained, according to the original's filter or name.
  */
 async function requireHeldTraces(
-  verifiedFiles: VerifiedFiles,
+  verifiedFiles: VerifyingReader,
   file: ArchivedFile,
   { heldTraceIds }: AcceptedContents,
-  written: WrittenFile | null,
+  writtenFile: WrittenFile | null,
 ): Promise<void> {
   if (heldTraceIds.length === 0) return;
   const listTraces = (filter: Uint8Array | null | undefined): ReadonlySet<unknown> =>
@@ -105,7 +105,7 @@ async function requireHeldTraces(
         : Array.from(new FilterReader(filter, 'a filter').listTraces(), ([fingerprint]) => fingerprint),
     );
   const originalTraces = listTraces(await verifiedFiles.readAll(toFilterObject(file)).catch(ignoreLostFile));
-  const remainingTraces = listTraces(written?.filter);
+  const remainingTraces = listTraces(writtenFile?.filter);
   const lostTraceId = heldTraceIds.find((traceId) => {
     const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
     return (

@@ -16,17 +16,20 @@ export type BlockEntry = Pick<Entry, 'index' | 'kind' | 'timeMs' | 'payload'>;
 
 export interface LogRange {
   readonly epoch: string;
-  /** The bounds of the range. If null, they are taken from the first and last of `entries`. */
+  /** The bounds of the range. If null, they are taken from the first and last entry that `readEntries` yields. */
   readonly first: LogIndex | null;
   readonly last: LogIndex | null;
   /** Retention rules. If empty, all traces are kept forever. */
   readonly keep: readonly KeepRule[];
   readonly proofs?: boolean;
-  /** `entries` contains no trace that was deleted up to this index. */
+  /** The purge watermark: the entries contain no trace that was deleted through this index. */
   readonly cleanTo: LogIndex;
-  /** Each call restarts from the beginning. With retention rules, it is called several times. */
+  /**
+   * Streams the entries of the range. Each call restarts from the beginning. With retention rules, it is called several
+   * times.
+   */
   readonly entries: () => AsyncIterable<BlockEntry>;
-  /** The entries just outside the range, which also affect how long a trace is retained. */
+  /** Streams the entries just outside the range, which also affect how long a trace is retained. */
   readonly adjacentEntries?: () => AsyncIterable<BlockEntry>;
 }
 
@@ -38,13 +41,14 @@ export async function writeRangeFiles(
 ): Promise<readonly ArchivedFile[]> {
   const retention = new TraceRetention(range.keep);
   if (range.keep.length > 0) {
-    for await (const { kind, payload } of range.entries()) if (kind === 'block') retention.add(payload, codec);
-    for await (const { payload } of range.adjacentEntries?.() ?? []) retention.addAdjacent(payload, codec);
+    for await (const { kind, payload } of range.entries()) if (kind === 'block') retention.addBlock(payload, codec);
+    for await (const { payload } of range.adjacentEntries?.() ?? []) retention.addAdjacentBlock(payload, codec);
   }
   const files: ArchivedFile[] = [];
-  for (const days of range.keep.length > 0 ? retention.distinctDays : [Infinity]) {
-    const includesTrace = range.keep.length > 0 ? (trace: Fingerprint) => retention.getDays(trace) === days : null;
-    const file = await writeRangeFile(store, { codec, includesTrace, keep: formatRetention(days) }, range);
+  for (const retentionDays of range.keep.length > 0 ? retention.distinctRetentionDays : [Infinity]) {
+    const includesTrace =
+      range.keep.length > 0 ? (trace: Fingerprint) => retention.getRetentionDays(trace) === retentionDays : null;
+    const file = await writeRangeFile(store, { codec, includesTrace, keep: formatRetention(retentionDays) }, range);
     if (file !== null) files.push(file);
   }
   return files;
@@ -73,14 +77,15 @@ async function writeRangeFile(
       yield payload;
     }
   }
-  const written = await writeParquetFile(path, readSpanBatches(readBlocks(), options), {
+  const writtenFile = await writeParquetFile(path, readSpanBatches(readBlocks(), options), {
     proofs: range.proofs ?? false,
   });
   const [firstMs, lastMs] = blockTimeRangeMs;
-  if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined) return null;
+  if (writtenFile === null || first === null || last === null || firstMs === undefined || lastMs === undefined)
+    return null;
   const { cleanTo } = range;
   const name = formatFileName({ epoch: range.epoch, keep, first, last, firstMs, cleanTo });
-  return storeFile(store, { name, first, last, firstMs, lastMs, cleanTo }, { path, written });
+  return storeFile(store, { name, first, last, firstMs, lastMs, cleanTo }, { path, written: writtenFile });
 }
 
 /** Moves a file that was written to `path` into the object store, together with its filter, and returns its record. */
@@ -94,13 +99,13 @@ export async function storeFile(
     lastMs,
     cleanTo,
   }: Pick<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>,
-  { path, written }: { readonly path: string; readonly written: WrittenFile },
+  { path, written: writtenFile }: { readonly path: string; readonly written: WrittenFile },
 ): Promise<ArchivedFile> {
-  const { filter: baseFilter, leaves, md5, earliestNanos, latestNanos, ...file } = written;
+  const { filter: baseFilter, leaves, md5, earliestNanos, latestNanos, ...file } = writtenFile;
   const filter = leaves === null ? baseFilter : Buffer.concat([baseFilter, leaves]);
   // Store the filter first, so that a Parquet file never exists without one.
   await store.putBytes(toFilterKey(name), filter);
-  await store.put(toSpansKey(name), { path, md5, bytes: file.bytes, sha256: file.sha256 });
+  await store.putFile(toSpansKey(name), { path, md5, bytes: file.bytes, sha256: file.sha256 });
   return {
     ...file,
     name,

@@ -23,7 +23,7 @@ export type ReaderRequest =
   | ({ readonly kind: 'candidates' } & Omit<CandidateQuery, 'signal'>);
 
 /** The subdirectory that holds sparse copies of files while DuckDB reads them. */
-export const searchesDirectory = 'searches';
+export const searchDirectoryName = 'searches';
 
 export interface ReadingProcessOptions {
   /** A directory, or `s3://BUCKET/PREFIX`. */
@@ -43,7 +43,7 @@ export class ReadingProcess implements ArchiveReader {
     this.#index = new ArchiveTraceIndex(join(directory, 'filters'), (file) => this.#request({ kind: 'filter', file }));
     this.#worker = new WorkerClient({
       entryPoint: archiveReaderUrl,
-      args: () => [location, join(directory, searchesDirectory), duckdb ?? '', join(directory, 'digests')],
+      args: () => [location, join(directory, searchDirectoryName), duckdb ?? '', join(directory, 'digests')],
       nodeFlags: [],
       toRequestError: (code, message) => new QuorateError(code, message),
       toExitError: () => new QuorateError('unavailable', 'the process that reads the archive ended: retry'),
@@ -84,9 +84,9 @@ export class ReadingProcess implements ArchiveReader {
   async close(): Promise<void> {
     this.#isClosed = true;
     // Close the index first, or it would restart the worker to fetch the next filter.
-    const closed = this.#index.close();
+    const indexClosed = this.#index.close();
     void this.#worker.stop();
-    await closed;
+    await indexClosed;
   }
 
   #request<Result>(request: ReaderRequest, signal?: AbortSignal): Promise<Result> {

@@ -6,18 +6,22 @@ import { rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { FileReader } from './file-reader.ts';
 import { openObjectStore } from './object-store/store-ownership.ts';
-import { VerifiedFiles } from './object-store/verified-files.ts';
+import { VerifyingReader } from './object-store/verified-files.ts';
 import type { ReaderRequest } from './reading-process.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 
-const [, , location = '', scratchDirectory = '', duckdb = '', digestDirectory = ''] = process.argv;
-const shutdown = new AbortController();
-const files = new VerifiedFiles(openObjectStore(location, scratchDirectory), {
+const [, , location = '', scratchDirectory = '', duckDbPath = '', digestDirectory = ''] = process.argv;
+const shutdownController = new AbortController();
+const verifyingReader = new VerifyingReader(openObjectStore(location, scratchDirectory), {
   digestDirectory,
   listener: emitEvent,
-  signal: shutdown.signal,
+  signal: shutdownController.signal,
 });
-const reader = new FileReader({ files, scratchDirectory, duckdb: duckdb === '' ? null : duckdb });
+const reader = new FileReader({
+  files: verifyingReader,
+  scratchDirectory,
+  duckdb: duckDbPath === '' ? null : duckDbPath,
+});
 
 try {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
@@ -26,7 +30,7 @@ try {
 }
 // Remove the leftovers of a killed process.
 rmSync(scratchDirectory, { recursive: true, force: true });
-serveRequests(handleRequest, () => shutdown.abort());
+serveRequests(handleRequest, () => shutdownController.abort());
 
 function handleRequest(request: ReaderRequest, { signal }: RequestContext): Promise<unknown> {
   switch (request.kind) {
@@ -35,7 +39,7 @@ function handleRequest(request: ReaderRequest, { signal }: RequestContext): Prom
     case 'leaves':
       return reader.readLeaves(request.file);
     case 'verify':
-      return files.verify(request.file);
+      return verifyingReader.verify(request.file);
     case 'inspect':
       return reader.inspect(request.file);
     case 'trace':

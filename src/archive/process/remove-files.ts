@@ -3,15 +3,15 @@ import { toError } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { toFilterKey, toSpansKey, parseHeldTraceId } from '../file-name.ts';
 import { removeOrphanedCopies } from './held-copies.ts';
-import { ObjectStoreError, UnreachableError } from './object-store/object-store.ts';
-import type { VerifiedFiles } from './object-store/verified-files.ts';
+import { ObjectStoreError, StoreUnreachableError } from './object-store/object-store.ts';
+import type { VerifyingReader } from './object-store/verified-files.ts';
 
 /**
  * Returns a warning if old versions could not be deleted, or null. If one file cannot be deleted, the call deletes the
  * others and then rejects. See `ArchiveWorker.remove` for `copies`.
  */
 export async function removeFiles(
-  verifiedFiles: VerifiedFiles,
+  verifiedFiles: VerifyingReader,
   files: readonly ArchivedFile[],
   copies: readonly string[] | null,
 ): Promise<string | null> {
@@ -28,12 +28,12 @@ export async function removeFiles(
       const keys = [toSpansKey(file.name), toFilterKey(file.name)];
       for (const key of keys) await store.remove(key);
       for (const key of [...keys, ...orphanKeys])
-        await store.removeVersionsOf?.(key).catch((error: unknown) => {
-          if (!(error instanceof ObjectStoreError) || error instanceof UnreachableError) throw error;
+        await store.removeAllVersions?.(key).catch((error: unknown) => {
+          if (!(error instanceof ObjectStoreError) || error instanceof StoreUnreachableError) throw error;
           warning = error.message;
         });
     } catch (error) {
-      if (error instanceof UnreachableError) throw error;
+      if (error instanceof StoreUnreachableError) throw error;
       failure ??= new Error(`archive file ${toSpansKey(file.name)} could not be deleted: ${toError(error).message}`);
     }
   if (failure !== null) throw failure;

@@ -11,7 +11,7 @@ import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import type { KeepRule } from '../../store/log/archive-record.ts';
 
 /** A trace that matches no rule is kept forever. */
-const forever = Infinity;
+const unlimitedDays = Infinity;
 
 export class TraceRetention {
   readonly #traces = new FingerprintTable();
@@ -22,29 +22,29 @@ export class TraceRetention {
 
   constructor(rules: readonly KeepRule[]) {
     this.#daysByService = new Map(rules.map(({ service, days: ruleDays }) => [service, ruleDays]));
-    this.#defaultDays = this.#daysByService.get('*') ?? forever;
+    this.#defaultDays = this.#daysByService.get('*') ?? unlimitedDays;
   }
 
   /** The distinct retention periods, shortest first. */
-  get distinctDays(): readonly number[] {
+  get distinctRetentionDays(): readonly number[] {
     return [...new Set(this.#daysByTrace)].toSorted((a, b) => a - b);
   }
 
-  getDays(trace: Fingerprint): number {
-    return this.#daysByTrace[this.#traces.find(trace)] ?? forever;
+  getRetentionDays(trace: Fingerprint): number {
+    return this.#daysByTrace[this.#traces.find(trace)] ?? unlimitedDays;
   }
 
   /** Throws `CorruptionError` for a corrupt block. */
-  add(payload: Uint8Array, codec: Codec): void {
+  addBlock(payload: Uint8Array, codec: Codec): void {
     this.#applyRules(payload, codec, (fingerprint) => this.#traces.add(fingerprint));
   }
 
   /** Adds a block from just outside the range. It affects only traces that were already added. */
-  addAdjacent(payload: Uint8Array, codec: Codec): void {
+  addAdjacentBlock(payload: Uint8Array, codec: Codec): void {
     this.#applyRules(payload, codec, (fingerprint) => this.#traces.find(fingerprint));
   }
 
-  #applyRules(payload: Uint8Array, codec: Codec, getTraceNumber: (traceNumber: Fingerprint) => number): void {
+  #applyRules(payload: Uint8Array, codec: Codec, getTraceNumber: (fingerprint: Fingerprint) => number): void {
     const daysByScope: number[] = [];
     for (const { fingerprint, raw, start, end, scopes } of new BlockReader(payload, codec).slices()) {
       const traceNumber = getTraceNumber(fingerprint);
@@ -66,4 +66,4 @@ export class TraceRetention {
 
 /** Formats a retention period for the `keep=` part of a file name. */
 export const formatRetention = (retentionDays: number): string =>
-  retentionDays === forever ? 'always' : `${retentionDays}d`;
+  retentionDays === unlimitedDays ? 'always' : `${retentionDays}d`;

@@ -13,13 +13,13 @@ import {
 import { type ErrorCode, toError, QuorateError } from '../../common/errors.ts';
 import { PendingRequestTable } from '../../platform/pending-requests.ts';
 
-type ToWorker<Request> =
+type MessageToWorker<Request> =
   | { readonly kind: 'request'; readonly id: number; readonly request: Request }
   | { readonly kind: 'cancel'; readonly id: number }
   /** The response to `pull`. */
   | { readonly kind: 'input'; readonly id: number; readonly input: unknown };
 
-type FromWorker<Source> =
+type MessageFromWorker<Source> =
   | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
   | {
       readonly kind: 'error';
@@ -85,10 +85,10 @@ export class WorkerClient<Request, Source = never> {
   async stop(reason = 'this node stops'): Promise<void> {
     const child = this.#child;
     if (child === null) return;
-    const exited = new Promise((resolve) => child.once('exit', resolve));
+    const exitPromise = new Promise((resolve) => child.once('exit', resolve));
     this.#detach(child, reason);
     child.disconnect();
-    await exited;
+    await exitPromise;
   }
 
   #start(): ChildProcess {
@@ -97,18 +97,19 @@ export class WorkerClient<Request, Source = never> {
       serialization: 'advanced',
       execArgv: [`--max-old-space-size=${heapLimitMb}`, ...nodeFlags],
     });
-    child.on('message', (message: FromWorker<Source>) => this.#receive(child, message));
-    // Not `once`: after a failed fork, every `send` emits an error too, and an unhandled one would crash the node.
+    child.on('message', (message: MessageFromWorker<Source>) => this.#receive(child, message));
+    // Use `on` rather than `once`: after a failed fork, every `send` emits an error too, and an unhandled error would
+    // crash the node.
     child.on('error', ({ message }) => this.#detach(child, message));
     child.once('exit', (code, signal) => this.#detach(child, signal ?? `exit code ${code}`));
     return child;
   }
 
-  #send(child: ChildProcess, message: ToWorker<Request>): void {
+  #send(child: ChildProcess, message: MessageToWorker<Request>): void {
     child.send(message);
   }
 
-  #receive(child: ChildProcess, message: FromWorker<Source>): void {
+  #receive(child: ChildProcess, message: MessageFromWorker<Source>): void {
     if (message.kind === 'event') return this.listener?.(message.event);
     if (message.kind === 'pull') return void this.#sendInput(child, message.id, message.source);
     const request = this.#pendingRequests.remove(message.id);
@@ -125,7 +126,7 @@ export class WorkerClient<Request, Source = never> {
       if (this.#pendingRequests.get(id) !== undefined) this.#send(child, { kind: 'input', id, input });
     } catch (error) {
       this.#pendingRequests.remove(id)?.reject(toError(error));
-      // The worker would wait for its input forever.
+      // Stop the worker, which would otherwise wait for its input forever.
       if (child === this.#child) void this.stop('the log could not be read');
     }
   }
@@ -173,7 +174,7 @@ export function serveRequests<Request, Source = never>(
     inputWaiters.delete(id);
   }
 
-  process.on('message', (message: ToWorker<Request>) => {
+  process.on('message', (message: MessageToWorker<Request>) => {
     if (message.kind === 'request') void respond(message.id, message.request);
     else if (message.kind === 'cancel') runningRequests.get(message.id)?.abort();
     else inputWaiters.get(message.id)?.(message.input);
@@ -189,7 +190,8 @@ export function serveRequests<Request, Source = never>(
 /** Passes an event from the worker to the client's listener. */
 export const emitEvent: ArchiveListener = (event) => sendToNode({ kind: 'event', event });
 
-function sendToNode(message: FromWorker<unknown>): void {
-  // The callback swallows the error if the node exits at this moment. `disconnect` follows.
+function sendToNode(message: MessageFromWorker<unknown>): void {
+  // The callback swallows the error that occurs if the node exits during the send. The `disconnect` event then stops
+  // the worker.
   if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
 }

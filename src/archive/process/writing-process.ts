@@ -20,7 +20,7 @@ import type { BlockEntry } from './range-writer.ts';
 import { WorkerClient } from './worker-rpc.ts';
 
 type WriterCall =
-  | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'blocks' | 'adjacentBlocks'> }
+  | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'readBlocks' | 'readAdjacentBlocks'> }
   | { readonly kind: 'clean'; readonly task: PurgeTask }
   | { readonly kind: 'sweep'; readonly task: SweepTask; readonly files: readonly ArchivedFile[] }
   | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traceIds: readonly string[] }
@@ -34,10 +34,10 @@ type WriterCall =
 export type WriterRequest = WriterCall & { readonly claim: OwnerClaim | null };
 
 /** Starts the stream of the range's own blocks or of its adjacent blocks, or continues the current stream. */
-export type BlockSource = 'blocks' | 'adjacent' | 'next';
+export type BlockStreamSelector = 'blocks' | 'adjacent' | 'next';
 
 /** Resolves with the next batch of blocks, or with null at the end of the stream. */
-type BlockBatchReader = (source: BlockSource) => Promise<readonly BlockEntry[] | null>;
+type BlockBatchReader = (source: BlockStreamSelector) => Promise<readonly BlockEntry[] | null>;
 
 export interface WritingProcessOptions {
   /** A directory, or `s3://BUCKET/PREFIX`. */
@@ -56,7 +56,7 @@ class WritingProcess implements ArchiveWorker {
     (getClaim) => void (this.#getClaim = getClaim),
   );
   readonly #directory: string;
-  readonly #worker: WorkerClient<WriterRequest, BlockSource>;
+  readonly #worker: WorkerClient<WriterRequest, BlockStreamSelector>;
   #getClaim: () => OwnerClaim | null = () => null;
   /** Whether the worker runs at the node's priority rather than below it. */
   #isUrgent = false;
@@ -73,7 +73,7 @@ class WritingProcess implements ArchiveWorker {
   }
 
   async write(writeTask: WriteTask): Promise<readonly ArchivedFile[]> {
-    const { blocks: _, adjacentBlocks: __, isUrgent = false, ...task } = writeTask;
+    const { readBlocks: _, readAdjacentBlocks: __, isUrgent = false, ...task } = writeTask;
     // Only root may raise the priority of a running process, so a change of priority requires a restart.
     if (this.#isUrgent !== isUrgent && this.#worker.isIdle) {
       void this.#worker.stop();
@@ -82,7 +82,7 @@ class WritingProcess implements ArchiveWorker {
     let batches: AsyncIterator<readonly Entry[]> | undefined;
     const readBlocks: BlockBatchReader = async (stream) => {
       if (stream !== 'next')
-        batches = (stream === 'blocks' ? writeTask.blocks(writeTask.first) : writeTask.adjacentBlocks())[
+        batches = (stream === 'blocks' ? writeTask.readBlocks(writeTask.first) : writeTask.readAdjacentBlocks())[
           Symbol.asyncIterator
         ]();
       const batch = await batches?.next();
@@ -108,8 +108,8 @@ class WritingProcess implements ArchiveWorker {
     return this.#request({ kind: 'copy', file, traceIds });
   }
 
-  async remove(files: readonly ArchivedFile[], copies: readonly string[] | null): Promise<void> {
-    await this.#request({ kind: 'remove', files, copies });
+  async remove(files: readonly ArchivedFile[], listedCopies: readonly string[] | null): Promise<void> {
+    await this.#request({ kind: 'remove', files, copies: listedCopies });
   }
 
   async removeRanges(ranges: readonly FileNameRange[]): Promise<void> {

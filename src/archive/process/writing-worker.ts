@@ -6,7 +6,7 @@ import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { toFilterKey } from '../file-name.ts';
 import type { LocationRequest, LocationSurvey, OwnerClaim } from '../location-control.ts';
-import { removeRanges, sweep, type SweepStore } from '../sweep.ts';
+import { removeRanges, sweepOrphans, type SweepStore } from '../sweep.ts';
 import { inspectFile, renameFile } from './adopt-file.ts';
 import { purgeFile } from './purge-file.ts';
 import { FileReader } from './file-reader.ts';
@@ -15,7 +15,7 @@ import {
   claimStore,
   fenceStore,
   guardStore,
-  listNames,
+  listArchiveFileNames,
   readMarker,
   openObjectStore,
 } from './object-store/store-ownership.ts';
@@ -23,9 +23,9 @@ import type { ObjectStore } from './object-store/object-store.ts';
 import { publishState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeRangeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
-import { VerifiedFiles } from './object-store/verified-files.ts';
+import { VerifyingReader } from './object-store/verified-files.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
-import type { BlockSource, WriterRequest } from './writing-process.ts';
+import type { BlockStreamSelector, WriterRequest } from './writing-process.ts';
 
 const niceness = 10;
 const [, , location = '', scratchDirectory = '', urgentFlag] = process.argv;
@@ -40,9 +40,12 @@ try {
   // Changing the priority may be forbidden, as in the systemd unit. The process then keeps the node's priority.
 }
 
-type Context = RequestContext<BlockSource>;
+type Context = RequestContext<BlockStreamSelector>;
 
-async function* pullBlocks({ pull }: Context, stream: BlockSource): AsyncGenerator<BlockEntry, void, undefined> {
+async function* pullBlocks(
+  { pull }: Context,
+  stream: BlockStreamSelector,
+): AsyncGenerator<BlockEntry, void, undefined> {
   for (let source = stream; ; source = 'next') {
     const entries = (await pull(source)) as readonly BlockEntry[] | null;
     if (entries === null) return;
@@ -51,7 +54,8 @@ async function* pullBlocks({ pull }: Context, stream: BlockSource): AsyncGenerat
 }
 
 /** Each task gets a new instance, so that it never relies on the results of an earlier verification. */
-const createVerifiedFiles = (store: ObjectStore): VerifiedFiles => new VerifiedFiles(store, { listener: emitEvent });
+const createVerifiedFiles = (store: ObjectStore): VerifyingReader =>
+  new VerifyingReader(store, { listener: emitEvent });
 
 async function findIntactFiles(store: ObjectStore, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
   const intactFiles: ArchivedFile[] = [];
@@ -60,8 +64,8 @@ async function findIntactFiles(store: ObjectStore, files: readonly ArchivedFile[
 }
 
 /**
- * Adapts the store for a sweep. A filter that can be neither verified nor rebuilt counts as absent, so the sweep keeps
- * the files that depend on it.
+ * Adapts the store for a sweep. A filter file that can be neither verified nor rebuilt counts as absent, so the sweep
+ * keeps any copies of held traces that may come from its Parquet file.
  */
 function createSweepStore(store: ObjectStore, files: readonly ArchivedFile[]): SweepStore {
   return {
@@ -94,7 +98,7 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
       return controlLocation(unguardedStore, claim, request.request);
     case 'write': {
       const { task } = request;
-      await claimStore(unguardedStore, { cluster: task.cluster, isNew: task.isNew, ...claim, writer: 'nodes' });
+      await claimStore(unguardedStore, { cluster: task.cluster, isNew: task.isNewArchive, ...claim, writer: 'nodes' });
       return writeRangeFiles(store, realCodec, {
         ...task,
         entries: () => pullBlocks(context, 'blocks'),
@@ -104,7 +108,7 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
     case 'clean':
       return purgeFile(createVerifiedFiles(store), request.task);
     case 'sweep':
-      return sweep(createSweepStore(store, request.files), request.task);
+      return sweepOrphans(createSweepStore(store, request.files), request.task);
     case 'remove-ranges':
       return removeRanges(store, request.ranges);
     case 'copy':
@@ -135,12 +139,12 @@ function controlLocation(store: ObjectStore, claim: OwnerClaim | null, request: 
 async function surveyLocation(store: ObjectStore, epoch: string): Promise<LocationSurvey> {
   const owner = await readMarker(store);
   // A filter is written before its Parquet file, so list the filters second.
-  const names = await listNames(store, 'spans/');
-  const filters = new Set(await listNames(store, 'filters/'));
+  const names = await listArchiveFileNames(store, 'spans/');
+  const namesWithFilter = new Set(await listArchiveFileNames(store, 'filters/'));
   return {
     owner,
-    names: names.filter((name) => filters.has(name)),
-    namesWithoutFilter: names.filter((name) => !filters.has(name)),
+    names: names.filter((name) => namesWithFilter.has(name)),
+    namesWithoutFilter: names.filter((name) => !namesWithFilter.has(name)),
     ...(await readPublishedState(store, epoch)),
   };
 }

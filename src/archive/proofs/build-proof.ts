@@ -10,7 +10,7 @@ import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, UnindexedFilesError } from '../archive-reader.ts';
 import { toSpansKey } from '../file-name.ts';
 import { initialChainHash, extendChainHash } from './checkpoint.ts';
-import { hashBytes, buildInclusionPath } from './merkle-tree.ts';
+import { merkleHashSizeBytes, buildInclusionPath } from './merkle-tree.ts';
 import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
 import { encodeProof, type TraceProof } from './trace-proof.ts';
 import { type FileWithTree, hasTree, listProvableFiles } from './provable-files.ts';
@@ -40,7 +40,7 @@ export interface ProofResult {
 export async function buildProof(traceId: Uint8Array, { files, payloads, reader }: ProofSources): Promise<ProofResult> {
   const locatedParts: LocatedPart[] = [];
   const spanIds = new Set<string>();
-  let [bytes, hasSpansWithoutTree] = [0, false];
+  let [totalBytes, hasSpansWithoutTree] = [0, false];
   const { locations, faults: skippedFiles } = await reader.locateTrace(traceId, files).then(
     (allLocations) => ({ locations: allLocations, faults: [] }),
     (error: unknown) => {
@@ -56,8 +56,8 @@ export async function buildProof(traceId: Uint8Array, { files, payloads, reader 
       hasSpansWithoutTree = true;
       continue;
     }
-    bytes += messages.reduce((sum, { length }) => sum + length, 0);
-    if (bytes > limits.lookupBytesMax) throw new QuorateError('too-large', 'this trace is too large for a proof');
+    totalBytes += messages.reduce((sum, { length }) => sum + length, 0);
+    if (totalBytes > limits.lookupBytesMax) throw new QuorateError('too-large', 'this trace is too large for a proof');
     const scopes = messages.flatMap(groupSpansByScope);
     const part = { ...(await findLeaf(reader, { file, traceId, scopes })), scopes, source: file };
     // Two files with the same spans, for example after a retried export, have the same tree.
@@ -69,10 +69,10 @@ export async function buildProof(traceId: Uint8Array, { files, payloads, reader 
   return { proof: proof && encodeProof(proof), spanIds, hasSpansWithoutTree, skippedFiles };
 }
 
-/** A span that was stored twice is listed once. */
+/** Groups the spans of a TracesData message by scope. A span that was stored twice is listed once. */
 function groupSpansByScope(message: Uint8Array): ProofPart['scopes'][number][] {
   const { spanCount, scopes, spans } = walkExportSync(message, noSpanLimits);
-  const result = scopes.map(({ resourceBytes, scopeBytes }) => ({
+  const scopeGroups = scopes.map(({ resourceBytes, scopeBytes }) => ({
     resource: Buffer.from(resourceBytes),
     scope: Buffer.from(scopeBytes),
     spans: [] as Buffer[],
@@ -80,13 +80,13 @@ function groupSpansByScope(message: Uint8Array): ProofPart['scopes'][number][] {
   const seenHashes = new Set<string>();
   const scopeHashes = scopes.map(hashScope);
   for (let row = 0; row < spanCount; row += 1) {
-    const scope = spans.scope[row] as number;
+    const scopeIndex = spans.scope[row] as number;
     const span = Buffer.from(message.subarray(spans.start[row], spans.end[row]));
-    const hash = hashSpan(scopeHashes[scope] as Buffer, span).toString('hex');
-    if (!seenHashes.has(hash)) result[scope]?.spans.push(span);
+    const hash = hashSpan(scopeHashes[scopeIndex] as Buffer, span).toString('hex');
+    if (!seenHashes.has(hash)) scopeGroups[scopeIndex]?.spans.push(span);
     seenHashes.add(hash);
   }
-  return result;
+  return scopeGroups;
 }
 
 /** Returns the index of the trace's leaf in the file's tree, and its inclusion path. */
@@ -100,8 +100,8 @@ async function findLeaf(
   });
   const expectedLeaf = computeTraceLeaf(traceId, spanHashes);
   const leaves = Buffer.from((await reader.readLeaves(file)) ?? []);
-  for (let leafIndex = 0; hashBytes * leafIndex < leaves.length; leafIndex += 1)
-    if (expectedLeaf.equals(leaves.subarray(hashBytes * leafIndex, hashBytes * (leafIndex + 1))))
+  for (let leafIndex = 0; merkleHashSizeBytes * leafIndex < leaves.length; leafIndex += 1)
+    if (expectedLeaf.equals(leaves.subarray(merkleHashSizeBytes * leafIndex, merkleHashSizeBytes * (leafIndex + 1))))
       return { leaf: leafIndex, path: buildInclusionPath(leaves, leafIndex).map((hash) => Buffer.from(hash)) };
   throw new QuorateError(
     'conflict',
@@ -121,19 +121,22 @@ function buildChain(
   const parts = locatedParts.map(({ source, ...part }) => {
     const findFileIndex = (record: (typeof records)[number]): number =>
       listProvableFiles(record).findIndex(({ tree }) => tree.root === source.tree.root);
-    const entry = records.findIndex((record) => findFileIndex(record) >= 0);
-    return { ...part, entry, file: findFileIndex(records[entry] as (typeof records)[number]) };
+    const entryPosition = records.findIndex((record) => findFileIndex(record) >= 0);
+    return { ...part, entry: entryPosition, file: findFileIndex(records[entryPosition] as (typeof records)[number]) };
   });
-  const firstEntry = Math.min(...parts.map(({ entry }) => entry));
-  const referencedEntries = new Set(parts.map(({ entry }) => entry));
+  const firstEntryPosition = Math.min(...parts.map(({ entry: entryPosition }) => entryPosition));
+  const referencedEntries = new Set(parts.map(({ entry: entryPosition }) => entryPosition));
   const payloadHashes = payloads.map((payload) => fullSha256(payload));
   return {
-    before: { entries: firstEntry, hash: payloadHashes.slice(0, firstEntry).reduce(extendChainHash, initialChainHash) },
+    before: {
+      entries: firstEntryPosition,
+      hash: payloadHashes.slice(0, firstEntryPosition).reduce(extendChainHash, initialChainHash),
+    },
     chain: payloads.flatMap((payload, index) =>
-      index < firstEntry
+      index < firstEntryPosition
         ? []
         : [referencedEntries.has(index) ? Buffer.from(payload).toString() : (payloadHashes[index] as Buffer)],
     ),
-    parts: parts.map((part) => ({ ...part, entry: part.entry - firstEntry })),
+    parts: parts.map((part) => ({ ...part, entry: part.entry - firstEntryPosition })),
   };
 }

@@ -5,7 +5,7 @@
  *   quorate-checkpoint 1 EPOCH ENTRIES HASH TIME CHECKSUM
  */
 import { fullSha256 } from '../../platform/digest.ts';
-import { hashBytes } from './merkle-tree.ts';
+import { merkleHashSizeBytes } from './merkle-tree.ts';
 
 export interface Checkpoint {
   /** The cluster's epoch, as in file names. */
@@ -17,9 +17,9 @@ export interface Checkpoint {
   readonly timeMs: number;
 }
 
-export const initialChainHash = Buffer.alloc(hashBytes);
-export const extendChainHash = (previous: Uint8Array, payloadHash: Uint8Array): Buffer =>
-  fullSha256(previous, payloadHash);
+export const initialChainHash = Buffer.alloc(merkleHashSizeBytes);
+export const extendChainHash = (previousHash: Uint8Array, payloadHash: Uint8Array): Buffer =>
+  fullSha256(previousHash, payloadHash);
 
 const linePrefix = 'quorate-checkpoint';
 const computeChecksum = (text: string): string => fullSha256(Buffer.from(text)).toString('hex').slice(0, 16);

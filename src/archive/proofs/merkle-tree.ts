@@ -2,36 +2,37 @@
 import { fullSha256 } from '../../platform/digest.ts';
 import type { MerkleTreeHead } from '../../store/log/archive-record.ts';
 
-export const hashBytes = 32;
+export const merkleHashSizeBytes = 32;
 
 const [leafPrefix, nodePrefix] = [Uint8Array.of(0), Uint8Array.of(1)];
 export const hashLeaf = (...parts: readonly Uint8Array[]): Buffer => fullSha256(leafPrefix, ...parts);
 const hashNode = (left: Uint8Array, right: Uint8Array): Buffer => fullSha256(nodePrefix, left, right);
 
 /**
- * Returns the size of the left subtree, which is the largest power of two below `count`. Requires at least two leaves.
+ * Returns the size of the left subtree, which is the largest power of two below `leafCount`. Requires at least two
+ * leaves.
  */
-const countLeftLeaves = (count: number): number => 2 ** Math.ceil(Math.log2(count) - 1);
+const countLeftLeaves = (leafCount: number): number => 2 ** Math.ceil(Math.log2(leafCount) - 1);
 
 /** Requires at least one leaf. */
 function computeRoot(leaves: Uint8Array): Uint8Array {
-  if (leaves.length === hashBytes) return leaves;
-  const leftBytes = hashBytes * countLeftLeaves(leaves.length / hashBytes);
+  if (leaves.length === merkleHashSizeBytes) return leaves;
+  const leftBytes = merkleHashSizeBytes * countLeftLeaves(leaves.length / merkleHashSizeBytes);
   return hashNode(computeRoot(leaves.subarray(0, leftBytes)), computeRoot(leaves.subarray(leftBytes)));
 }
 
 export const buildMerkleTree = (leaves: Uint8Array): MerkleTreeHead => ({
   root: Buffer.from(computeRoot(leaves)).toString('hex'),
-  leaves: leaves.length / hashBytes,
+  leaves: leaves.length / merkleHashSizeBytes,
 });
 
 /** Returns the sibling hashes from the leaf at `leafIndex` up to the root, lowest first. */
 export function buildInclusionPath(leaves: Uint8Array, leafIndex: number): Uint8Array[] {
-  if (leaves.length === hashBytes) return [];
-  const leftLeafCount = countLeftLeaves(leaves.length / hashBytes);
+  if (leaves.length === merkleHashSizeBytes) return [];
+  const leftLeafCount = countLeftLeaves(leaves.length / merkleHashSizeBytes);
   const [leftLeaves, rightLeaves] = [
-    leaves.subarray(0, hashBytes * leftLeafCount),
-    leaves.subarray(hashBytes * leftLeafCount),
+    leaves.subarray(0, merkleHashSizeBytes * leftLeafCount),
+    leaves.subarray(merkleHashSizeBytes * leftLeafCount),
   ];
   return leafIndex < leftLeafCount
     ? [...buildInclusionPath(leftLeaves, leafIndex), computeRoot(rightLeaves)]

@@ -6,7 +6,7 @@
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { hashBytes, hashLeaf } from './merkle-tree.ts';
+import { merkleHashSizeBytes, hashLeaf } from './merkle-tree.ts';
 
 export function hashScope({ resourceBytes, scopeBytes }: Scope): Buffer {
   const length = Buffer.alloc(4);
@@ -18,8 +18,11 @@ export const hashSpan = (scopeDigest: Uint8Array, span: Uint8Array): Buffer => f
 
 /** `spanHashes` may be in any order, and may contain duplicates. */
 export function computeTraceLeaf(traceId: Uint8Array, spanHashes: readonly Uint8Array[]): Buffer {
-  const sorted = spanHashes.toSorted((a, b) => Buffer.compare(a, b));
-  return hashLeaf(traceId, ...sorted.filter((hash, i) => i === 0 || Buffer.compare(hash, sorted[i - 1] ?? hash) !== 0));
+  const sortedHashes = spanHashes.toSorted((a, b) => Buffer.compare(a, b));
+  return hashLeaf(
+    traceId,
+    ...sortedHashes.filter((hash, i) => i === 0 || Buffer.compare(hash, sortedHashes[i - 1] ?? hash) !== 0),
+  );
 }
 
 interface LeafRow {
@@ -31,7 +34,7 @@ interface LeafRow {
 }
 
 export class LeafBuilder {
-  readonly #spanRecords = new SortedRecords(traceIdBytes + hashBytes);
+  readonly #spanRecords = new RecordSorter(traceIdBytes + merkleHashSizeBytes);
 
   /** Each row's span is raw[start, end), and its `scope` is an index into `scopes`. */
   addGroup({ rows, scopes }: { readonly rows: readonly LeafRow[]; readonly scopes: readonly Scope[] }): void {
@@ -44,7 +47,7 @@ export class LeafBuilder {
   }
 
   finish(): Buffer {
-    const leaves = new SortedRecords(hashBytes);
+    const leaves = new RecordSorter(merkleHashSizeBytes);
     let traceId: Uint8Array | null = null;
     let spanHashes: Uint8Array[] = [];
     for (const record of this.#spanRecords.iterateSorted()) {
@@ -66,10 +69,10 @@ const recordsPerChunk = 65_536;
 /**
  * Sorts fixed-size records in packed buffers. An archive file has millions of them, too many to allocate as objects.
  */
-class SortedRecords {
+class RecordSorter {
   readonly #recordBytes: number;
   readonly #chunks: Buffer[] = [];
-  #count = 0;
+  #recordCount = 0;
 
   /** `recordBytes` must be at least four. */
   constructor(recordBytes: number) {
@@ -77,9 +80,10 @@ class SortedRecords {
   }
 
   add(...parts: readonly Uint8Array[]): void {
-    if (this.#count % recordsPerChunk === 0) this.#chunks.push(Buffer.allocUnsafe(this.#recordBytes * recordsPerChunk));
-    const record = this.#getRecord(this.#count);
-    this.#count += 1;
+    if (this.#recordCount % recordsPerChunk === 0)
+      this.#chunks.push(Buffer.allocUnsafe(this.#recordBytes * recordsPerChunk));
+    const record = this.#getRecord(this.#recordCount);
+    this.#recordCount += 1;
     let offset = 0;
     for (const part of parts) {
       record.set(part, offset);
@@ -94,19 +98,19 @@ class SortedRecords {
 
   /** Sorts by the first four bytes, and compares whole records only to break ties. */
   *iterateSorted(): Generator<Buffer, void, undefined> {
-    const sortKeys = new BigUint64Array(this.#count);
+    const sortKeys = new BigUint64Array(this.#recordCount);
     // Each 64-bit sort key has the record's prefix in its upper half, and the record's index in its lower half.
-    const halves = new Uint32Array(sortKeys.buffer);
-    for (let index = 0; index < this.#count; index += 1) {
-      halves[2 * index] = index;
-      halves[2 * index + 1] = this.#getRecord(index).readUInt32BE();
+    const sortKeyHalves = new Uint32Array(sortKeys.buffer);
+    for (let index = 0; index < this.#recordCount; index += 1) {
+      sortKeyHalves[2 * index] = index;
+      sortKeyHalves[2 * index + 1] = this.#getRecord(index).readUInt32BE();
     }
     sortKeys.sort();
-    for (let position = 0; position < this.#count;) {
-      const prefix = halves[2 * position + 1];
+    for (let position = 0; position < this.#recordCount;) {
+      const prefix = sortKeyHalves[2 * position + 1];
       const ties: Buffer[] = [];
-      for (; position < this.#count && halves[2 * position + 1] === prefix; position += 1)
-        ties.push(this.#getRecord(halves[2 * position] as number));
+      for (; position < this.#recordCount && sortKeyHalves[2 * position + 1] === prefix; position += 1)
+        ties.push(this.#getRecord(sortKeyHalves[2 * position] as number));
       yield* ties.toSorted((a, b) => Buffer.compare(a, b));
     }
   }

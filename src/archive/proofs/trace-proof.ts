@@ -13,7 +13,7 @@ import { decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import { readFields } from '../../store/record.ts';
 import { list, type Read, type Reader, shape, ShapeError, string, wholeNumber } from '../../store/shape.ts';
 import { extendChainHash, type NumberedCheckpoint } from './checkpoint.ts';
-import { hashBytes, computeRootFromPath } from './merkle-tree.ts';
+import { merkleHashSizeBytes, computeRootFromPath } from './merkle-tree.ts';
 import { listProvableFiles } from './provable-files.ts';
 import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
 
@@ -25,7 +25,7 @@ const createBytesReader =
       throw new ShapeError(`is not ${length ?? 'some'} bytes as ${encoding}`);
     return bytes;
   };
-const hash = createBytesReader('hex', hashBytes);
+const hash = createBytesReader('hex', merkleHashSizeBytes);
 const readBase64 = createBytesReader('base64');
 
 const proofShape = shape({
@@ -106,11 +106,11 @@ export function verifyProof(
     );
   if (parts.length === 0) throw new Error('it has no spans');
   const seenRoots = new Set<string>();
-  return parts.map(({ entry, file, leaf, path, scopes }) => {
+  return parts.map(({ entry, file: fileIndex, leaf: leafIndex, path, scopes }) => {
     const payload = chain[entry];
     if (typeof payload !== 'string') throw new Error('it does not say which file of the archive has the trace');
     const record = decodeArchiveRecord(Buffer.from(payload));
-    const provenFile = listProvableFiles(record)[file];
+    const provenFile = listProvableFiles(record)[fileIndex];
     const spanHashes = scopes.flatMap(({ resource, scope, spans: scopeSpans }) => {
       const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
       return scopeSpans.map((span) => hashSpan(scopeDigest, span));
@@ -118,7 +118,7 @@ export function verifyProof(
     const root =
       provenFile &&
       computeRootFromPath(computeTraceLeaf(traceId, spanHashes), {
-        leafIndex: leaf,
+        leafIndex,
         count: provenFile.tree.leaves,
         path,
       });

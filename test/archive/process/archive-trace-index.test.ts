@@ -37,7 +37,7 @@ const listRowGroups = (file: number): readonly (readonly number[])[] => [
 function buildFilter(file: number): Buffer {
   const filter = new FilterBuilder();
   for (const group of listRowGroups(file))
-    filter.endGroup(group.map((trace) => ({ raw: toTraceId(trace), traceIdOffset: 0 })));
+    filter.finishRowGroup(group.map((trace) => ({ raw: toTraceId(trace), traceIdOffset: 0 })));
   return Buffer.from(filter.finish());
 }
 

@@ -7,7 +7,7 @@ import { copyHeldTraces, removeOrphanedCopies } from '../../../src/archive/proce
 import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { type BlockEntry, writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
 import { readTraceFromFile } from '../../../src/archive/process/parquet/read-trace.ts';
-import { VerifiedFiles } from '../../../src/archive/process/object-store/verified-files.ts';
+import { VerifyingReader } from '../../../src/archive/process/object-store/verified-files.ts';
 import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
@@ -19,7 +19,7 @@ import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
 const directory = createTestDirectory('held-copies', afterAll);
 const store = openObjectStore(directory);
-const verified = new VerifiedFiles(store);
+const verified = new VerifyingReader(store);
 const random = new SeededRandom(3);
 
 test('copies each held trace into a separate file, with identical spans', async () => {

@@ -31,13 +31,19 @@ const entry: Entry = {
 
 let claim: OwnerClaim;
 let file: ArchivedFile;
-control.guard(() => claim);
+control.enforceOwnership(() => claim);
 
 const write = (first: number): Promise<readonly ArchivedFile[]> =>
   worker.write({
-    ...{ cluster: claim.cluster, isNew: claim.isNew, epoch: getClusterEpoch(claim.cluster), keep: [], proofs: true },
+    ...{
+      cluster: claim.cluster,
+      isNewArchive: claim.isNew,
+      epoch: getClusterEpoch(claim.cluster),
+      keep: [],
+      proofs: true,
+    },
     ...{ first: asIndex(first), last: asIndex(first + 5), cleanTo: asIndex(0) },
-    ...{ blocks: () => toAsyncIterable([[entry]]), adjacentBlocks: () => toAsyncIterable([]) },
+    ...{ readBlocks: () => toAsyncIterable([[entry]]), readAdjacentBlocks: () => toAsyncIterable([]) },
   });
 const listFiles = (): readonly string[] =>
   globSync(['*.json', '{spans,filters}/*/*/*', '{state,fences}/*'], { cwd: location }).toSorted();
@@ -119,11 +125,11 @@ test('published state replaces the previous state, and corrupt state is reported
   await control.publish({ epoch, state: { kind: 'holds', holds, asOf } });
   await control.publish({ epoch, state: { kind: 'files', files: [file] } });
   const survey = (): ReturnType<typeof control.survey> => control.survey({ epoch: getClusterEpoch(successor) });
-  expect((await survey()).published).toEqual([
+  expect((await survey()).publishedStates).toEqual([
     { kind: 'files', files: [file] },
     { kind: 'holds', holds, asOf },
   ]);
   const [name = ''] = globSync('state/*-holds-*', { cwd: location });
   writeFileSync(join(location, name), '[]');
-  expect(await survey()).toMatchObject({ published: [{ kind: 'files' }], unreadableState: [{ name }] });
+  expect(await survey()).toMatchObject({ publishedStates: [{ kind: 'files' }], unreadableStateFiles: [{ name }] });
 });

@@ -28,11 +28,11 @@ function createEntry(...traces: readonly number[]): Entry {
 }
 const write = (entry: Entry, cleanTo = 0): ReturnType<typeof worker.write> =>
   worker.write({
-    ...{ cluster: 'c1', isNew: true, epoch: '687f40c2', first: asIndex(4), last: asIndex(9), keep: [] },
+    ...{ cluster: 'c1', isNewArchive: true, epoch: '687f40c2', first: asIndex(4), last: asIndex(9), keep: [] },
     ...{
       cleanTo: asIndex(cleanTo),
-      blocks: () => toAsyncIterable([[entry]]),
-      adjacentBlocks: () => toAsyncIterable([]),
+      readBlocks: () => toAsyncIterable([[entry]]),
+      readAdjacentBlocks: () => toAsyncIterable([]),
     },
   });
 const listFiles = (): string[] => globSync('{spans,filters}/**/*.*', { cwd: location }).toSorted();
@@ -99,8 +99,8 @@ test('the sweep deletes a late copy of a held trace, unless a recorded file cont
   const range = { epoch: '687f40c2', first: asIndex(30), last: asIndex(39), cleanTo: asIndex(0) };
   const writeFileWithCopy = async (trace: number, days: number): Promise<ArchivedFile> => {
     const [file] = await worker.write({
-      ...{ cluster: 'c1', isNew: true, ...range, keep: [{ service: '*', days }] },
-      ...{ blocks: () => toAsyncIterable([[createEntry(trace)]]), adjacentBlocks: () => toAsyncIterable([]) },
+      ...{ cluster: 'c1', isNewArchive: true, ...range, keep: [{ service: '*', days }] },
+      ...{ readBlocks: () => toAsyncIterable([[createEntry(trace)]]), readAdjacentBlocks: () => toAsyncIterable([]) },
     });
     if (file === undefined) throw new Error('the block has spans');
     await worker.copyTraces(file, [toTraceId(trace).toString('hex')]);

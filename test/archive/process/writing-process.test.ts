@@ -32,15 +32,15 @@ function createServiceEntry(service: string, trace: number): Entry {
 const task: WriteTask = {
   ...{
     cluster: 'c1',
-    isNew: true,
+    isNewArchive: true,
     epoch: '687f40c2',
     first: asIndex(4),
     last: asIndex(9),
     keep: [],
     cleanTo: asIndex(0),
   },
-  blocks: () => toAsyncIterable(entries.map((entry) => [entry])),
-  adjacentBlocks: () => toAsyncIterable([]),
+  readBlocks: () => toAsyncIterable(entries.map((entry) => [entry])),
+  readAdjacentBlocks: () => toAsyncIterable([]),
 };
 const listFiles = (folder: string): string[] =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
@@ -56,7 +56,7 @@ test('a repeated task produces the same files, and retention rules assign whole 
       ...{ first: 4, last: 9, firstMs: startMs, lastMs: startMs + 2, spans: 600, cleanTo: 0 },
     });
     const before = listFiles(location).map((name) => readFileSync(join(location, name)));
-    expect(await worker.write({ ...task, isNew: false })).toEqual([file]);
+    expect(await worker.write({ ...task, isNewArchive: false })).toEqual([file]);
     expect(listFiles(location).map((name) => readFileSync(join(location, name)))).toEqual(before);
 
     const keep = [
@@ -69,9 +69,10 @@ test('a repeated task produces the same files, and retention rules assign whole 
 
     // A `payment` span in an adjacent block affects the retention of its own trace only.
     const writeWithAdjacentSpan = async (trace: number): Promise<readonly string[]> => {
-      const blocks = (): AsyncGenerator<Entry[]> => toAsyncIterable([[createServiceEntry('cart', 1)]]);
-      const adjacentBlocks = (): AsyncGenerator<Entry[]> => toAsyncIterable([[createServiceEntry('payment', trace)]]);
-      const files = await worker.write({ ...task, keep, blocks, adjacentBlocks });
+      const readBlocks = (): AsyncGenerator<Entry[]> => toAsyncIterable([[createServiceEntry('cart', 1)]]);
+      const readAdjacentBlocks = (): AsyncGenerator<Entry[]> =>
+        toAsyncIterable([[createServiceEntry('payment', trace)]]);
+      const files = await worker.write({ ...task, keep, readBlocks, readAdjacentBlocks });
       return files.map(({ name, spans }) => `${name.split('/')[0]} ${spans}`);
     };
     expect(await writeWithAdjacentSpan(1)).toEqual(['keep=400d 1']);
@@ -100,13 +101,15 @@ test('a repeated task produces the same files, and retention rules assign whole 
 deepTest("a task fails with a clear error if the archive's disk is not mounted or the log is unreadable", async () => {
   const worker = createWritingProcess({ location: join(directory, 'away'), directory: join(directory, 'scratch') });
   try {
-    await expect(worker.write({ ...task, isNew: false })).rejects.toThrow('Mount its disk, or correct the place.');
+    await expect(worker.write({ ...task, isNewArchive: false })).rejects.toThrow(
+      'Mount its disk, or correct the place.',
+    );
     expect(readdirSync(directory)).not.toContain('away');
-    const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
+    const readBlocks = async function* (): AsyncGenerator<readonly Entry[]> {
       yield [entries[0] as Entry];
       throw new Error('entry 6 is not in the log any more');
     };
-    await expect(worker.write({ ...task, blocks })).rejects.toThrow('entry 6 is not in the log any more');
+    await expect(worker.write({ ...task, readBlocks })).rejects.toThrow('entry 6 is not in the log any more');
     expect(await worker.write(task)).toHaveLength(1);
   } finally {
     await worker.close();
@@ -147,14 +150,14 @@ if (process.platform === 'linux')
     const location = join(directory, 'priorities');
     const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
     const priorityOffsets: number[] = [];
-    const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
+    const readBlocks = async function* (): AsyncGenerator<readonly Entry[]> {
       const { stdout } = await promisify(execFile)('ps', ['-o', 'pid=,args=', '--ppid', String(process.pid)]);
       const [pid] = stdout.split('\n').flatMap((line) => (line.includes(location) ? [Number.parseInt(line, 10)] : []));
       priorityOffsets.push(getPriority(pid) - getPriority());
       yield entries;
     };
     try {
-      for (const isUrgent of [false, true]) await worker.write({ ...task, isUrgent, blocks });
+      for (const isUrgent of [false, true]) await worker.write({ ...task, isUrgent, readBlocks });
       expect(new Set(priorityOffsets)).toEqual(new Set([10 - getPriority(), 0]));
     } finally {
       await worker.close();

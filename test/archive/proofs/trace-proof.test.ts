@@ -8,7 +8,7 @@ import { purgeFile } from '../../../src/archive/process/purge-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
 import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
-import { VerifiedFiles } from '../../../src/archive/process/object-store/verified-files.ts';
+import { VerifyingReader } from '../../../src/archive/process/object-store/verified-files.ts';
 import {
   initialChainHash,
   extendChainHash,
@@ -29,7 +29,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from '../process/block-fixtures.ts';
 
 const store = openObjectStore(createTestDirectory('trace-proofs', afterAll));
-const files = new FileReader({ files: new VerifiedFiles(store), duckdb: null, scratchDirectory: '' });
+const files = new FileReader({ files: new VerifyingReader(store), duckdb: null, scratchDirectory: '' });
 const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = {
   locateTrace: async (traceId, candidates) => {
     const locations = candidates.map(async (file) => {
@@ -172,7 +172,7 @@ test('the checkpoint exposes a forged proof whose checksum has been corrected', 
 test('a deletion keeps the Merkle leaf, so the proofs of other traces do not change', async () => {
   const before = await prove(2);
   const original = early as ArchivedFile;
-  const [purged] = await purgeFile(new VerifiedFiles(store), {
+  const [purged] = await purgeFile(new VerifyingReader(store), {
     file: original,
     traceIds: getTraceId(5),
     cleanTo: asIndex(30),

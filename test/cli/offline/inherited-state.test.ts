@@ -73,12 +73,12 @@ class RecoveryCluster extends StoreCluster {
       by: 'ada',
       seen: archive.latestEntryIndex,
     } as const;
-    return this.scheduler.complete(archive.change(change));
+    return this.scheduler.complete(archive.requestChange(change));
   }
 
   release({ runningStore }: ClusterNode, trace: number): Promise<void> {
     return this.scheduler.complete(
-      runningStore.archive.change({ what: 'release', traceId: toHexTraceId(trace), ticket: null }),
+      runningStore.archive.requestChange({ what: 'release', traceId: toHexTraceId(trace), ticket: null }),
     );
   }
 

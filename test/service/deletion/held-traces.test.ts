@@ -22,7 +22,7 @@ test("rejects the deletion of a held trace with the hold's ticket, hides nothing
     by: 'ada',
     seen: firstStore.archive.latestEntryIndex,
   } as const;
-  await cluster.scheduler.complete(firstStore.archive.change(hold));
+  await cluster.scheduler.complete(firstStore.archive.requestChange(hold));
 
   const command = { traceIds: Buffer.concat([makeTraceId(1), makeTraceId(2)]), spans: 2, ticket: null, by: 'bob' };
   const tryDelete = (): Promise<number | string> =>
@@ -33,7 +33,7 @@ test("rejects the deletion of a held trace with the hold's ticket, hides nothing
   expect(secondStore.deletions.all).toEqual([]);
   expect((await cluster.read(cluster.nodes[0], 2)).trace).not.toBeNull();
 
-  await cluster.scheduler.complete(secondStore.archive.change({ what: 'release', traceId, ticket: null }));
+  await cluster.scheduler.complete(secondStore.archive.requestChange({ what: 'release', traceId, ticket: null }));
   expect(await tryDelete()).toBe(1);
   expect((await cluster.read(cluster.nodes[0], 1)).trace).toBeNull();
 });

@@ -16,8 +16,8 @@ export interface AwsConfig {
 }
 
 /**
- * Removes what tools add around a value: the final newline of a Kubernetes Secret made from a file, the carriage return or byte order mark
- * of a Windows editor, and the quotes that `docker run --env-file` keeps.
+ * Removes what tools add around a value: the final newline of a Kubernetes Secret made from a file, the carriage return
+ * or byte order mark of a Windows editor, and the quotes that `docker run --env-file` keeps.
  */
 export const normalizeValue = (value: string | undefined): string | undefined =>
   value
@@ -37,12 +37,12 @@ export async function loadAwsConfig(environment: Environment): Promise<AwsConfig
   const { configFile, credentialsFile } = await loadSharedConfigFiles({ ignoreCache: true, ...files });
   const settings = { ...configFile[profileName], ...credentialsFile[profileName] };
   const getProfileSetting = (name: string): string | undefined => normalizeValue(settings[name]);
-  const services = configFile[`services.${getProfileSetting('services')}`];
+  const servicesSection = configFile[`services.${getProfileSetting('services')}`];
   return {
     profileName,
     files,
     getEnv,
     getProfileSetting,
-    getServiceSetting: (name) => normalizeValue(services?.[name]),
+    getServiceSetting: (name) => normalizeValue(servicesSection?.[name]),
   };
 }

@@ -10,10 +10,10 @@ import { join } from 'node:path';
 import { KiB } from '../../../common/units.ts';
 import { BoundedCache } from '../../../platform/bounded-cache.ts';
 
-export const blockBytes = 128 * KiB;
-export const digestBytes = 32;
+export const digestBlockSizeBytes = 128 * KiB;
+export const blockDigestSizeBytes = 32;
 
-/** The digests of a 100 MB file take 25 KB. */
+/** The memory cache stays small, because the digests of a 100 MB file take only 25 KB. */
 const maxMemoryEntries = 256;
 const maxDiskEntries = 20_000;
 /** Smaller files are verified with a single request, so their digests are not worth storing on disk. */
@@ -24,7 +24,7 @@ interface HashedFile {
   readonly sha256: string;
 }
 
-export class BlockDigests {
+export class BlockDigestCache {
   readonly #directory: string | null;
   readonly #memoryCache = new BoundedCache<string, Buffer>(maxMemoryEntries);
 
@@ -37,7 +37,7 @@ export class BlockDigests {
     const path = this.#getPath(file);
     const digests =
       this.#memoryCache.peek(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
-    if (digests?.length !== digestBytes * Math.ceil(file.bytes / blockBytes)) return null;
+    if (digests?.length !== blockDigestSizeBytes * Math.ceil(file.bytes / digestBlockSizeBytes)) return null;
     this.#memoryCache.set(file.sha256, digests);
     return digests;
   }
@@ -51,7 +51,7 @@ export class BlockDigests {
       await writeFile(path, digests);
       await evictOldest(this.#directory);
     } catch {
-      // The next process verifies the file again.
+      // Without the stored digests, the next process only has to verify the file again.
     }
   }
 
@@ -62,7 +62,9 @@ export class BlockDigests {
   }
 
   #getPath({ bytes, sha256 }: HashedFile): string | null {
-    return this.#directory === null || bytes < minBlocksForDisk * blockBytes ? null : join(this.#directory, sha256);
+    return this.#directory === null || bytes < minBlocksForDisk * digestBlockSizeBytes
+      ? null
+      : join(this.#directory, sha256);
   }
 }
 

@@ -5,15 +5,15 @@ import { toError } from '../../../common/errors.ts';
 import { Backoff } from '../../../platform/backoff.ts';
 import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
 import { type AwsConfig, type Environment, loadAwsConfig } from './aws-config.ts';
-import { BucketCredentials } from './bucket-credentials.ts';
+import { CredentialProvider } from './bucket-credentials.ts';
 import { isCredentialRejection, toBucketError } from './bucket-errors.ts';
 import { type BucketSettings, readCaBundle, resolveBucketSettings } from './bucket-settings.ts';
 import type { Credentials } from './credential-sources.ts';
-import { ObjectStoreError, UnreachableError } from './object-store.ts';
+import { ObjectStoreError, StoreUnreachableError } from './object-store.ts';
 
 const responseTimeoutMs = 30_000;
 const maxAttempts = 4;
-const firstBackoffMs = 200;
+const initialBackoffMs = 200;
 
 export interface BucketRequest {
   readonly method?: 'PUT' | 'DELETE' | 'HEAD';
@@ -33,7 +33,7 @@ export class BucketClient {
   readonly #location: string;
   readonly #bucket: string;
   readonly #environment: Environment;
-  readonly #credentials = new BucketCredentials();
+  readonly #credentialProvider = new CredentialProvider();
   #fetch: typeof fetch | null = null;
 
   /** `location` names the archive in errors. */
@@ -47,16 +47,24 @@ export class BucketClient {
     return resolveBucketSettings(this.#bucket, await loadAwsConfig(this.#environment));
   }
 
-  /** `key` is empty for the bucket itself. Throws `ObjectStoreError` for a status that is neither 2xx nor allowed. */
+  /**
+   * Sends a request for the object `key`, or for the bucket itself if `key` is empty. Throws `ObjectStoreError` for a
+   * status that is neither 2xx nor in `allowedStatuses`.
+   */
   async send(key: string, request: BucketRequest = {}): Promise<BucketResponse> {
     const { allowedStatuses = [], method, signal } = request;
-    const backoff = new Backoff(firstBackoffMs, Infinity, 4);
+    const backoff = new Backoff(initialBackoffMs, Infinity, 4);
     for (let attempt = 1; ; attempt += 1) {
       const delayMs = backoff.nextDelayMs();
       const config = await loadAwsConfig(this.#environment);
       const { baseUrl, region } = resolveBucketSettings(this.#bucket, config);
       const fetch = await this.#getFetch(config);
-      const credentials = await this.#credentials.get({ location: this.#location, config, region, fetch });
+      const credentials = await this.#credentialProvider.getCredentials({
+        location: this.#location,
+        config,
+        region,
+        fetch,
+      });
       const url = baseUrl + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
       const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });
       const canRetry = attempt < maxAttempts && signal?.aborted !== true;
@@ -68,9 +76,9 @@ export class BucketClient {
       if (outcome.ok) return outcome;
       const body = Buffer.from(outcome.body).toString();
       const areCredentialsRejected = isCredentialRejection(body);
-      if (areCredentialsRejected && attempt === 1 && this.#credentials.invalidate()) continue;
-      // Credential and bucket errors are thrown even if their status is allowed, because the caller would mistake that
-      // status for the object's.
+      if (areCredentialsRejected && attempt === 1 && this.#credentialProvider.invalidate()) continue;
+      // Errors about the credentials or a missing bucket are thrown even if their status is allowed, because the caller
+      // would assume that the status refers to the object.
       if (allowedStatuses.includes(outcome.status) && !areCredentialsRejected && !body.includes('NoSuchBucket'))
         return outcome;
       if (method === 'HEAD') {
@@ -122,7 +130,7 @@ export class BucketClient {
       });
     } catch (error) {
       const reason = signal.aborted ? 'the request timed out' : toError(toError(error).cause ?? error).message;
-      return new UnreachableError(
+      return new StoreUnreachableError(
         `${this.#location} cannot be reached at ${new URL(url).origin} (${reason}). Check the network, AWS_ENDPOINT_URL and the proxy variables.`,
       );
     }

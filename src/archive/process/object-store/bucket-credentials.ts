@@ -7,7 +7,7 @@ import {
   type Credentials,
   type CredentialSource,
   findCredentialSource,
-  type SourceContext,
+  type CredentialSourceContext,
 } from './credential-sources.ts';
 import { ObjectStoreError } from './object-store.ts';
 
@@ -16,31 +16,31 @@ const refreshMarginMs = 300_000;
 /** The minimum time between two renewals of credentials that are still valid. */
 const refreshIntervalMs = 10_000;
 
-export class BucketCredentials {
-  #cached: { readonly source: string; readonly credentials: Credentials; refreshAtMs: number } | null = null;
-  #loading: Promise<Credentials> | null = null;
+export class CredentialProvider {
+  #cacheEntry: { readonly source: string; readonly credentials: Credentials; refreshAtMs: number } | null = null;
+  #pendingLoad: Promise<Credentials> | null = null;
 
   /** Throws `ObjectStoreError`. */
-  async get(context: SourceContext): Promise<Credentials> {
+  async getCredentials(context: CredentialSourceContext): Promise<Credentials> {
     const staticKeys = readStaticKeys(context.config);
     if (staticKeys !== null) return staticKeys;
     const source = findCredentialSource(context);
-    const cached = this.#cached?.source === source.name ? this.#cached : null;
-    if (cached !== null && Date.now() < cached.refreshAtMs) return cached.credentials;
+    const cacheEntry = this.#cacheEntry?.source === source.name ? this.#cacheEntry : null;
+    if (cacheEntry !== null && Date.now() < cacheEntry.refreshAtMs) return cacheEntry.credentials;
     try {
-      return await (this.#loading ??= this.#load(source).finally(() => (this.#loading = null)));
+      return await (this.#pendingLoad ??= this.#load(source).finally(() => (this.#pendingLoad = null)));
     } catch (error) {
-      const expiresAtMs = cached?.credentials.expiration?.getTime() ?? 0;
-      if (cached === null || Date.now() >= expiresAtMs) throw error;
-      cached.refreshAtMs = Math.min(expiresAtMs, Date.now() + refreshIntervalMs);
-      return cached.credentials;
+      const expiresAtMs = cacheEntry?.credentials.expiration?.getTime() ?? 0;
+      if (cacheEntry === null || Date.now() >= expiresAtMs) throw error;
+      cacheEntry.refreshAtMs = Math.min(expiresAtMs, Date.now() + refreshIntervalMs);
+      return cacheEntry.credentials;
     }
   }
 
   /** Discards credentials that the store has rejected. Returns whether there were any to discard. */
   invalidate(): boolean {
-    const wasCached = this.#cached !== null;
-    this.#cached = null;
+    const wasCached = this.#cacheEntry !== null;
+    this.#cacheEntry = null;
     return wasCached;
   }
 
@@ -49,7 +49,7 @@ export class BucketCredentials {
     const nowMs = Date.now();
     const expiresAtMs = credentials.expiration?.getTime() ?? Infinity;
     const refreshAtMs = Math.min(expiresAtMs, Math.max(expiresAtMs - refreshMarginMs, nowMs + refreshIntervalMs));
-    this.#cached = { source: source.name, credentials, refreshAtMs };
+    this.#cacheEntry = { source: source.name, credentials, refreshAtMs };
     return credentials;
   }
 }
@@ -73,17 +73,19 @@ function readStaticKeys({ getEnv, getProfileSetting, profileName }: AwsConfig): 
     'aws_session_token',
   ].map((name) => (isInEnvironment ? getEnv(name.toUpperCase()) : getProfileSetting(name)));
   if (accessKeyId === undefined) return null;
-  const source = isInEnvironment ? 'the environment' : `the profile ${profileName}`;
+  const sourceName = isInEnvironment ? 'the environment' : `the profile ${profileName}`;
   if (secretAccessKey === undefined)
-    throw new ObjectStoreError(`The credentials from ${source} have AWS_ACCESS_KEY_ID, but no AWS_SECRET_ACCESS_KEY.`);
-  return validateCredentials({ accessKeyId, secretAccessKey, sessionToken }, source);
+    throw new ObjectStoreError(
+      `The credentials from ${sourceName} have AWS_ACCESS_KEY_ID, but no AWS_SECRET_ACCESS_KEY.`,
+    );
+  return validateCredentials({ accessKeyId, secretAccessKey, sessionToken }, sourceName);
 }
 
 /**
- * Rejects characters that `Headers` would reject with an error that quotes the value. The secret key is never sent, so
- * it may contain any character but control characters.
+ * Rejects characters that are invalid in a header, because the error that `Headers` throws for them would quote the
+ * secret value. The secret key is never sent, so it may contain any character but control characters.
  */
-function validateCredentials(credentials: Credentials, source: string): Credentials {
+function validateCredentials(credentials: Credentials, sourceName: string): Credentials {
   const { accessKeyId, secretAccessKey, sessionToken = '' } = credentials;
   const invalidField = [
     /[^ -~]/.test(accessKeyId) && 'access key ID',
@@ -92,7 +94,7 @@ function validateCredentials(credentials: Credentials, source: string): Credenti
   ].find((name) => name !== false);
   if (invalidField !== undefined)
     throw new ObjectStoreError(
-      `The ${invalidField} from ${source} contains a line break or another invalid character. Store it as one line of UTF-8 text.`,
+      `The ${invalidField} from ${sourceName} contains a line break or another invalid character. Store it as one line of UTF-8 text.`,
     );
   return credentials;
 }

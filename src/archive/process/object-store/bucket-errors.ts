@@ -17,9 +17,12 @@ const readElement = (xml: string, name: string): string | undefined =>
   new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
 
 export const maskSecrets = (message: string, secrets: readonly string[]): string =>
-  secrets.reduce((masked, secret) => (secret === '' ? masked : masked.replaceAll(secret, '***')), message);
+  secrets.reduce(
+    (maskedMessage, secret) => (secret === '' ? maskedMessage : maskedMessage.replaceAll(secret, '***')),
+    message,
+  );
 
-/** Whether new temporary credentials could make the request succeed. */
+/** Whether the error body reports rejected credentials, so that renewing them could make the request succeed. */
 export const isCredentialRejection = (body: string): boolean =>
   ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired', 'InvalidAccessKeyId'].includes(
     readElement(body, 'Code') ?? '',

@@ -9,8 +9,8 @@ export type ListingQuery = Readonly<Record<string, string>>;
 
 export interface ObjectVersion {
   readonly key: string;
-  /** Selects this version in a DELETE request. Null if the listing gives no version ID. */
-  readonly selector: ListingQuery | null;
+  /** The query parameters that select this version in a DELETE request. Null if the listing has no version ID. */
+  readonly versionQuery: ListingQuery | null;
   readonly isDeleteMarker: boolean;
 }
 
@@ -22,7 +22,7 @@ export interface ListingPage<Item> {
 
 /** `storeName` identifies the archive in errors. */
 export function parseObjectPage(xml: string, storeName: string): ListingPage<StoredFile> {
-  requireComplete(xml, storeName);
+  requireCompleteListing(xml, storeName);
   const items = readElements(xml, 'Contents').map((entry) => ({
     key: readText(entry, 'Key'),
     bytes: Number(readText(entry, 'Size')),
@@ -33,7 +33,7 @@ export function parseObjectPage(xml: string, storeName: string): ListingPage<Sto
 }
 
 export function parseVersionPage(xml: string, storeName: string): ListingPage<ObjectVersion> {
-  requireComplete(xml, storeName);
+  requireCompleteListing(xml, storeName);
   const readVersions = (name: string): ObjectVersion[] =>
     readElements(xml, name).map((entry) => ({
       key: readText(entry, 'Key'),
@@ -43,7 +43,7 @@ export function parseVersionPage(xml: string, storeName: string): ListingPage<Ob
   const contents = readVersions('Contents');
   const items = [
     ...readVersions('Version'),
-    ...contents.filter(({ selector }) => selector !== null),
+    ...contents.filter(({ versionQuery }) => versionQuery !== null),
     ...readVersions('DeleteMarker'),
   ];
   // A store without versioning ignores `?versions` and lists its current objects.
@@ -75,7 +75,7 @@ export async function* listAllPages<Item>(
   }
 }
 
-function requireComplete(xml: string, storeName: string): void {
+function requireCompleteListing(xml: string, storeName: string): void {
   if (!/(?:<\/List\w+>|<List\w+[^<>]*\/>)\s*$/.test(xml))
     throw new ObjectStoreError(
       `${storeName} returned an incomplete or invalid listing. Check that store, and any proxy in front of it.`,

@@ -11,7 +11,7 @@ import { MiB } from '../../../common/units.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { BucketClient, type BucketRequest, type BucketResponse } from './bucket-client.ts';
 import { listAllPages, type ObjectVersion, parseObjectPage, parseVersionPage } from './bucket-listing.ts';
-import { TempFiles } from './temp-files.ts';
+import { TempFileTracker } from './temp-files.ts';
 import {
   type ObjectStore,
   ColdStorageError,
@@ -28,7 +28,10 @@ const verifyChunkBytes = 8 * MiB;
 interface VersionSearch {
   readonly prefix: string;
   readonly matches: (key: string) => Promise<boolean>;
-  /** Called with the HTTP status if the store rejects the listing. */
+  /**
+   * Called with the HTTP status if the store rejects the version listing. Returns whether old versions may exist
+   * anyway.
+   */
   readonly mayHaveVersions: (status: number) => Promise<boolean>;
 }
 
@@ -38,7 +41,7 @@ export class BucketStore implements ObjectStore {
   readonly #prefix: string;
   readonly #scratchDirectory: string;
   readonly #client: BucketClient;
-  readonly #tempFiles: TempFiles;
+  readonly #tempFiles: TempFileTracker;
 
   /** `name` is `s3://BUCKET/PREFIX`. New files are kept in `scratchDirectory` until they are uploaded. */
   constructor(name: string, scratchDirectory = tmpdir(), environment: NodeJS.ProcessEnv = process.env) {
@@ -47,7 +50,7 @@ export class BucketStore implements ObjectStore {
     this.#prefix = prefix === '' ? '' : `${prefix}/`;
     this.#scratchDirectory = scratchDirectory;
     this.#client = new BucketClient(name, bucket, environment);
-    this.#tempFiles = new TempFiles(scratchDirectory);
+    this.#tempFiles = new TempFileTracker(scratchDirectory);
   }
 
   createTempPath(): Promise<string> {
@@ -55,14 +58,14 @@ export class BucketStore implements ObjectStore {
   }
 
   removeStaleTempFiles(includeRecent: boolean): Promise<void> {
-    return withDiskErrors(this.#scratchDirectory, async () => this.#tempFiles.removeStale(includeRecent));
+    return withDiskErrors(this.#scratchDirectory, async () => this.#tempFiles.removeStaleFiles(includeRecent));
   }
 
   removeTempFilesSync(): void {
     this.#tempFiles.removeAllSync();
   }
 
-  async put(key: string, { path, bytes, sha256, md5 }: LocalFile): Promise<void> {
+  async putFile(key: string, { path, bytes, sha256, md5 }: LocalFile): Promise<void> {
     try {
       await this.#upload(key, await openAsBlob(path), { bytes, sha256, md5 });
     } finally {
@@ -113,11 +116,11 @@ export class BucketStore implements ObjectStore {
     return this.#removeVersions({
       prefix: '',
       matches,
-      mayHaveVersions: async () => recentKey !== null && (await this.#hasVersion(recentKey)),
+      mayHaveVersions: async () => recentKey !== null && (await this.#isVersioned(recentKey)),
     });
   }
 
-  removeVersionsOf(key: string): Promise<void> {
+  removeAllVersions(key: string): Promise<void> {
     return this.#removeVersions({
       prefix: key,
       matches: async (candidate) => candidate === key,
@@ -143,7 +146,7 @@ export class BucketStore implements ObjectStore {
     const remainingKeys = new Set(remainingVersions.map(({ key }) => key));
     for (const version of versions)
       if (version.isDeleteMarker && !remainingKeys.has(version.key)) await this.#deleteVersion(version);
-    if (remainingVersions.some(({ selector }) => selector === null))
+    if (remainingVersions.some(({ versionQuery }) => versionQuery === null))
       throw new ObjectStoreError(
         `${this.name} lists old versions of files without a version ID, so they cannot be deleted. Delete them with the store's own tools.`,
       );
@@ -154,9 +157,9 @@ export class BucketStore implements ObjectStore {
   }
 
   /** Returns the HTTP status, or null for a version without an ID, which cannot be deleted. */
-  async #deleteVersion({ key, selector }: ObjectVersion): Promise<number | null> {
-    if (selector === null) return null;
-    const query = `?${String(new URLSearchParams(selector))}`;
+  async #deleteVersion({ key, versionQuery }: ObjectVersion): Promise<number | null> {
+    if (versionQuery === null) return null;
+    const query = `?${String(new URLSearchParams(versionQuery))}`;
     const response = await this.#send(key, {
       method: 'DELETE',
       query,
@@ -185,7 +188,7 @@ export class BucketStore implements ObjectStore {
     return matchingVersions;
   }
 
-  async #hasVersion(key: string): Promise<boolean> {
+  async #isVersioned(key: string): Promise<boolean> {
     const { headers } = await this.#send(key, { method: 'HEAD', allowedStatuses: [404] });
     // Cloud Storage gives every object a generation, so its buckets may always be versioned.
     return (headers.get('x-amz-version-id') ?? 'null') !== 'null' || headers.has('x-goog-generation');

@@ -7,7 +7,7 @@ import { Readable } from 'node:stream';
 import { toError } from '../../../common/errors.ts';
 import { type AwsConfig, normalizeValue } from './aws-config.ts';
 import { maskSecrets } from './bucket-errors.ts';
-import { UnreachableError } from './object-store.ts';
+import { StoreUnreachableError } from './object-store.ts';
 
 export interface Credentials {
   readonly accessKeyId: string;
@@ -16,7 +16,7 @@ export interface Credentials {
   readonly expiration?: Date | undefined;
 }
 
-export interface SourceContext {
+export interface CredentialSourceContext {
   /** The archive's location, for errors. */
   readonly location: string;
   readonly config: AwsConfig;
@@ -31,25 +31,25 @@ export interface CredentialSource {
 }
 
 /** `secrets` collects the tokens that a provider sends, so that they can be masked in its errors. */
-type Loader = (context: SourceContext, secrets: string[]) => Promise<Credentials>;
+type CredentialLoader = (context: CredentialSourceContext, secrets: string[]) => Promise<Credentials>;
 
 const requestTimeoutMs = 10_000;
 const profileSourceSettings = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url', 'login_session'];
 
 /** Throws UnreachableError if no source is configured, and instance metadata is disabled. */
-export function findCredentialSource(context: SourceContext): CredentialSource {
+export function findCredentialSource(context: CredentialSourceContext): CredentialSource {
   const { location, config } = context;
   const { getEnv, getProfileSetting, profileName } = config;
   const createSource = (
     name: string,
-    load: Loader,
+    load: CredentialLoader,
     errorPrefix = `The credentials for ${location} cannot be loaded from ${name}`,
   ): CredentialSource => ({
     name,
     async load() {
       const secrets: string[] = [];
       return load(context, secrets).catch((error: unknown) => {
-        throw new UnreachableError(`${errorPrefix}: ${maskSecrets(describeFailure(error), secrets)}.`);
+        throw new StoreUnreachableError(`${errorPrefix}: ${maskSecrets(describeFailure(error), secrets)}.`);
       });
     },
   });
@@ -61,7 +61,7 @@ export function findCredentialSource(context: SourceContext): CredentialSource {
     return createSource('the container credentials endpoint', loadFromContainer);
   const noCredentialsMessage = `There are no credentials for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profileName} in ~/.aws, or attach an IAM role`;
   if ((getEnv('AWS_EC2_METADATA_DISABLED') ?? 'false').toLowerCase() !== 'false')
-    throw new UnreachableError(`${noCredentialsMessage}.`);
+    throw new StoreUnreachableError(`${noCredentialsMessage}.`);
   return createSource(
     'the instance metadata service',
     loadFromInstance,
@@ -87,7 +87,7 @@ async function readToken(path: string, secrets: string[]): Promise<string> {
   return token;
 }
 
-const loadFromProfile: Loader = async (context) => {
+const loadFromProfile: CredentialLoader = async (context) => {
   const { fromIni } = await import('@aws-sdk/credential-provider-ini');
   const { profileName: profile, files } = context.config;
   const clientConfig = buildClientConfig(context);
@@ -101,7 +101,7 @@ const loadFromProfile: Loader = async (context) => {
   })({ callerClientConfig });
 };
 
-const loadFromWebIdentity: Loader = async (context, secrets) => {
+const loadFromWebIdentity: CredentialLoader = async (context, secrets) => {
   const { fromWebToken } = await import('@aws-sdk/credential-provider-web-identity');
   const { getEnv } = context.config;
   const roleArn = getEnv('AWS_ROLE_ARN');
@@ -114,7 +114,7 @@ const loadFromWebIdentity: Loader = async (context, secrets) => {
   })();
 };
 
-const loadFromContainer: Loader = async ({ config: { getEnv } }, secrets) => {
+const loadFromContainer: CredentialLoader = async ({ config: { getEnv } }, secrets) => {
   const { fromHttp } = await import('@aws-sdk/credential-provider-http');
   const tokenFile = getEnv('AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE');
   const token =
@@ -132,7 +132,7 @@ const loadFromContainer: Loader = async ({ config: { getEnv } }, secrets) => {
   })();
 };
 
-const loadFromInstance: Loader = async () => {
+const loadFromInstance: CredentialLoader = async () => {
   const { fromInstanceMetadata } = await import('@smithy/credential-provider-imds');
   return fromInstanceMetadata({ timeout: 2_000, maxRetries: 1 })();
 };
@@ -150,7 +150,7 @@ interface SdkRequest {
 }
 
 /** Makes the SDK's clients send their requests with the same `fetch` as the bucket, and so with its proxy and certificates. */
-function buildClientConfig({ region, fetch }: SourceContext) {
+function buildClientConfig({ region, fetch }: CredentialSourceContext) {
   const handle = async ({ method, protocol, hostname, port, path, query, headers, body }: SdkRequest) => {
     const url = new URL(`${protocol}//${hostname}${port === undefined ? '' : `:${port}`}${path}`);
     url.search = String(new URLSearchParams(query));

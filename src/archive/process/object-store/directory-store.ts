@@ -6,7 +6,7 @@ import { mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promi
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error.ts';
-import { TempFiles } from './temp-files.ts';
+import { TempFileTracker } from './temp-files.ts';
 import { type ObjectStore, type LocalFile, markerKey, ObjectStoreError, type StoredFile } from './object-store.ts';
 
 /** The subdirectory for files that are still being written. */
@@ -15,12 +15,12 @@ export const tempDirectoryName = 'unfinished';
 export class DirectoryStore implements ObjectStore {
   readonly name: string;
   readonly #tempDirectory: string;
-  readonly #tempFiles: TempFiles;
+  readonly #tempFiles: TempFileTracker;
 
   constructor(path: string) {
     this.name = path;
     this.#tempDirectory = join(path, tempDirectoryName);
-    this.#tempFiles = new TempFiles(this.#tempDirectory);
+    this.#tempFiles = new TempFileTracker(this.#tempDirectory);
   }
 
   async createTempPath(): Promise<string> {
@@ -31,21 +31,21 @@ export class DirectoryStore implements ObjectStore {
   }
 
   removeStaleTempFiles(includeRecent: boolean): Promise<void> {
-    return this.#withDiskErrors(async () => this.#tempFiles.removeStale(includeRecent));
+    return this.#withDiskErrors(async () => this.#tempFiles.removeStaleFiles(includeRecent));
   }
 
   removeTempFilesSync(): void {
     this.#tempFiles.removeAllSync();
   }
 
-  async put(key: string, { path }: Pick<LocalFile, 'path'>): Promise<void> {
-    const target = join(this.name, key);
+  async putFile(key: string, { path }: Pick<LocalFile, 'path'>): Promise<void> {
+    const targetPath = join(this.name, key);
     await this.#withDiskErrors(async () => {
-      await mkdir(dirname(target), { recursive: true });
-      await rename(path, target);
+      await mkdir(dirname(targetPath), { recursive: true });
+      await rename(path, targetPath);
       this.#tempFiles.untrack(path);
       // Sync all parent directories, because they may be new too.
-      for (let directory = dirname(target); directory.length >= this.name.length; directory = dirname(directory))
+      for (let directory = dirname(targetPath); directory.length >= this.name.length; directory = dirname(directory))
         await syncDirectory(directory);
     });
   }
@@ -56,7 +56,7 @@ export class DirectoryStore implements ObjectStore {
       await rm(path, { force: true });
       throw error;
     });
-    await this.put(key, { path });
+    await this.putFile(key, { path });
   }
 
   async read(key: string, start: number, end: number): Promise<Uint8Array | null> {

@@ -20,14 +20,14 @@ export interface StoredFile {
 export interface ObjectStore {
   /** The location, as the operator specified it. */
   readonly name: string;
-  /** Returns a local path at which to write a new file before passing it to `put`. */
+  /** Returns a local path at which to write a new file before passing it to `putFile`. */
   createTempPath(): Promise<string>;
   /** Deletes all of this process's temporary files synchronously, because it is about to exit. */
   removeTempFilesSync(): void;
-  /** Deletes the temporary files of killed processes, as `createTempPath` also does. See `TempFiles.removeStale`. */
+  /** Deletes the temporary files of killed processes, as `createTempPath` also does. See `TempFileTracker.removeStaleFiles`. */
   removeStaleTempFiles(includeRecent: boolean): Promise<void>;
   /** Stores the file atomically under `key`, and removes it from its local path. */
-  put(key: string, file: LocalFile): Promise<void>;
+  putFile(key: string, file: LocalFile): Promise<void>;
   putBytes(key: string, bytes: Uint8Array): Promise<void>;
   /**
    * Returns the bytes [start, end) of an object, or fewer if it is shorter. Returns null if the object does not exist.
@@ -45,7 +45,7 @@ export interface ObjectStore {
    */
   removeVersions?(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void>;
   /** Deletes all versions of one removed file. Rejects if some may remain. */
-  removeVersionsOf?(key: string): Promise<void>;
+  removeAllVersions?(key: string): Promise<void>;
 }
 
 /** The message describes the problem with the store, and how to fix it. */
@@ -54,7 +54,7 @@ export class ObjectStoreError extends Error {
 }
 
 /** The store sent no response, or there are no credentials for it. */
-export class UnreachableError extends ObjectStoreError {}
+export class StoreUnreachableError extends ObjectStoreError {}
 
 /** The object must be restored from an archival storage class before it can be read. */
 export class ColdStorageError extends ObjectStoreError {}

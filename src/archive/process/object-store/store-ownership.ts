@@ -14,7 +14,7 @@ import { ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { LocationOperations, OwnerClaim } from '../../location-control.ts';
 import { listEpochs } from '../../ownership.ts';
-import { parseKey } from '../../sweep.ts';
+import { parseObjectKey } from '../../sweep.ts';
 import { BucketStore } from './bucket-store.ts';
 import { DirectoryStore, tempDirectoryName } from './directory-store.ts';
 import { isTempFile } from './temp-files.ts';
@@ -30,7 +30,7 @@ const toFenceKey = (epoch: string): string => `fences/${epoch}.json`;
 export const openObjectStore = (name: string, scratchDirectory = tmpdir()): ObjectStore =>
   name.startsWith('s3://') ? new BucketStore(name, scratchDirectory) : new DirectoryStore(name);
 
-interface Marker {
+interface OwnershipMarker {
   /** The ID of the cluster that owns the archive. */
   readonly cluster: string;
   /** Whether the archive is written by nodes with --archive, or by `quorate archive write`. */
@@ -38,16 +38,16 @@ interface Marker {
 }
 
 /** Returns null if the store has no marker. Throws `ObjectStoreError`. */
-export async function readMarker(store: ObjectStore): Promise<Marker | null> {
+export async function readMarker(store: ObjectStore): Promise<OwnershipMarker | null> {
   const bytes = await store.read(markerKey, 0, maxMarkerBytes);
   if (bytes === null) return null;
-  let parsed: Partial<Marker> & { readonly format?: unknown } = {};
+  let parsedMarker: Partial<OwnershipMarker> & { readonly format?: unknown } = {};
   try {
-    parsed = JSON.parse(Buffer.from(bytes).toString()) as typeof parsed;
+    parsedMarker = JSON.parse(Buffer.from(bytes).toString()) as typeof parsedMarker;
   } catch {
     // The check below reports the marker as invalid.
   }
-  const { cluster, writer, format } = parsed;
+  const { cluster, writer, format } = parsedMarker;
   if (typeof format === 'number' && format > formatVersion)
     throw new ObjectStoreError(`A newer version of Quorate writes to ${store.name}. Use that version.`);
   if (cluster === undefined || writer === undefined)
@@ -60,14 +60,17 @@ export async function readMarker(store: ObjectStore): Promise<Marker | null> {
 const putJson = (store: ObjectStore, key: string, value: object): Promise<void> =>
   store.putBytes(key, Buffer.from(`${JSON.stringify(value)}\n`));
 
-const writeMarker = (store: ObjectStore, { cluster, writer }: Marker): Promise<void> =>
+const writeMarker = (store: ObjectStore, { cluster, writer }: OwnershipMarker): Promise<void> =>
   putJson(store, markerKey, { format: formatVersion, cluster, writer });
 
 /** Returns the names of the archive files under `prefix`. */
-export async function listNames(store: ObjectStore, prefix: 'spans/' | 'filters/'): Promise<readonly string[]> {
+export async function listArchiveFileNames(
+  store: ObjectStore,
+  prefix: 'spans/' | 'filters/',
+): Promise<readonly string[]> {
   const keys: string[] = [];
   for await (const { key } of store.list(prefix)) keys.push(key);
-  return keys.flatMap((key) => parseKey(key) ?? []);
+  return keys.flatMap((key) => parseObjectKey(key) ?? []);
 }
 
 /**
@@ -76,7 +79,7 @@ export async function listNames(store: ObjectStore, prefix: 'spans/' | 'filters/
  */
 export async function claimStore(
   store: ObjectStore,
-  claim: Marker & Pick<OwnerClaim, 'isNew'> & Partial<OwnerClaim>,
+  claim: OwnershipMarker & Pick<OwnerClaim, 'isNew'> & Partial<OwnerClaim>,
 ): Promise<void> {
   const { cluster, writer, isNew, newest: newestFileName = null, epochs = [getClusterEpoch(cluster)] } = claim;
   const marker = await readMarker(store);
@@ -96,7 +99,7 @@ export async function claimStore(
         : `\`quorate archive write\` has written to ${store.name}. Choose another place for --archive, so that no span is there twice.`,
     );
   if (isNew) await assertNoOtherFiles(store, ['state']);
-  const names = await listNames(store, 'spans/');
+  const names = await listArchiveFileNames(store, 'spans/');
   if (!isNew && (newestFileName === null || !names.includes(newestFileName)))
     throw new ObjectStoreError(
       `${store.name} has no ${markerKey}, although spans were archived there. Mount its disk, or correct the place. If a lifecycle rule deleted the files, remove the rule and run \`quorate archive take-over\`.`,
@@ -112,10 +115,10 @@ export async function claimStore(
 export function guardStore(store: ObjectStore, claim: OwnerClaim | null): ObjectStore {
   if (claim === null) return store;
   const withOwnershipCheck =
-    <Args extends unknown[], Result>(change: (...args: Args) => Promise<Result>) =>
+    <Args extends unknown[], Result>(mutate: (...args: Args) => Promise<Result>) =>
     async (...args: Args): Promise<Result> => {
       await claimStore(store, { ...claim, writer: 'nodes' });
-      return change(...args);
+      return mutate(...args);
     };
   return {
     name: store.name,
@@ -125,15 +128,15 @@ export function guardStore(store: ObjectStore, claim: OwnerClaim | null): Object
     checkAvailable: async () => store.checkAvailable?.(),
     createTempPath: withOwnershipCheck(store.createTempPath.bind(store)),
     removeStaleTempFiles: withOwnershipCheck(store.removeStaleTempFiles.bind(store)),
-    put: withOwnershipCheck(store.put.bind(store)),
+    putFile: withOwnershipCheck(store.putFile.bind(store)),
     putBytes: withOwnershipCheck(store.putBytes.bind(store)),
     remove: withOwnershipCheck(store.remove.bind(store)),
     ...(store.removeVersions === undefined
       ? {}
       : { removeVersions: withOwnershipCheck(store.removeVersions.bind(store)) }),
-    ...(store.removeVersionsOf === undefined
+    ...(store.removeAllVersions === undefined
       ? {}
-      : { removeVersionsOf: withOwnershipCheck(store.removeVersionsOf.bind(store)) }),
+      : { removeAllVersions: withOwnershipCheck(store.removeAllVersions.bind(store)) }),
   };
 }
 

@@ -12,7 +12,7 @@ const namePrefix = 'quorate-draft-';
 
 export const isTempFile = (name: string): boolean => name.startsWith(namePrefix);
 
-export class TempFiles {
+export class TempFileTracker {
   readonly #directory: string;
   readonly #paths = new Set<string>();
 
@@ -22,17 +22,17 @@ export class TempFiles {
 
   /** Returns a path for a new file. The directory must exist. */
   async createPath(): Promise<string> {
-    await this.removeStale();
+    await this.removeStaleFiles();
     const path = join(this.#directory, namePrefix + randomUUID());
     this.#paths.add(path);
     return path;
   }
 
   /**
-   * Deletes the temporary files of killed processes. With `includeRecent`, deletes those of all other processes: a
-   * running one then fails, and its task is retried.
+   * Deletes the temporary files of killed processes. With `includeRecent`, deletes the temporary files of all other
+   * processes, too. A process that is still running then fails, and its task is retried.
    */
-  async removeStale(includeRecent = false): Promise<void> {
+  async removeStaleFiles(includeRecent = false): Promise<void> {
     for (const name of (await readdir(this.#directory).catch(ignoreNotFound)) ?? []) {
       if (!isTempFile(name)) continue;
       const path = join(this.#directory, name);

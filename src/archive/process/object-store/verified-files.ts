@@ -22,8 +22,8 @@ import {
   listSkippedFiles,
 } from '../../../common/archive-faults.ts';
 import { toFilterKey, toSpansKey } from '../../file-name.ts';
-import { BlockDigests, blockBytes, digestBytes } from './block-digests.ts';
-import { type ObjectStore, ColdStorageError, UnreachableError } from './object-store.ts';
+import { BlockDigestCache, digestBlockSizeBytes, blockDigestSizeBytes } from './block-digests.ts';
+import { type ObjectStore, ColdStorageError, StoreUnreachableError } from './object-store.ts';
 
 export interface Checksum {
   readonly bytes: number;
@@ -51,7 +51,7 @@ export const toFilterObject = ({ name, filterBytes, filterSha256 }: ArchivedFile
 /** Receives a file chunk by chunk, before it is verified. */
 type ChunkConsumer = (chunk: Uint8Array) => void | Promise<void>;
 
-/** A multiple of `blockBytes`. */
+/** Must be a multiple of `digestBlockSizeBytes`. */
 const chunkBytes = 4 * MiB;
 const downloadConcurrency = 4;
 /**
@@ -59,7 +59,7 @@ const downloadConcurrency = 4;
  */
 const faultCacheTtlMs = 15_000;
 
-export interface VerifiedFilesOptions {
+export interface VerifyingReaderOptions {
   /** A directory in which to persist block digests across restarts. */
   readonly digestDirectory?: string;
   readonly listener?: ArchiveListener;
@@ -67,25 +67,28 @@ export interface VerifiedFilesOptions {
   readonly signal?: AbortSignal;
 }
 
-export class VerifiedFiles {
+export class VerifyingReader {
   readonly store: ObjectStore;
-  readonly #options: VerifiedFilesOptions;
-  readonly #digests: BlockDigests;
+  readonly #options: VerifyingReaderOptions;
+  readonly #digestCache: BlockDigestCache;
   readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadConcurrency }).createLimiter();
   /** Downloads in progress, by key. Concurrent reads share one download. */
   readonly #pendingVerifications = new Map<string, Promise<Buffer>>();
   readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly expiresAtMs: number }>();
 
-  constructor(store: ObjectStore, options: VerifiedFilesOptions = {}) {
+  constructor(store: ObjectStore, options: VerifyingReaderOptions = {}) {
     this.store = store;
     this.#options = options;
-    this.#digests = new BlockDigests(options.digestDirectory ?? null);
+    this.#digestCache = new BlockDigestCache(options.digestDirectory ?? null);
   }
 
-  /** Downloads both objects of a file, bypassing the cache, and returns their faults. */
+  /** Downloads a Parquet file and its filter, bypassing the cache, and returns their faults. */
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
     const faults: FileFault[] = [];
-    for (const check of [() => this.#hashBlocks(toSpansObject(file)), () => this.copy(toFilterObject(file), () => {})])
+    for (const check of [
+      () => this.#hashBlocks(toSpansObject(file)),
+      () => this.streamVerified(toFilterObject(file), () => {}),
+    ])
       await check().catch((error: unknown) => {
         if (!(error instanceof ArchiveFileError)) throw error;
         faults.push(...listSkippedFiles(error));
@@ -100,8 +103,8 @@ export class VerifiedFiles {
 
   /** Returns the bytes [start, end). */
   async read(object: RecordedObject, start: number, end: number): Promise<Uint8Array> {
-    const alignedStart = start - (start % blockBytes);
-    const alignedEnd = Math.min(object.bytes, Math.ceil(end / blockBytes) * blockBytes);
+    const alignedStart = start - (start % digestBlockSizeBytes);
+    const alignedEnd = Math.min(object.bytes, Math.ceil(end / digestBlockSizeBytes) * digestBlockSizeBytes);
     if (start >= alignedEnd) return new Uint8Array(0);
     let digests = await this.#getDigests(object);
     for (let attempt = 1; ; attempt += 1) {
@@ -109,7 +112,7 @@ export class VerifiedFiles {
         this.#reportAndThrow(object, error),
       );
       const actualDigests = blocks?.length === alignedEnd - alignedStart ? computeBlockDigests(blocks) : null;
-      const digestOffset = (digestBytes * alignedStart) / blockBytes;
+      const digestOffset = (blockDigestSizeBytes * alignedStart) / digestBlockSizeBytes;
       if (
         blocks !== null &&
         actualDigests?.equals(digests.subarray(digestOffset, digestOffset + actualDigests.length)) === true
@@ -128,15 +131,18 @@ export class VerifiedFiles {
 
   async readAll(object: RecordedObject): Promise<Uint8Array> {
     const chunks: Uint8Array[] = [];
-    await this.copy(object, (chunk) => void chunks.push(chunk));
+    await this.streamVerified(object, (chunk) => void chunks.push(chunk));
     return Buffer.concat(chunks);
   }
 
-  /** Passes the whole object to `consume`, which must discard it if this rejects. */
-  async copy(object: RecordedObject, consume: ChunkConsumer): Promise<void> {
+  /**
+   * Passes the whole object to `consume`, and then verifies it. If the call rejects, the caller must discard the
+   * chunks.
+   */
+  async streamVerified(object: RecordedObject, consume: ChunkConsumer): Promise<void> {
     const { key } = object;
     // Request one extra byte, to detect a file that is too long.
-    const actualChecksum = await this.download(key, consume, object.bytes + 1).catch((error: unknown) =>
+    const actualChecksum = await this.streamUnverified(key, consume, object.bytes + 1).catch((error: unknown) =>
       this.#reportAndThrow(object, error),
     );
     const error = compareChecksums(object, actualChecksum);
@@ -146,17 +152,18 @@ export class VerifiedFiles {
   }
 
   /** Passes an object to `consume` without verifying it, and returns its actual checksum, or null if it does not exist. */
-  download(key: string, consume: ChunkConsumer, maxBytes = Infinity): Promise<Checksum | null> {
+  streamUnverified(key: string, consume: ChunkConsumer, maxBytes = Infinity): Promise<Checksum | null> {
     return this.#limitDownloads(async () => {
       const hash = createHash('sha256');
-      for (let bytes = 0; ;) {
+      for (let downloadedBytes = 0; ;) {
         this.#options.signal?.throwIfAborted();
-        const chunk = await this.#fetch(key, bytes, Math.min(maxBytes, bytes + chunkBytes));
+        const chunk = await this.#fetch(key, downloadedBytes, Math.min(maxBytes, downloadedBytes + chunkBytes));
         if (chunk === null) return null;
         hash.update(chunk);
         await consume(chunk);
-        bytes += chunk.length;
-        if (chunk.length < chunkBytes || bytes >= maxBytes) return { bytes, sha256: hash.digest('hex') };
+        downloadedBytes += chunk.length;
+        if (chunk.length < chunkBytes || downloadedBytes >= maxBytes)
+          return { bytes: downloadedBytes, sha256: hash.digest('hex') };
       }
     });
   }
@@ -164,15 +171,15 @@ export class VerifiedFiles {
   async #getDigests(object: RecordedObject): Promise<Buffer> {
     const recentFault = this.#recentFaults.get(object.key);
     if (recentFault !== undefined && performance.now() < recentFault.expiresAtMs) throw recentFault.error;
-    return (await this.#digests.get(object)) ?? this.#hashBlocks(object);
+    return (await this.#digestCache.get(object)) ?? this.#hashBlocks(object);
   }
 
   #hashBlocks(object: RecordedObject): Promise<Buffer> {
     const verifyAndHash = async (): Promise<Buffer> => {
       const parts: Buffer[] = [];
-      await this.copy(object, (chunk) => void parts.push(computeBlockDigests(chunk)));
+      await this.streamVerified(object, (chunk) => void parts.push(computeBlockDigests(chunk)));
       const digests = Buffer.concat(parts);
-      await this.#digests.set(object, digests);
+      await this.#digestCache.set(object, digests);
       return digests;
     };
     const verification =
@@ -182,13 +189,15 @@ export class VerifiedFiles {
     return verification;
   }
 
-  /** An error counts as a fault of this file only if the rest of the store is available. */
+  /**
+   * Reads a range from the store. An error counts as a fault of this file only if the rest of the store is available.
+   */
   async #fetch(key: string, start: number, end: number): Promise<Uint8Array | null> {
     let bytes: Uint8Array | null;
     try {
       bytes = await this.store.read(key, start, end);
     } catch (error) {
-      if (error instanceof UnreachableError) throw error;
+      if (error instanceof StoreUnreachableError) throw error;
       if (error instanceof ColdStorageError)
         throw createFaultError(key, 'cold', 'the store requires a restore request');
       await this.store.checkAvailable();
@@ -201,8 +210,8 @@ export class VerifiedFiles {
   async #reportAndThrow(object: RecordedObject, error: unknown): Promise<never> {
     const [fault] = listSkippedFiles(error);
     if (!(error instanceof ArchiveFileError) || fault === undefined) throw error;
-    // The next read verifies the whole file, and so reports when it is intact again.
-    await this.#digests.delete(object);
+    // Drop the digests, so that the next read verifies the whole file and reports when it is intact again.
+    await this.#digestCache.delete(object);
     if (error.code === 'damaged' && object.bytes > chunkBytes)
       this.#recentFaults.set(object.key, { error, expiresAtMs: performance.now() + faultCacheTtlMs });
     this.#options.listener?.({ kind: 'checked', name: object.key, fault });
@@ -213,7 +222,7 @@ export class VerifiedFiles {
 const createFaultError = (name: string, problem: FileFault['problem'], reason: string): ArchiveFileError =>
   new ArchiveFileError([{ name, problem, reason }]);
 
-/** The message of a `DiskError` gives advice for writing, so its system error code is used instead. */
+/** Prefers the system error code, because the message of a `DiskError` contains a hint that applies only to writes. */
 function describeReadError({ message, cause }: Error): string {
   const { code } = (cause ?? {}) as NodeJS.ErrnoException;
   return code === undefined ? message.replace(/\.$/, '') : `the read failed with ${code}`;
@@ -235,7 +244,7 @@ function compareChecksums(
 
 function computeBlockDigests(bytes: Uint8Array): Buffer {
   const digests: Buffer[] = [];
-  for (let offset = 0; offset < bytes.length; offset += blockBytes)
-    digests.push(fullSha256(bytes.subarray(offset, offset + blockBytes)));
+  for (let offset = 0; offset < bytes.length; offset += digestBlockSizeBytes)
+    digests.push(fullSha256(bytes.subarray(offset, offset + digestBlockSizeBytes)));
   return Buffer.concat(digests);
 }

@@ -78,8 +78,8 @@ export interface FileColumns {
   readonly spans: SpanColumns;
   readonly scopes: ScopeColumns;
   /**
-   * The layout of each span's protobuf encoding (span-form.ts). Empty for rows where `exact` holds the span's raw bytes
-   * instead.
+   * The layout of each span's protobuf encoding (span-form.ts). Empty for rows in which the `exact` column holds the
+   * span's raw bytes instead.
    */
   readonly form: ArrowStringColumn;
   readonly exact: ArrowStringColumn;
@@ -118,7 +118,7 @@ const toArrowColumns = ({ spans, scopes, form, exact }: FileColumns): Column[] =
       ['Attributes', toMapData(spans.linkAttributes)],
     ]),
   ],
-  ['StartNanos', toInt32Data(spans.start.nanos)],
+  ['StartNanos', toInt32Data(spans.start.remainderNanos)],
   ['Form', toUtf8Data(form)],
   ['Exact', toBinaryData(exact)],
   ['ResourcePart', toBinaryData(scopes.resourceBytes)],

@@ -11,7 +11,7 @@ import { encodeParquet } from './parquet.ts';
 import {
   splitIntoBatches,
   type SpanBatch,
-  type Row,
+  type SpanRow,
   type RowGroup,
   type RowGroupOptions,
   buildRowGroups,
@@ -20,7 +20,7 @@ import { type ScopeValues, toScopeValues, ScopeColumns } from './scope-columns.t
 import { RowGroupJoiner } from './row-group-joiner.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
-import { SpanReader } from './span-reader.ts';
+import { SpanColumnDecoder } from './span-column-decoder.ts';
 import { ArrowStringColumn } from './string-column.ts';
 
 /**
@@ -56,14 +56,14 @@ export async function writeParquetFile(
 ): Promise<WrittenFile | null> {
   const tableBuilder = new TableBuilder(proofs ? new LeafBuilder() : null);
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
-  let bytes = 0;
+  let sizeBytes = 0;
   let file: FileHandle | null = null;
   try {
     file = await open(path, 'wx');
     const append = async (chunk: Uint8Array): Promise<void> => {
       await file?.writeFile(chunk);
       for (const hash of [sha256, md5]) hash.update(chunk);
-      bytes += chunk.length;
+      sizeBytes += chunk.length;
     };
     const joiner = new RowGroupJoiner();
     for await (const group of buildRowGroups(spans, { ...defaultGroupLimits, ...options }))
@@ -86,7 +86,7 @@ export async function writeParquetFile(
   const hashes = { sha256: sha256.digest('hex'), md5: md5.digest('hex') };
   return {
     spans: tableBuilder.spanCount,
-    bytes,
+    bytes: sizeBytes,
     ...hashes,
     earliestNanos,
     latestNanos,
@@ -103,9 +103,9 @@ class TableBuilder {
   readonly leafBuilder: LeafBuilder | null;
   readonly #spans = new SpanColumns();
   readonly #scopes = new ScopeColumns();
-  readonly #form = new ArrowStringColumn();
-  readonly #exact = new ArrowStringColumn();
-  readonly #reader = new SpanReader(this.#spans);
+  readonly #formColumn = new ArrowStringColumn();
+  readonly #rawBytesColumn = new ArrowStringColumn();
+  readonly #reader = new SpanColumnDecoder(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
   constructor(leafBuilder: LeafBuilder | null) {
@@ -117,14 +117,14 @@ class TableBuilder {
     for (const { resource, attributes } of scopes)
       for (const [key, value] of [...resource, ...attributes]) this.filterBuilder.addAttribute(key, value);
     for (const rows of splitIntoBatches(group)) yield this.#buildTable(rows, scopes);
-    this.filterBuilder.endGroup(group.rows);
+    this.filterBuilder.finishRowGroup(group.rows);
     this.leafBuilder?.addGroup(group);
     this.spanCount += group.rows.length;
   }
 
-  #buildTable(rows: readonly Row[], scopes: readonly ScopeValues[]): Uint8Array {
+  #buildTable(rows: readonly SpanRow[], scopes: readonly ScopeValues[]): Uint8Array {
     const spans = this.#spans;
-    for (const column of [spans, this.#scopes, this.#form, this.#exact]) column.clear();
+    for (const column of [spans, this.#scopes, this.#formColumn, this.#rawBytesColumn]) column.clear();
     const forms = rows.map(({ raw, start, end }) => this.#reader.read(raw, start, end));
     spans.sanitizeUtf8();
     for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
@@ -140,20 +140,20 @@ class TableBuilder {
       this.#recordStartTime(spans.start.times[i] as bigint);
     }
     this.#scopes.resource.makeKeysUnique();
-    return encodeArrowStream({ spans, scopes: this.#scopes, form: this.#form, exact: this.#exact });
+    return encodeArrowStream({ spans, scopes: this.#scopes, form: this.#formColumn, exact: this.#rawBytesColumn });
   }
 
   /**
    * Stores the span's form (its encoding layout) if that reproduces its bytes exactly from the columns. Otherwise
    * stores the raw bytes.
    */
-  #addFormOrRawBytes({ raw, start, end }: Row, rowIndex: number, form: string | null): void {
+  #addFormOrRawBytes({ raw, start, end }: SpanRow, rowIndex: number, form: string | null): void {
     if (form !== null && equalsRange(this.#rebuilder.rebuild(form, this.#spans, rowIndex), raw, start, end)) {
-      this.#form.addString(form);
-      this.#exact.addEmpty();
+      this.#formColumn.addString(form);
+      this.#rawBytesColumn.addEmpty();
     } else {
-      this.#form.addEmpty();
-      this.#exact.addBytes(raw, start, end);
+      this.#formColumn.addEmpty();
+      this.#rawBytesColumn.addBytes(raw, start, end);
     }
   }
 

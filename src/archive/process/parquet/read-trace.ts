@@ -68,10 +68,10 @@ export async function readTraceFromFile(
   traceId: Uint8Array,
   rowGroups: readonly number[],
 ): Promise<Uint8Array | null> {
-  const cachedFile = new CachedBytes(file);
+  const cachedFile = new PreloadingFileBytes(file);
   await cachedFile.load(Math.max(0, file.byteLength - tailBytes), file.byteLength);
   const metadata = disableMapDecoding(await parquetMetadataAsync(cachedFile));
-  const id = Buffer.from(Buffer.from(traceId).toString('hex'));
+  const hexTraceId = Buffer.from(Buffer.from(traceId).toString('hex'));
   const builder = new TracesDataBuilder();
   for (const group of rowGroups) {
     const rowStart = metadata.row_groups
@@ -82,7 +82,7 @@ export async function readTraceFromFile(
     const options = { file: cachedFile, metadata, compressors, parsers, utf8: false, useOffsetIndex: true };
     const ids = await parquetReadObjects({ ...options, columns: ['TraceId'], rowStart, rowEnd });
     const isTraceRow = ({ TraceId: rowTraceId }: Record<string, unknown>): boolean =>
-      id.equals(rowTraceId as Uint8Array);
+      hexTraceId.equals(rowTraceId as Uint8Array);
     const firstMatch = ids.findIndex(isTraceRow);
     if (firstMatch < 0) continue;
     const range = { rowStart: rowStart + firstMatch, rowEnd: rowStart + ids.findLastIndex(isTraceRow) + 1 };
@@ -101,7 +101,9 @@ export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
   for (const { num_rows: rowCount } of metadata.row_groups) {
     const rowEnd = rowStart + Number(rowCount);
     const ids = await parquetReadObjects({ file, metadata, compressors, columns: ['TraceId'], rowStart, rowEnd });
-    filter.endGroup(ids.map(({ TraceId: id }) => ({ raw: Buffer.from(String(id), 'hex'), traceIdOffset: 0 })));
+    filter.finishRowGroup(
+      ids.map(({ TraceId: hexTraceId }) => ({ raw: Buffer.from(String(hexTraceId), 'hex'), traceIdOffset: 0 })),
+    );
     rowStart = rowEnd;
   }
   return filter.finish();
@@ -164,7 +166,7 @@ function getRowGroupRange({ row_groups: groups }: FileMetaData, groupIndex: numb
 }
 
 /** Serves reads from preloaded ranges where possible. */
-class CachedBytes implements FileBytes {
+class PreloadingFileBytes implements FileBytes {
   readonly byteLength: number;
   readonly #file: FileBytes;
   #tailRange: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;

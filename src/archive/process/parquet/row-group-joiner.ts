@@ -30,7 +30,7 @@ interface InputFile {
   readonly tailOffset: number;
   readonly footerOffset: number;
   /** The amount to add to this file's offsets to get offsets in the joined file. */
-  readonly shift: number;
+  readonly offsetShift: number;
 }
 
 export class RowGroupJoiner {
@@ -52,7 +52,7 @@ export class RowGroupJoiner {
       tail: Uint8Array.from(file.subarray(tailOffset)),
       tailOffset,
       footerOffset,
-      shift: this.#outputBytes - start,
+      offsetShift: this.#outputBytes - start,
     });
     this.#outputBytes += tailOffset - start;
     return file.subarray(start, tailOffset);
@@ -78,7 +78,7 @@ export class RowGroupJoiner {
     });
     for (const [ordinal, group] of groups.entries()) {
       setNumber(group, groupFields.ordinal, ordinal);
-      shiftOffset(group, groupFields.fileOffset, this.#inputs[ordinal]?.shift ?? 0);
+      shiftOffset(group, groupFields.fileOffset, this.#inputs[ordinal]?.offsetShift ?? 0);
     }
     for (const { column, part: input } of columns) relocateColumn(column, input, append);
     for (const { column, part: input } of columns) relocateOffsetIndex(column, input, append);
@@ -98,10 +98,14 @@ export class RowGroupJoiner {
 type AppendPageIndex = (index: Uint8Array) => number;
 
 /** Shifts the offsets of a column chunk, and appends its column index. */
-function relocateColumn(column: ThriftStruct, { tail, tailOffset, shift }: InputFile, append: AppendPageIndex): void {
-  shiftOffset(column, columnFields.fileOffset, shift);
+function relocateColumn(
+  column: ThriftStruct,
+  { tail, tailOffset, offsetShift }: InputFile,
+  append: AppendPageIndex,
+): void {
+  shiftOffset(column, columnFields.fileOffset, offsetShift);
   const chunk = column.get(columnFields.chunk)?.value as ThriftStruct;
-  for (const field of chunkOffsetFields) shiftOffset(chunk, field, shift);
+  for (const field of chunkOffsetFields) shiftOffset(chunk, field, offsetShift);
   const start = getNumber(column, columnFields.columnIndex) - tailOffset;
   if (start < 0) return;
   const index = tail.subarray(start, start + getNumber(column, columnFields.columnIndexBytes));
@@ -111,13 +115,13 @@ function relocateColumn(column: ThriftStruct, { tail, tailOffset, shift }: Input
 /** Shifts the page offsets in a column chunk's offset index, and appends that index. */
 function relocateOffsetIndex(
   column: ThriftStruct,
-  { tail, tailOffset, shift }: InputFile,
+  { tail, tailOffset, offsetShift }: InputFile,
   append: AppendPageIndex,
 ): void {
   const start = getNumber(column, columnFields.offsetIndex) - tailOffset;
   if (start < 0) return;
   const index = new ThriftReader(tail, start).readStruct();
-  for (const page of getStructs(index, pageLocationsField)) shiftOffset(page, pageOffsetField, shift);
+  for (const page of getStructs(index, pageLocationsField)) shiftOffset(page, pageOffsetField, offsetShift);
   const bytes = encodeThrift(index);
   setNumber(column, columnFields.offsetIndex, append(bytes));
   setNumber(column, columnFields.offsetIndexBytes, bytes.length);
@@ -134,7 +138,7 @@ function setNumber(struct: ThriftStruct, field: number, value: number): void {
   if (entry !== undefined) entry.value = BigInt(value);
 }
 
-function shiftOffset(struct: ThriftStruct, field: number, shift: number): void {
+function shiftOffset(struct: ThriftStruct, field: number, offsetShift: number): void {
   const offset = getNumber(struct, field);
-  if (offset > 0) setNumber(struct, field, offset + shift);
+  if (offset > 0) setNumber(struct, field, offset + offsetShift);
 }

@@ -11,7 +11,7 @@ import { noId, type Scope, getScope, ScopeTable } from '../../../store/blocks/sc
 import { SpanCursor } from '../../../store/blocks/span-cursor.ts';
 
 /** A span whose encoded message is raw[start, end). */
-export interface Row {
+export interface SpanRow {
   readonly raw: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -21,23 +21,23 @@ export interface Row {
   /** The sort key: trace ID, start time and span ID, as a Latin-1 string. */
   readonly key: string;
   /** The previous row with the same key, or null. */
-  readonly previous: Row | null;
+  readonly previous: SpanRow | null;
 }
 
 export interface RowGroup {
-  readonly rows: readonly Row[];
+  readonly rows: readonly SpanRow[];
   readonly scopes: readonly Scope[];
 }
 
 const [traceIdBytes, timeBytes, spanIdBytes] = [16, 8, 8];
 
 class RowGroupBuilder {
-  readonly #lastRowByKey = new Map<string, Row>();
-  readonly #rows: Row[] = [];
+  readonly #lastRowByKey = new Map<string, SpanRow>();
+  readonly #rows: SpanRow[] = [];
   readonly #scopes = new ScopeTable();
   readonly #fields: SpanFields;
-  readonly #key = Buffer.alloc(traceIdBytes + timeBytes + spanIdBytes);
-  #bytes = 0;
+  readonly #keyBuffer = Buffer.alloc(traceIdBytes + timeBytes + spanIdBytes);
+  #sizeBytes = 0;
 
   constructor(fields: SpanFields) {
     this.#fields = fields;
@@ -49,13 +49,13 @@ class RowGroupBuilder {
 
   /** The total size of the spans and of their distinct scopes. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#sizeBytes;
   }
 
   internScope(scope: Scope): number {
     const existingIndex = this.#scopes.find(scope);
     if (existingIndex !== noId) return existingIndex;
-    this.#bytes += scope.resourceBytes.length + scope.scopeBytes.length;
+    this.#sizeBytes += scope.resourceBytes.length + scope.scopeBytes.length;
     return this.#scopes.add(scope);
   }
 
@@ -73,7 +73,7 @@ class RowGroupBuilder {
     const row = { raw, start, end, traceIdOffset: fields.traceIdOffset, scope, key, previous };
     this.#lastRowByKey.set(key, row);
     this.#rows.push(row);
-    this.#bytes += end - start;
+    this.#sizeBytes += end - start;
   }
 
   finish(): RowGroup {
@@ -84,7 +84,7 @@ class RowGroupBuilder {
 
   #buildKey(raw: Uint8Array): string {
     const { traceIdOffset, spanIdOffset, startHigh, startLow } = this.#fields;
-    const key = this.#key;
+    const key = this.#keyBuffer;
     for (let n = 0; n < traceIdBytes; n += 1) key[n] = raw[traceIdOffset + n] as number;
     key.writeUInt32BE(startHigh, traceIdBytes);
     key.writeUInt32BE(startLow, traceIdBytes + 4);
@@ -93,24 +93,27 @@ class RowGroupBuilder {
   }
 }
 
-/** Limits on the rows passed to the Parquet writer at a time. It holds two copies of them. */
+/**
+ * Limits on the rows that are passed to the Parquet writer at a time, because the writer holds two copies of each batch
+ * in memory.
+ */
 const maxBatchSpans = 1024;
 const maxBatchBytes = 2 * MiB;
 
 /** Splits a row group into batches. A row that exceeds the byte limit gets its own batch. */
-export function* splitIntoBatches({ rows, scopes }: RowGroup): Generator<readonly Row[], void, undefined> {
+export function* splitIntoBatches({ rows, scopes }: RowGroup): Generator<readonly SpanRow[], void, undefined> {
   // Each row stores its scope twice: as raw bytes, and decoded.
   const scopeBytes = scopes.map(
     ({ resourceBytes, scopeBytes: encodedScope }) => 2 * (resourceBytes.length + encodedScope.length),
   );
-  let [batchStart, bytes] = [0, 0];
+  let [batchStart, batchBytes] = [0, 0];
   for (const [i, { start, end, scope }] of rows.entries()) {
     const rowBytes = end - start + (scopeBytes[scope] as number);
-    if (i > batchStart && (i - batchStart === maxBatchSpans || bytes + rowBytes > maxBatchBytes)) {
+    if (i > batchStart && (i - batchStart === maxBatchSpans || batchBytes + rowBytes > maxBatchBytes)) {
       yield rows.slice(batchStart, i);
-      [batchStart, bytes] = [i, 0];
+      [batchStart, batchBytes] = [i, 0];
     }
-    bytes += rowBytes;
+    batchBytes += rowBytes;
   }
   if (batchStart < rows.length) yield rows.slice(batchStart);
 }

@@ -19,9 +19,9 @@ class TimeColumn {
 
   add(ns: bigint): void {
     if (this.length === this.times.length) {
-      const grown = new BigUint64Array(2 * this.length);
-      grown.set(this.times);
-      this.times = grown;
+      const grownValues = new BigUint64Array(2 * this.length);
+      grownValues.set(this.times);
+      this.times = grownValues;
     }
     this.times[this.length] = ns;
     this.length += 1;
@@ -37,7 +37,7 @@ class TimeColumn {
   }
 
   /** The sub-microsecond remainders that `micros` drops. */
-  get nanos(): Int32Array<ArrayBuffer> {
+  get remainderNanos(): Int32Array<ArrayBuffer> {
     return Int32Array.from(this.times.subarray(0, this.length), (ns) => Number(ns % nsPerUs));
   }
 }

@@ -32,11 +32,11 @@ const parsedForms = new Map<string, readonly FormField[]>();
 const maxCachedForms = 10_000;
 
 function parseForm(form: string): readonly FormField[] {
-  const cached = parsedForms.get(form);
-  if (cached !== undefined) return cached;
+  const cachedFields = parsedForms.get(form);
+  if (cachedFields !== undefined) return cachedFields;
   const fields = form.split(' ').map((token) => {
-    const [, field, types = '', value] = /^(\d+)([a-zA-Z]*)(?:=(\d+))?$/.exec(token) ?? [];
-    return { field: Number(field), letters: Buffer.from(types, 'latin1'), value: Number(value ?? 0) };
+    const [, fieldNumber, types = '', value] = /^(\d+)([a-zA-Z]*)(?:=(\d+))?$/.exec(token) ?? [];
+    return { field: Number(fieldNumber), letters: Buffer.from(types, 'latin1'), value: Number(value ?? 0) };
   });
   if (parsedForms.size >= maxCachedForms) parsedForms.clear();
   parsedForms.set(form, fields);
@@ -65,32 +65,39 @@ export class SpanRebuilder {
     return this.#buffer.subarray(0, this.#offset);
   }
 
-  #writeField({ field, letters: statusLetters, value }: FormField, columns: SpanColumns, row: number): void {
-    switch (field) {
+  #writeField(
+    { field: fieldNumber, letters: statusLetters, value }: FormField,
+    columns: SpanColumns,
+    row: number,
+  ): void {
+    switch (fieldNumber) {
       case 1:
-        return this.#writeId(field, columns.traceId, row);
+        return this.#writeId(fieldNumber, columns.traceId, row);
       case 2:
-        return this.#writeId(field, columns.spanId, row);
+        return this.#writeId(fieldNumber, columns.spanId, row);
       case 3:
-        return this.#writeString(field, columns.traceState, row);
+        return this.#writeString(fieldNumber, columns.traceState, row);
       case 4:
-        return this.#writeId(field, columns.parentSpanId, row);
+        return this.#writeId(fieldNumber, columns.parentSpanId, row);
       case 5:
-        return this.#writeString(field, columns.name, row);
+        return this.#writeString(fieldNumber, columns.name, row);
       case 6:
-        return this.#writeVarint(field, parseEnum(kindNames, columns.kind, row));
+        return this.#writeVarint(fieldNumber, parseEnum(kindNames, columns.kind, row));
       case 7:
-        return this.#writeTime(field, columns.start.times[row] as bigint);
+        return this.#writeTime(fieldNumber, columns.start.times[row] as bigint);
       case 8:
-        return this.#writeTime(field, (columns.start.times[row] as bigint) + (columns.duration.times[row] as bigint));
+        return this.#writeTime(
+          fieldNumber,
+          (columns.start.times[row] as bigint) + (columns.duration.times[row] as bigint),
+        );
       case 15:
         return this.#writeStatus(statusLetters, columns, row);
       case 16:
-        this.#offset = putVarint(this.#buffer, this.#offset, 8 * field + 5);
+        this.#offset = putVarint(this.#buffer, this.#offset, 8 * fieldNumber + 5);
         this.#offset = this.#buffer.writeUInt32LE(value, this.#offset);
         return undefined;
       default:
-        return this.#writeVarint(field, value);
+        return this.#writeVarint(fieldNumber, value);
     }
   }
 
@@ -111,7 +118,7 @@ export class SpanRebuilder {
     const isValueFirst = letter < typeLetters.bool;
     const type = isValueFirst ? letter - valueFirstOffset : letter;
     const integer = type === typeLetters.integer ? parseInteger(values, attributeIndex) : 0;
-    const valueSize =
+    const valueSizeBytes =
       type === typeLetters.string
         ? bytesFieldSize(1, getValueLength(values, attributeIndex))
         : type === typeLetters.integer
@@ -123,10 +130,10 @@ export class SpanRebuilder {
       this.#buffer,
       this.#offset,
       9,
-      bytesFieldSize(1, getValueLength(keys, attributeIndex)) + bytesFieldSize(2, valueSize),
+      bytesFieldSize(1, getValueLength(keys, attributeIndex)) + bytesFieldSize(2, valueSizeBytes),
     );
     if (!isValueFirst) this.#writeString(1, keys, attributeIndex);
-    this.#offset = putFieldHeader(this.#buffer, this.#offset, 2, valueSize);
+    this.#offset = putFieldHeader(this.#buffer, this.#offset, 2, valueSizeBytes);
     if (type === typeLetters.string) this.#writeString(1, values, attributeIndex);
     else if (type === typeLetters.integer) this.#writeVarint(3, integer);
     else if (type === typeLetters.bool)
@@ -138,19 +145,19 @@ export class SpanRebuilder {
     if (isValueFirst) this.#writeString(1, keys, attributeIndex);
   }
 
-  #writeString(field: number, { data, offsets }: ArrowStringColumn, row: number): void {
+  #writeString(fieldNumber: number, { data, offsets }: ArrowStringColumn, row: number): void {
     const start = offsets[row] as number;
     const length = (offsets[row + 1] as number) - start;
-    const offset = putFieldHeader(this.#buffer, this.#offset, field, length);
+    const offset = putFieldHeader(this.#buffer, this.#offset, fieldNumber, length);
     if (length < 48) for (let n = 0; n < length; n += 1) this.#buffer[offset + n] = data[start + n] as number;
     else data.copy(this.#buffer, offset, start, start + length);
     this.#offset = offset + length;
   }
 
-  #writeId(field: number, { data, offsets }: ArrowStringColumn, row: number): void {
+  #writeId(fieldNumber: number, { data, offsets }: ArrowStringColumn, row: number): void {
     const end = offsets[row + 1] as number;
     let digitOffset = offsets[row] as number;
-    this.#offset = putFieldHeader(this.#buffer, this.#offset, field, (end - digitOffset) / 2);
+    this.#offset = putFieldHeader(this.#buffer, this.#offset, fieldNumber, (end - digitOffset) / 2);
     for (; digitOffset < end; digitOffset += 2) {
       this.#buffer[this.#offset] =
         (parseHexDigit(data[digitOffset] as number) << 4) | parseHexDigit(data[digitOffset + 1] as number);
@@ -158,12 +165,12 @@ export class SpanRebuilder {
     }
   }
 
-  #writeVarint(field: number, value: number): void {
-    this.#offset = putVarint(this.#buffer, putVarint(this.#buffer, this.#offset, 8 * field), value);
+  #writeVarint(fieldNumber: number, value: number): void {
+    this.#offset = putVarint(this.#buffer, putVarint(this.#buffer, this.#offset, 8 * fieldNumber), value);
   }
 
-  #writeTime(field: number, ns: bigint): void {
-    this.#buffer[this.#offset] = 8 * field + 1;
+  #writeTime(fieldNumber: number, ns: bigint): void {
+    this.#buffer[this.#offset] = 8 * fieldNumber + 1;
     this.#view.setBigUint64(this.#offset + 1, ns, true);
     this.#offset += 9;
   }

@@ -6,16 +6,16 @@ import { open } from 'node:fs/promises';
 import { parquetMetadataAsync } from 'hyparquet';
 import { MiB } from '../../../common/units.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
-import { blockBytes } from '../object-store/block-digests.ts';
+import { digestBlockSizeBytes } from '../object-store/block-digests.ts';
 import type { FileBytes } from './read-trace.ts';
 
-type Range = readonly [start: number, end: number];
+type ByteRange = readonly [start: number, end: number];
 
 /** Ranges with a smaller gap are coalesced, because each read has high latency. */
-const maxGapBytes = blockBytes;
+const maxGapBytes = digestBlockSizeBytes;
 const maxReadBytes = 8 * MiB;
 /** The magic number at the start of every Parquet file. */
-const magicRange: Range = [0, 4];
+const magicRange: ByteRange = [0, 4];
 
 export interface SparseCopyOptions {
   readonly isColumnNeeded: (column: string) => boolean;
@@ -32,7 +32,7 @@ export async function copySparsely(
     columns.flatMap(({ meta_data: chunk }) => {
       if (chunk === undefined) return [];
       const start = Number(chunk.dictionary_page_offset ?? chunk.data_page_offset);
-      const range: Range = [start, start + Number(chunk.total_compressed_size)];
+      const range: ByteRange = [start, start + Number(chunk.total_compressed_size)];
       return [{ column: chunk.path_in_schema[0] ?? '', range }];
     }),
   );
@@ -57,12 +57,12 @@ export async function copySparsely(
   }
 }
 
-function coalesceRanges(ranges: readonly Range[]): Range[] {
-  const merged: [start: number, end: number][] = [];
+function coalesceRanges(ranges: readonly ByteRange[]): ByteRange[] {
+  const mergedRanges: [start: number, end: number][] = [];
   for (const [start, end] of ranges.toSorted(([a], [b]) => a - b)) {
-    const last = merged.at(-1);
-    if (last === undefined || start - last[1] > maxGapBytes) merged.push([start, end]);
-    else last[1] = Math.max(last[1], end);
+    const lastRange = mergedRanges.at(-1);
+    if (lastRange === undefined || start - lastRange[1] > maxGapBytes) mergedRanges.push([start, end]);
+    else lastRange[1] = Math.max(lastRange[1], end);
   }
-  return merged;
+  return mergedRanges;
 }

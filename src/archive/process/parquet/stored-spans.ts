@@ -14,7 +14,7 @@ import { SpanRebuilder } from './span-form.ts';
 import { ArrowStringColumn } from './string-column.ts';
 
 /** Number of rows decoded at a time, in addition to those of the row group being built. */
-const batchRows = 1024;
+const rowsPerBatch = 1024;
 
 /** Maps the Parquet names of string columns to the fields of `SpanColumns`. */
 const stringColumns = {
@@ -46,7 +46,7 @@ export async function* readStoredSpans(
   const { ParquetFile } = await getParquetLibrary();
   const parquet = await ParquetFile.fromFile(file);
   const columns = [...Object.keys(stringColumns), ...otherColumnNames];
-  const batches = (await parquet.stream({ batchSize: batchRows, concurrency: 1, columns })) as unknown;
+  const batches = (await parquet.stream({ batchSize: rowsPerBatch, concurrency: 1, columns })) as unknown;
   for await (const batch of batches as AsyncIterable<ParquetWasm.RecordBatch>)
     for (const rows of tableFromIPC(batch.intoIPCStream()).batches)
       yield new StoredBatch(rows).readSpans(excludedTraces);
@@ -92,7 +92,7 @@ class StoredBatch {
 
   *readSpans(excludedTraces: Pick<TombstoneSet, 'has'>): Generator<RawSpan, void, undefined> {
     const columns = this.#columns;
-    const [form, exact, resource, scope] = ['Form', 'Exact', 'ResourcePart', 'ScopePart'].map((name) =>
+    const [formColumn, rawBytesColumn, resource, scope] = ['Form', 'Exact', 'ResourcePart', 'ScopePart'].map((name) =>
       this.#getStringColumn(name),
     ) as [ArrowStringColumn, ArrowStringColumn, ArrowStringColumn, ArrowStringColumn];
     const rebuilder = new SpanRebuilder();
@@ -103,8 +103,8 @@ class StoredBatch {
       if (excludedTraces.has(traceId)) continue;
       const rowScope: Scope = { resourceBytes: resource.at(row), scopeBytes: scope.at(row) };
       const existingIndex = scopeTable.find(rowScope);
-      const rowForm = form.at(row).toString('latin1');
-      const raw = rowForm === '' ? exact.at(row) : Buffer.from(rebuilder.rebuild(rowForm, columns, row));
+      const rowForm = formColumn.at(row).toString('latin1');
+      const raw = rowForm === '' ? rawBytesColumn.at(row) : Buffer.from(rebuilder.rebuild(rowForm, columns, row));
       yield {
         raw,
         start: 0,

@@ -11,7 +11,19 @@ export interface ThriftList {
   readonly values: readonly ThriftValue[];
 }
 
-const types = { end: 0, true: 1, false: 2, byte: 3, i16: 4, i32: 5, i64: 6, double: 7, binary: 8, list: 9, struct: 12 };
+const thriftTypes = {
+  end: 0,
+  true: 1,
+  false: 2,
+  byte: 3,
+  i16: 4,
+  i32: 5,
+  i64: 6,
+  double: 7,
+  binary: 8,
+  list: 9,
+  struct: 12,
+};
 const doubleBytes = 8;
 const maxShortListLength = 14;
 
@@ -26,21 +38,24 @@ export class ThriftReader {
 
   readStruct(): ThriftStruct {
     const fields: ThriftStruct = new Map();
-    for (let [id, header] = [0, this.#readByte()]; header !== types.end; header = this.#readByte()) {
+    for (let [id, header] = [0, this.#readByte()]; header !== thriftTypes.end; header = this.#readByte()) {
       id = header >> 4 === 0 ? Number(this.#readZigZag()) : id + (header >> 4);
       const type = header & 15;
-      fields.set(id, { type, value: type === types.true || type === types.false ? null : this.#readValue(type) });
+      fields.set(id, {
+        type,
+        value: type === thriftTypes.true || type === thriftTypes.false ? null : this.#readValue(type),
+      });
     }
     return fields;
   }
 
   #readValue(type: number): ThriftValue {
-    if (type === types.i16 || type === types.i32 || type === types.i64) return this.#readZigZag();
-    if (type === types.binary) return this.#readBytes(Number(this.#readVarint()));
-    if (type === types.double) return this.#readBytes(doubleBytes);
-    if (type === types.struct) return this.readStruct();
-    if (type === types.list) return this.#readList();
-    if (type === types.byte || type === types.true || type === types.false) return this.#readBytes(1);
+    if (type === thriftTypes.i16 || type === thriftTypes.i32 || type === thriftTypes.i64) return this.#readZigZag();
+    if (type === thriftTypes.binary) return this.#readBytes(Number(this.#readVarint()));
+    if (type === thriftTypes.double) return this.#readBytes(doubleBytes);
+    if (type === thriftTypes.struct) return this.readStruct();
+    if (type === thriftTypes.list) return this.#readList();
+    if (type === thriftTypes.byte || type === thriftTypes.true || type === thriftTypes.false) return this.#readBytes(1);
     throw new Error(`Parquet has no values of the Thrift type ${type}`);
   }
 
@@ -56,7 +71,7 @@ export class ThriftReader {
   }
 
   #readByte(): number {
-    return this.#readBytes(1)[0] ?? types.end;
+    return this.#readBytes(1)[0] ?? thriftTypes.end;
   }
 
   #readVarint(): bigint {
@@ -80,29 +95,29 @@ export function encodeThrift(struct: ThriftStruct): Uint8Array {
   return Buffer.concat(chunks);
 }
 
-function writeStruct(out: Uint8Array[], struct: ThriftStruct): void {
+function writeStruct(outputChunks: Uint8Array[], struct: ThriftStruct): void {
   let previousId = 0;
   for (const [id, { type, value }] of struct) {
     const delta = id - previousId;
-    out.push(Uint8Array.of(delta > 15 ? type : (delta << 4) | type));
-    if (delta > 15) out.push(encodeZigZag(BigInt(id)));
-    writeValue(out, type, value);
+    outputChunks.push(Uint8Array.of(delta > 15 ? type : (delta << 4) | type));
+    if (delta > 15) outputChunks.push(encodeZigZag(BigInt(id)));
+    writeValue(outputChunks, type, value);
     previousId = id;
   }
-  out.push(Uint8Array.of(types.end));
+  outputChunks.push(Uint8Array.of(thriftTypes.end));
 }
 
-function writeValue(out: Uint8Array[], type: number, value: ThriftValue): void {
+function writeValue(outputChunks: Uint8Array[], type: number, value: ThriftValue): void {
   if (value === null) return;
-  if (typeof value === 'bigint') out.push(encodeZigZag(value));
-  else if (value instanceof Map) writeStruct(out, value);
+  if (typeof value === 'bigint') outputChunks.push(encodeZigZag(value));
+  else if (value instanceof Map) writeStruct(outputChunks, value);
   else if (value instanceof Uint8Array)
-    out.push(...(type === types.binary ? [encodeVarint(BigInt(value.length))] : []), value);
+    outputChunks.push(...(type === thriftTypes.binary ? [encodeVarint(BigInt(value.length))] : []), value);
   else {
     const { length } = value.values;
-    out.push(Uint8Array.of((Math.min(length, maxShortListLength + 1) << 4) | value.type));
-    if (length > maxShortListLength) out.push(encodeVarint(BigInt(length)));
-    for (const element of value.values) writeValue(out, value.type, element);
+    outputChunks.push(Uint8Array.of((Math.min(length, maxShortListLength + 1) << 4) | value.type));
+    if (length > maxShortListLength) outputChunks.push(encodeVarint(BigInt(length)));
+    for (const element of value.values) writeValue(outputChunks, value.type, element);
   }
 }
 
@@ -110,7 +125,7 @@ const encodeZigZag = (value: bigint): Uint8Array => encodeVarint(BigInt.asUintN(
 
 function encodeVarint(value: bigint): Uint8Array {
   const bytes: number[] = [];
-  let rest = value;
-  for (; rest > 127n; rest >>= 7n) bytes.push(Number(rest & 127n) | 128);
-  return Uint8Array.of(...bytes, Number(rest));
+  let remainingBits = value;
+  for (; remainingBits > 127n; remainingBits >>= 7n) bytes.push(Number(remainingBits & 127n) | 128);
+  return Uint8Array.of(...bytes, Number(remainingBits));
 }

@@ -1,6 +1,6 @@
 /** `quorate archive accept`: makes the cluster trust an archive file that differs from its record in the log. */
 import { describeFault } from '../../../common/archive-faults.ts';
-import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
+import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
 import { toFilterKey, toSpansKey } from '../../../archive/file-name.ts';
 import { archiveAcceptSettings } from '../../../config/command-flags.ts';

@@ -1,7 +1,7 @@
 /** The part of `quorate verify --url` in which a node downloads every archive file and compares it with the log. */
 import type { FileFault } from '../../../common/archive-faults.ts';
 import type { VerificationPage } from '../../../archive/archive-integrity.ts';
-import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
+import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import { fetchMemberReports } from '../archive/archive-status.ts';
 import { requestCluster } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';

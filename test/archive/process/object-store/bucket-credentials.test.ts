@@ -121,7 +121,7 @@ test('replaces credentials that the store rejects before they expire, even in a 
   await store.remove('key');
   bucket.override = ({ headers }) =>
     headers['x-amz-security-token'] === 'session-1' ? createErrorResponse(400, 'ExpiredToken') : null;
-  await store.removeVersionsOf('key');
+  await store.removeAllVersions('key');
   expect(bucket.versions).toEqual([]);
 });
 

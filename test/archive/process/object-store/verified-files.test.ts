@@ -8,7 +8,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { type ArchiveEvent, type FileProblem, listSkippedFiles } from '../../../../src/common/archive-faults.ts';
 import { toFilterKey, toSpansKey, parseHeldTraceId } from '../../../../src/archive/file-name.ts';
 import { FilterReader } from '../../../../src/archive/filter-file.ts';
-import { blockBytes } from '../../../../src/archive/process/object-store/block-digests.ts';
+import { digestBlockSizeBytes } from '../../../../src/archive/process/object-store/block-digests.ts';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { purgeFile } from '../../../../src/archive/process/purge-file.ts';
 import { DirectoryStore } from '../../../../src/archive/process/object-store/directory-store.ts';
@@ -16,7 +16,7 @@ import { FileReader } from '../../../../src/archive/process/file-reader.ts';
 import { writeParquetFile, type WrittenFile } from '../../../../src/archive/process/parquet/file-writer.ts';
 import { copyHeldTraces } from '../../../../src/archive/process/held-copies.ts';
 import { storeFile, writeRangeFiles } from '../../../../src/archive/process/range-writer.ts';
-import { type RecordedObject, VerifiedFiles } from '../../../../src/archive/process/object-store/verified-files.ts';
+import { type RecordedObject, VerifyingReader } from '../../../../src/archive/process/object-store/verified-files.ts';
 import { fullSha256 } from '../../../../src/platform/digest.ts';
 import { realCodec } from '../../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../../src/raft/types.ts';
@@ -71,9 +71,10 @@ beforeEach(() => {
   events = [];
 });
 
-const open = (digestDirectory?: string): VerifiedFiles =>
-  new VerifiedFiles(store, { listener: (event) => events.push(event), ...(digestDirectory && { digestDirectory }) });
-const createReader = (files: VerifiedFiles): FileReader => new FileReader({ files, duckdb, scratchDirectory: scratch });
+const open = (digestDirectory?: string): VerifyingReader =>
+  new VerifyingReader(store, { listener: (event) => events.push(event), ...(digestDirectory && { digestDirectory }) });
+const createReader = (files: VerifyingReader): FileReader =>
+  new FileReader({ files, duckdb, scratchDirectory: scratch });
 const listReportedFaults = (): unknown[] =>
   events.flatMap((event) => (event.kind === 'checked' ? (event.fault ?? []) : []));
 const getStored = (key: string): Buffer => bucket.get(key) ?? Buffer.alloc(0);
@@ -102,13 +103,13 @@ const corruptions: readonly { name: string; problem: FileProblem; apply: (key: s
   { name: 'is denied by permissions', problem: 'unreadable', apply: rejectWith(403, 'AccessDenied') },
 ];
 
-const deleteFirst = (files: VerifiedFiles): Promise<readonly ArchivedFile[]> =>
+const deleteFirst = (files: VerifyingReader): Promise<readonly ArchivedFile[]> =>
   purgeFile(files, { file, traceIds: getTraceId(first), cleanTo: asIndex(9) });
-const lookUp = (files: VerifiedFiles): Promise<readonly Uint8Array[]> =>
+const lookUp = (files: VerifyingReader): Promise<readonly Uint8Array[]> =>
   createReader(files).readTrace(getTraceId(first), [{ file, groups: [0] }]);
-const copyHeld = (files: VerifiedFiles): Promise<readonly ArchivedFile[]> =>
+const copyHeld = (files: VerifyingReader): Promise<readonly ArchivedFile[]> =>
   copyHeldTraces(files, realCodec, file, [first.traceId]);
-const search = (files: VerifiedFiles): ReturnType<FileReader['findCandidates']> =>
+const search = (files: VerifyingReader): ReturnType<FileReader['findCandidates']> =>
   createReader(files).findCandidates({
     files: [file, otherFile],
     where: 'true',
@@ -187,20 +188,20 @@ test('a filter that is derived from a file has the same row groups as the stored
 test('an outage fails the whole operation, and reports no file as faulty', async () => {
   bucket.override = () => createErrorResponse(403, 'ExpiredToken');
   for (const read of [lookUp, deleteFirst, copyHeld, search]) await expect(read(open())).rejects.toThrow('expired');
-  const unmounted = new VerifiedFiles(new DirectoryStore(join(scratch, 'unmounted')));
+  const unmounted = new VerifyingReader(new DirectoryStore(join(scratch, 'unmounted')));
   await expect(search(unmounted)).rejects.toThrow('Mount its disk');
   expect(listReportedFaults()).toEqual([]);
 });
 
 describe('a file of many blocks', () => {
-  const bytes = random.bytes(40 * blockBytes + 5);
+  const bytes = random.bytes(40 * digestBlockSizeBytes + 5);
   const object: RecordedObject = {
     key: 'spans/large.parquet',
     bytes: bytes.length,
     sha256: fullSha256(bytes).toString('hex'),
   };
-  const testOffset = 33 * blockBytes;
-  const isReadCorrect = async (files: VerifiedFiles, start: number, end: number): Promise<boolean> =>
+  const testOffset = 33 * digestBlockSizeBytes;
+  const isReadCorrect = async (files: VerifyingReader, start: number, end: number): Promise<boolean> =>
     bytes.subarray(start, end).equals(await files.read(object, start, end));
   beforeEach(() => {
     bucket.put(object.key, bytes);
@@ -221,7 +222,7 @@ describe('a file of many blocks', () => {
       true,
     ]);
     expect(await isReadCorrect(open(digests), testOffset, testOffset + 9)).toBe(true);
-    expect(bucket.bytesServed).toBe(bytes.length + 4 * blockBytes + 5);
+    expect(bucket.bytesServed).toBe(bytes.length + 4 * digestBlockSizeBytes + 5);
   });
 
   test('fails a read if it changes after it was verified, until it is restored', async () => {
@@ -231,7 +232,7 @@ describe('a file of many blocks', () => {
     await expect(files.read(object, testOffset, testOffset + 9)).rejects.toMatchObject({ code: 'damaged' });
     expect(listReportedFaults()).toMatchObject([{ name: object.key, problem: 'corrupt' }]);
     bucket.put(object.key, bytes);
-    await files.copy(object, () => undefined);
+    await files.streamVerified(object, () => undefined);
     expect(await isReadCorrect(files, testOffset, testOffset + 9)).toBe(true);
   });
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import {
   splitIntoBatches,
   type BlockSpanOptions,
-  type Row,
+  type SpanRow,
   type RowGroup,
   buildRowGroups,
   readSpanBatches,
@@ -19,7 +19,7 @@ const raw = new Uint8Array(0);
 
 /** Returns the number of rows in each batch, given the size of each row and of the resource that the rows share. */
 function computeBatchSizes(rowBytes: readonly number[], resourceBytes: number): number[] {
-  const rows = rowBytes.map((end): Row => ({
+  const rows = rowBytes.map((end): SpanRow => ({
     raw,
     start: 0,
     end,

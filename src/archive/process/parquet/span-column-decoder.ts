@@ -40,7 +40,7 @@ const droppedCountTags = new Set([10, 12, 14].map((field) => makeTag(field, wire
  */
 const [eventTimeTag, eventNameTag, linkTraceTag, linkSpanTag, linkStateTag, statusMessageTag] = [9, 18, 10, 18, 26, 18];
 
-/** The position of a field's value. Copying it resets the range to empty. */
+/** The position of a field's value. `copyTo` and `copyHexTo` reset the range to empty. */
 class ByteRange {
   start = 0;
   end = 0;
@@ -66,7 +66,7 @@ class ByteRange {
 
 const maxFormBytes = 4096;
 
-export class SpanReader {
+export class SpanColumnDecoder {
   readonly #columns: SpanColumns;
   #reader = new WireReader(new Uint8Array(0));
   readonly #traceId = new ByteRange();
@@ -77,10 +77,10 @@ export class SpanReader {
   readonly #statusMessage = new ByteRange();
   readonly #key = new ByteRange();
   readonly #value = new ByteRange();
-  readonly #form = Buffer.alloc(maxFormBytes + 64);
+  readonly #formBuffer = Buffer.alloc(maxFormBytes + 64);
   #formLength = 0;
   /** False once the current span is known to be impossible to rebuild from the columns. */
-  #hasForm = true;
+  #canRebuild = true;
 
   constructor(columns: SpanColumns) {
     this.#columns = columns;
@@ -96,7 +96,7 @@ export class SpanReader {
     reader.offset = start;
     reader.end = end;
     this.#formLength = 0;
-    this.#hasForm = true;
+    this.#canRebuild = true;
     let [kind, statusCode, startNs, endNs, wasAttribute] = [0, 0, 0n, 0n, false];
     while (reader.offset < end) {
       const tag = reader.readTag();
@@ -120,7 +120,7 @@ export class SpanReader {
       else if (tag === flagsTag) this.#appendFormValue(reader.readFixed32());
       else if (droppedCountTags.has(tag)) this.#appendFormValue(reader.readUint32());
       else {
-        this.#hasForm = false;
+        this.#canRebuild = false;
         if (tag === eventsTag) this.#readEvent();
         else if (tag === linksTag) this.#readLink();
         else reader.skip(tag);
@@ -138,7 +138,7 @@ export class SpanReader {
     columns.attributes.endRow();
     columns.events.endList(columns.eventName.length);
     columns.links.endList(columns.linkTraceId.length);
-    return this.#hasForm ? this.#form.toString('latin1', 0, this.#formLength) : null;
+    return this.#canRebuild ? this.#formBuffer.toString('latin1', 0, this.#formLength) : null;
   }
 
   #readTime(): bigint {
@@ -167,7 +167,7 @@ export class SpanReader {
         this.#appendFormLetter(0x63);
         statusCode = reader.readUint32();
       } else {
-        this.#hasForm = false;
+        this.#canRebuild = false;
         reader.skip(tag);
       }
     });
@@ -268,24 +268,24 @@ export class SpanReader {
   }
 
   #appendFormField(field: number): void {
-    if (this.#formLength >= maxFormBytes) this.#hasForm = false;
-    if (!this.#hasForm) return;
+    if (this.#formLength >= maxFormBytes) this.#canRebuild = false;
+    if (!this.#canRebuild) return;
     if (this.#formLength > 0) this.#appendFormByte(0x20);
     if (field >= 10) this.#appendFormByte(0x30 + Math.floor(field / 10));
     this.#appendFormByte(0x30 + (field % 10));
   }
 
   #appendFormLetter(letter: number): void {
-    if (letter === 0 || this.#formLength >= maxFormBytes) this.#hasForm = false;
-    if (this.#hasForm) this.#appendFormByte(letter);
+    if (letter === 0 || this.#formLength >= maxFormBytes) this.#canRebuild = false;
+    if (this.#canRebuild) this.#appendFormByte(letter);
   }
 
   #appendFormValue(value: number): void {
-    if (this.#hasForm) this.#formLength += this.#form.write(`=${value}`, this.#formLength, 'latin1');
+    if (this.#canRebuild) this.#formLength += this.#formBuffer.write(`=${value}`, this.#formLength, 'latin1');
   }
 
   #appendFormByte(character: number): void {
-    this.#form[this.#formLength] = character;
+    this.#formBuffer[this.#formLength] = character;
     this.#formLength += 1;
   }
 }

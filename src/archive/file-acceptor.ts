@@ -2,9 +2,9 @@
  * Lets an operator accept an archive file that differs from its record in the log, because it was rewritten manually or
  * is lost.
  *
- * The leader's purger rewrites the accepted contents under a new name with a new filter, and records that in a `clean`
- * entry, exactly as for a deletion (rule J4 in docs/protocol.md). This class hands one request at a time to the
- * purger and waits for the entry.
+ * The leader's purger rewrites the accepted contents under a new name with a new filter file (filter-file.ts), and
+ * records that in a `clean` entry, exactly as for a deletion (rule J4 in docs/protocol.md). This class hands one
+ * request at a time to the purger and waits for the entry.
  */
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -14,7 +14,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { toSpansKey } from './file-name.ts';
 
-export interface Acceptance {
+export interface AcceptFileRequest {
   readonly file: ArchivedFile;
   /** The hash of the contents that the operator inspected, or null to accept that the file is lost. */
   readonly sha256: string | null;
@@ -22,7 +22,7 @@ export interface Acceptance {
   readonly by: string;
 }
 
-export interface PendingAcceptance extends Acceptance {
+export interface PendingAcceptRequest extends AcceptFileRequest {
   readonly fail: (error: Error) => void;
 }
 
@@ -30,9 +30,9 @@ export interface PendingAcceptance extends Acceptance {
 export const acceptTimeoutMs = 240_000;
 const pollIntervalMs = 100;
 
-export class FileAcceptance {
+export class FileAcceptor {
   readonly #node: RaftNode;
-  #pending: PendingAcceptance | null = null;
+  #pendingRequest: PendingAcceptRequest | null = null;
   #isClosed = false;
 
   constructor(node: RaftNode) {
@@ -40,36 +40,38 @@ export class FileAcceptance {
   }
 
   /** The request that the purger has yet to carry out, or null. */
-  get pending(): PendingAcceptance | null {
-    return this.#pending !== null && this.#findRemovalEntry(this.#pending.file) === undefined ? this.#pending : null;
+  get pendingRequest(): PendingAcceptRequest | null {
+    return this.#pendingRequest !== null && this.#findRemovalEntry(this.#pendingRequest.file) === undefined
+      ? this.#pendingRequest
+      : null;
   }
 
   /** Resolves with the key of the file that replaces the accepted one, or with null if it has no spans left. */
-  async accept(acceptance: Acceptance): Promise<string | null> {
-    const { file, sha256, ticket, by } = acceptance;
+  async accept(acceptRequest: AcceptFileRequest): Promise<string | null> {
+    const { file, sha256, ticket, by } = acceptRequest;
     const { logger, platform } = this.#node.context;
     this.#checkPreconditions();
     const failures: Error[] = [];
-    this.#pending = {
-      ...acceptance,
+    this.#pendingRequest = {
+      ...acceptRequest,
       fail: (error) => {
         failures.push(error);
-        this.#pending = null;
+        this.#pendingRequest = null;
       },
     };
-    const request = this.#pending;
+    const pendingRequest = this.#pendingRequest;
     const logFields = { file: toSpansKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
-    // Logged first, because the entry can be committed after this node has stopped.
+    // Log the request before carrying it out, because its entry can be committed after this node has stopped.
     logger.warn(logFields, 'accepting an archive file that differs from the log');
-    const isDone = (): boolean => this.pending !== request || this.#isClosed || !this.#isLeader;
+    const isDone = (): boolean => this.pendingRequest !== pendingRequest || this.#isClosed || !this.#isLeader;
     await waitUntil(platform.clock, isDone, {
       deadlineMs: platform.clock.monotonicMs() + acceptTimeoutMs,
       pollIntervalMs,
     });
-    if (this.#pending === request) this.#pending = null;
-    const removal = this.#findRemovalEntry(file);
-    if (removal?.what === 'clean') return removal.files.map(({ name }) => toSpansKey(name))[0] ?? null;
-    if (removal !== undefined) throw new QuorateError('conflict', `archive file ${logFields.file} has expired`);
+    if (this.#pendingRequest === pendingRequest) this.#pendingRequest = null;
+    const removalEntry = this.#findRemovalEntry(file);
+    if (removalEntry?.what === 'clean') return removalEntry.files.map(({ name }) => toSpansKey(name))[0] ?? null;
+    if (removalEntry !== undefined) throw new QuorateError('conflict', `archive file ${logFields.file} has expired`);
     const [failure] = failures;
     if (failure === undefined)
       throw new QuorateError(
@@ -96,7 +98,7 @@ export class FileAcceptance {
       );
     if (this.#node.requireGroup().replica.status.formatLevel < minFormatLevelForDeletion)
       throw new QuorateError('conflict', 'a node runs a version older than 0.6.0: upgrade all nodes first');
-    if (this.#pending !== null)
+    if (this.#pendingRequest !== null)
       throw new QuorateError('conflict', 'another archive file is being accepted: retry when that has finished');
   }
 
