@@ -1,6 +1,6 @@
 /**
  * Whether spans from the last hour have AI token counts, or this browser has seen such spans before. The navigation bar
- * links to the agents view only if so. The result is remembered because agents can be idle for long periods.
+ * links to the agents view only if this is true. The result is persisted because agents can be idle for long periods.
  */
 import { effect, signal } from '@preact/signals';
 import { genAiKeys } from '../src/otlp/agents/genai-keys.ts';
@@ -32,6 +32,6 @@ async function checkForAgents(): Promise<void> {
     hasAgents.value = true;
     localStorage.setItem(storageKey, '');
   } catch {
-    // The views report request errors and offer stale reads.
+    // Ignore the error: the views send their own requests and report failures.
   }
 }

@@ -7,7 +7,7 @@ import { proxyPath } from './proxy-path.ts';
 export class ApiError extends Error {
   override readonly name = 'ApiError';
   readonly code: string;
-  /** For query errors: the offset and length of the invalid text, and a suggested correction. */
+  /** The offset and length of the invalid text, and a suggested correction. Set only for query syntax errors. */
   readonly position: number | null;
   readonly length: number;
   readonly suggestion: string | null;
@@ -37,11 +37,11 @@ export function setDefaultParameters(getParameters: () => QueryParameters): void
 let token: string | null = null;
 let errorListener: (error: ApiError) => void = () => undefined;
 
-/** Sets the bearer token for subsequent requests. Null disables it. */
+/** Sets the bearer token for subsequent requests. Pass null to send no token. */
 export function setAuthToken(newToken: string | null): void {
   token = newToken;
 }
-/** Returns the current token. Web workers share no state with the page, so it must be passed to them. */
+/** Returns the current token. Web workers share no state with the page, so the page must pass the token to them. */
 export const getAuthToken = (): string | null => token;
 
 /**
@@ -68,7 +68,7 @@ interface RequestOptions extends RequestInit {
 }
 
 /** Sends a request. Throws `ApiError` if the node is unreachable or returns an error. */
-export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
+export async function sendRequest(path: string, options: RequestOptions = {}): Promise<Response> {
   const requestToken = token;
   let response: Response;
   try {
@@ -89,7 +89,10 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   throw error;
 }
 
-/** The Tempo-compatible API returns errors as plain text. An error page from a proxy yields an empty object. */
+/**
+ * Extracts the error code and message. The Tempo-compatible API returns errors as plain text. Returns an empty object
+ * for any other non-JSON body, such as a proxy's error page.
+ */
 async function parseErrorResponse(response: Response): Promise<{ readonly code?: string; readonly message?: string }> {
   if (response.headers.get('content-type')?.startsWith('text/plain') === true)
     return { message: await response.text() };
@@ -103,7 +106,7 @@ export async function getJson<Body>(
   parameters: QueryParameters = {},
   signal?: AbortSignal,
 ): Promise<Body> {
-  const response = await request(buildRequestPath(path, parameters), signal === undefined ? {} : { signal });
+  const response = await sendRequest(buildRequestPath(path, parameters), signal === undefined ? {} : { signal });
   return (await response.json()) as Body;
 }
 
@@ -113,7 +116,7 @@ export async function* streamJsonLines(
   parameters: QueryParameters,
   signal: AbortSignal,
 ): AsyncGenerator<unknown, void> {
-  const { body } = await request(buildRequestPath(path, parameters), {
+  const { body } = await sendRequest(buildRequestPath(path, parameters), {
     signal,
     headers: { accept: 'application/x-ndjson' },
   });
@@ -140,7 +143,7 @@ export async function* streamEvents(
   parameters: QueryParameters,
   signal: AbortSignal,
 ): AsyncGenerator<ServerSentEvent, void> {
-  const { body } = await request(buildRequestPath(path, parameters), {
+  const { body } = await sendRequest(buildRequestPath(path, parameters), {
     signal,
     headers: { accept: 'text/event-stream' },
   });

@@ -11,7 +11,7 @@ export interface AckStats {
 }
 
 /** A member in the response of `GET /api/v1/cluster` (docs/http.md). */
-export interface Member {
+export interface ClusterMember {
   readonly id: string;
   readonly connected: boolean;
   /** Base URL of the member's HTTP API. */
@@ -42,7 +42,7 @@ export interface Member {
   readonly acks: AckStats | null;
 }
 
-export interface Cluster {
+export interface ClusterInfo {
   readonly id: string;
   readonly mode: 'cp' | 'ap';
   readonly ready: boolean;
@@ -62,7 +62,7 @@ export interface Cluster {
     readonly onDiskMicros: Readonly<Record<string, number>>;
   } | null;
   readonly voterSets: readonly (readonly string[])[];
-  readonly members: readonly Member[];
+  readonly members: readonly ClusterMember[];
   /** Nodes that are waiting to be added to the cluster. */
   readonly applicants: readonly { readonly id: string; readonly peer: string }[];
   /** Members that may still hold unreplicated spans from AP mode. */
@@ -75,13 +75,13 @@ const pollIntervalMs = 2_000;
 const timeoutMs = 4_000;
 
 /** Null until the first response arrives. */
-export const cluster = signal<Cluster | null>(null);
-/** The error of the last request, or null if it succeeded. After an error, `cluster` keeps its previous value. */
+export const clusterStatus = signal<ClusterInfo | null>(null);
+/** The error of the last request, or null if it succeeded. After an error, `clusterStatus` keeps its previous value. */
 export const clusterError = signal<ApiError | null>(null);
 
 async function fetchCluster(): Promise<void> {
   try {
-    cluster.value = await getJson<Cluster>('/api/v1/cluster', {}, AbortSignal.timeout(timeoutMs));
+    clusterStatus.value = await getJson<ClusterInfo>('/api/v1/cluster', {}, AbortSignal.timeout(timeoutMs));
     clusterError.value = null;
   } catch (error) {
     clusterError.value =
@@ -92,7 +92,7 @@ async function fetchCluster(): Promise<void> {
 }
 
 let isPolling = false;
-async function poll(): Promise<void> {
+async function pollCluster(): Promise<void> {
   if (isPolling || document.hidden) return;
   isPolling = true;
   await fetchCluster();
@@ -101,15 +101,15 @@ async function poll(): Promise<void> {
 
 /** Polls at a shorter interval until the returned function is called. */
 export function startFastPolling(intervalMs: number): () => void {
-  const timer = setInterval(() => void poll(), intervalMs);
+  const timer = setInterval(() => void pollCluster(), intervalMs);
   return () => clearInterval(timer);
 }
 
 export function startClusterPolling(): void {
   // Poll immediately, and again whenever the token changes.
   effect(() => {
-    if (tokenVersion.value >= 0) void poll();
+    if (tokenVersion.value >= 0) void pollCluster();
   });
-  setInterval(() => void poll(), pollIntervalMs);
-  document.addEventListener('visibilitychange', () => void poll());
+  setInterval(() => void pollCluster(), pollIntervalMs);
+  document.addEventListener('visibilitychange', () => void pollCluster());
 }

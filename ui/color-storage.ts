@@ -6,8 +6,8 @@ const maxStoredServices = 200;
 
 export function persistColors(): void {
   try {
-    const stored: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '[]');
-    for (const [service, index] of stored as [string, number][]) storedColors.set(service, index);
+    const storedEntries: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '[]');
+    for (const [service, index] of storedEntries as [string, number][]) storedColors.set(service, index);
   } catch {
     // Storage is unavailable or corrupt, so colors are assigned from scratch.
   }

@@ -28,12 +28,12 @@ const isDark = computed(() =>
 );
 
 export function watchTheme(): void {
-  const query = matchMedia('(prefers-color-scheme: dark)');
+  const darkModeQuery = matchMedia('(prefers-color-scheme: dark)');
   const updateSystemTheme = (): void => {
-    isSystemDark.value = query.matches;
+    isSystemDark.value = darkModeQuery.matches;
   };
   updateSystemTheme();
-  query.addEventListener('change', updateSystemTheme);
+  darkModeQuery.addEventListener('change', updateSystemTheme);
 }
 
 /** Starts at the stored index or a hash of the name, and probes linearly for an unused color. */
@@ -41,7 +41,8 @@ function assignColorIndex(service: string): number {
   let index = assignedColors.get(service);
   if (index !== undefined) return index;
   index = storedColors.get(service) ?? 0;
-  if (!storedColors.has(service)) for (const letter of service) index = (31 * index + letter.charCodeAt(0)) % 99_991;
+  if (!storedColors.has(service))
+    for (const character of service) index = (31 * index + character.charCodeAt(0)) % 99_991;
   const usedIndexes = new Set(assignedColors.values());
   for (let probeCount = 0; probeCount < paletteSize && usedIndexes.has(index % paletteSize); probeCount += 1)
     index += 1;
@@ -49,12 +50,15 @@ function assignColorIndex(service: string): number {
   return index % paletteSize;
 }
 
-/** `excluded` lists colors to avoid, such as those of adjacent services. */
-export function getServiceColor(service: string, excluded: readonly string[] = []): string {
+/**
+ * Returns the service's color. `excludedColors` are avoided if possible, for example because adjacent services use
+ * them.
+ */
+export function getServiceColor(service: string, excludedColors: readonly string[] = []): string {
   const colors = servicePalettes[isDark.value ? 'dark' : 'light'].split(' ');
   const preferredIndex = assignColorIndex(service);
   const candidates = [...colors.slice(preferredIndex), ...colors.slice(0, preferredIndex)];
-  return candidates.find((color) => !excluded.includes(color)) ?? (candidates[0] as string);
+  return candidates.find((color) => !excludedColors.includes(color)) ?? (candidates[0] as string);
 }
 
 /** The variables from base.css that canvases use. */

@@ -51,11 +51,11 @@ export type TimeZone = 'local' | 'utc';
 
 /** Returns `14:21:07.312`, preceded by `2026-12-21` if `date` is set. */
 export function formatTime(ms: number, zone: TimeZone, { date = false, fraction = true } = {}): string {
-  const shifted = new Date(zone === 'utc' ? ms : ms - new Date(ms).getTimezoneOffset() * 60_000);
-  if (Number.isNaN(shifted.getTime())) return 'at an unknown time';
-  const [day = '', time = ''] = shifted.toISOString().split('T');
-  const clock = time.slice(0, fraction ? 12 : 8);
-  return date ? `${day} ${clock}` : clock;
+  const zonedDate = new Date(zone === 'utc' ? ms : ms - new Date(ms).getTimezoneOffset() * 60_000);
+  if (Number.isNaN(zonedDate.getTime())) return 'at an unknown time';
+  const [day = '', time = ''] = zonedDate.toISOString().split('T');
+  const timeOfDay = time.slice(0, fraction ? 12 : 8);
+  return date ? `${day} ${timeOfDay}` : timeOfDay;
 }
 
 /** Returns `14:21`, with the date if the time is more than a day ago. */
@@ -85,13 +85,13 @@ export const formatBytes = (bytes: number): string => formatWithUnit(bytes, ['B'
 export const formatCompact = (count: number): string => formatWithUnit(count, ['', 'k', 'M', 'G']).trimEnd();
 
 function formatWithUnit(value: number, unitNames: readonly string[]): string {
-  let scaled = value;
+  let scaledValue = value;
   let unitIndex = 0;
-  while (scaled >= 999.5 && unitIndex < unitNames.length - 1) {
-    scaled /= 1_000;
+  while (scaledValue >= 999.5 && unitIndex < unitNames.length - 1) {
+    scaledValue /= 1_000;
     unitIndex += 1;
   }
-  return `${unitIndex === 0 ? scaled : formatThreeDigits(scaled)} ${unitNames[unitIndex]}`;
+  return `${unitIndex === 0 ? scaledValue : formatThreeDigits(scaledValue)} ${unitNames[unitIndex]}`;
 }
 
 export { formatDollars } from '../src/common/format.ts';

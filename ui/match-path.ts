@@ -6,10 +6,10 @@ export function matchPath(pattern: string, path: string): Record<string, string>
   const pathSegments = path.split('/').filter((segment) => segment !== '');
   if (patternSegments.length !== pathSegments.length) return null;
   const parameters: Record<string, string> = {};
-  for (const [index, name] of patternSegments.entries()) {
+  for (const [index, patternSegment] of patternSegments.entries()) {
     const segment = decodeSegment(pathSegments[index] ?? '');
-    if (name.startsWith(':')) parameters[name.slice(1)] = segment;
-    else if (name !== segment) return null;
+    if (patternSegment.startsWith(':')) parameters[patternSegment.slice(1)] = segment;
+    else if (patternSegment !== segment) return null;
   }
   return parameters;
 }

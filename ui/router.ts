@@ -49,8 +49,8 @@ export function withParameters({ path, parameters }: UiLocation, changes: Parame
 /** Navigates to `url` and adds a history entry. The `consistency` parameter is carried over. */
 export function navigate(url: string): void {
   const { consistency } = currentLocation.peek().parameters;
-  const next = parseLocation(url);
-  const target = consistency === undefined ? next : withParameters(next, { consistency });
+  const nextLocation = parseLocation(url);
+  const target = consistency === undefined ? nextLocation : withParameters(nextLocation, { consistency });
   history.pushState(null, '', proxyPath + formatUrl(target));
   currentLocation.value = target;
 }
@@ -63,12 +63,12 @@ export const pushParameters = (changes: ParameterChanges): void =>
 export const replaceParameters = (changes: ParameterChanges): void =>
   replaceLocation(withParameters(currentLocation.peek(), changes));
 
-/** Navigates to `next`, replacing the current history entry. */
-export function replaceLocation(next: UiLocation): void {
-  const url = formatUrl(next);
+/** Navigates to a location, replacing the current history entry. */
+export function replaceLocation(nextLocation: UiLocation): void {
+  const url = formatUrl(nextLocation);
   if (url === formatUrl(currentLocation.peek())) return;
   history.replaceState(null, '', proxyPath + url);
-  currentLocation.value = next;
+  currentLocation.value = nextLocation;
 }
 
 /** Starts handling the browser's back button and clicks on links within the UI. */

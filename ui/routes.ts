@@ -6,7 +6,7 @@ import { hasAgents } from './agent-detection.ts';
 import { lazy } from './shared/lazy.tsx';
 import { TracesView } from './views/traces/traces.tsx';
 
-export interface Route {
+export interface UiRoute {
   readonly path: string;
   /** The document title. */
   readonly title: string;
@@ -16,7 +16,7 @@ export interface Route {
   readonly view: ComponentType<ViewProps>;
 }
 
-export const routes: readonly Route[] = [
+export const uiRoutes: readonly UiRoute[] = [
   { path: '/ui/', title: 'Traces', navLabel: 'Traces', view: TracesView },
   {
     path: '/ui/services',

@@ -4,16 +4,16 @@
  */
 import { signal } from '@preact/signals';
 import { currentLocation, formatUrl } from './router.ts';
-import { getJson, request } from './api.ts';
+import { getJson, sendRequest } from './api.ts';
 import { clearStoredToken } from './token.ts';
 
-export interface User {
+export interface SignedInUser {
   readonly name: string;
   readonly roles: readonly string[];
 }
 
 /** Null if no user is signed in or the session has expired. */
-export const currentUser = signal<User | null>(null);
+export const currentUser = signal<SignedInUser | null>(null);
 /** The sign-in URL, or null if sign-in is unavailable. */
 const signInUrl = signal<string | null>(null);
 /** The identity provider's logout URL, or null if it has none. */
@@ -21,10 +21,13 @@ const signOutUrl = signal<string | null>(null);
 /** Whether a user has been signed in since the page loaded. */
 export const wasSignedIn = signal(false);
 
-/** Does nothing on nodes without --oidc, which omit the meta tag (src/api/ui/ui-routes.ts). */
+/**
+ * Fetches the current session. Does nothing on nodes without `--oidc`, which omit the sign-in meta tag
+ * (src/api/ui/ui-routes.ts).
+ */
 export async function loadSession(): Promise<void> {
   if (document.querySelector('meta[name="quorate-sign-in"]') === null) return;
-  const session = await getJson<{ signInAt: string | null; signOutAt: string | null; person: User | null }>(
+  const session = await getJson<{ signInAt: string | null; signOutAt: string | null; person: SignedInUser | null }>(
     '/sign-in/session',
   ).catch(() => null);
   if (session === null) return;
@@ -41,7 +44,7 @@ export function getSignInLink(): string | null {
 }
 
 export async function signOut(): Promise<void> {
-  await request('/sign-out', { method: 'POST' });
+  await sendRequest('/sign-out', { method: 'POST' });
   clearStoredToken();
   // Leave or reload the page, so that none of the user's data stays on screen.
   if (signOutUrl.value === null) location.reload();

@@ -1,7 +1,7 @@
 /** User preferences, kept in local storage. All other state is in the URL. */
 import { effect, signal } from '@preact/signals';
 
-export interface Settings {
+export interface UserSettings {
   readonly theme: 'system' | 'light' | 'dark';
   readonly zone: 'local' | 'utc';
   /** Whether single-character shortcuts are enabled (WCAG 2.1.4). */
@@ -17,7 +17,7 @@ export interface Settings {
 }
 
 const storageKey = 'quorate';
-export const defaultSettings: Settings = {
+export const defaultSettings: UserSettings = {
   theme: 'system',
   zone: 'local',
   singleKeys: true,
@@ -27,19 +27,20 @@ export const defaultSettings: Settings = {
   columns: '',
 };
 
-export const settings = signal<Settings>(defaultSettings);
+export const settings = signal<UserSettings>(defaultSettings);
 
-export function updateSettings(changes: Partial<Settings>): void {
+export function updateSettings(changes: Partial<UserSettings>): void {
   settings.value = { ...settings.peek(), ...changes };
 }
 
 /**
- * Loads the settings and saves them on every change. If storage is unavailable, they last until the page is reloaded.
+ * Loads the settings and saves them on every change. If storage is unavailable, changes last only until the page is
+ * reloaded.
  */
 export function persistSettings(): void {
   try {
-    const stored: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '{}');
-    if (typeof stored === 'object') settings.value = { ...defaultSettings, ...stored };
+    const storedSettings: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '{}');
+    if (typeof storedSettings === 'object') settings.value = { ...defaultSettings, ...storedSettings };
   } catch {
     // Keep the defaults.
   }

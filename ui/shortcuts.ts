@@ -82,7 +82,7 @@ export const traceShortcuts = {
   trace: {
     nextMatch: { keys: ['n'], description: 'next match' },
     previousMatch: { keys: ['N'], description: 'match before' },
-    selectNextError: { keys: ['e'], description: 'what made the trace fail, then the next error' },
+    nextError: { keys: ['e'], description: 'what made the trace fail, then the next error' },
     previousError: { keys: ['E'], description: 'error before' },
     criticalPath: { keys: ['c'], description: 'show only where the time went' },
     groups: { keys: ['g'], description: 'fold or unfold repeated calls' },
@@ -99,15 +99,15 @@ export const traceShortcuts = {
   },
 } as const satisfies ShortcutTable;
 
-type Groups = typeof commonShortcuts & typeof viewShortcuts & typeof traceShortcuts;
-export type ShortcutGroup = keyof Groups;
-export type Action = { [Group in keyof Groups]: keyof Groups[Group] }[keyof Groups];
+type ShortcutGroups = typeof commonShortcuts & typeof viewShortcuts & typeof traceShortcuts;
+export type ShortcutGroup = keyof ShortcutGroups;
+export type ShortcutAction = { [Group in keyof ShortcutGroups]: keyof ShortcutGroups[Group] }[keyof ShortcutGroups];
 /** Each handler receives the entry of `keys` that was pressed. */
-export type ShortcutHandlers = Partial<Record<Action, (keyChord: string) => void>>;
+export type ShortcutHandlers = Partial<Record<ShortcutAction, (keyChord: string) => void>>;
 
 /** All shortcuts installed on this page, by group. */
 export const shortcutGroups = new Map<string, Readonly<Record<string, Shortcut>>>();
-const actionsByKey = new Map<string, Action[]>();
+const actionsByKey = new Map<string, ShortcutAction[]>();
 
 /** Later entries take precedence. The top bar's fallback handlers are at the bottom. */
 const handlerStack: { readonly current: ShortcutHandlers }[] = [];
@@ -116,7 +116,7 @@ const handlerStack: { readonly current: ShortcutHandlers }[] = [];
 export function useShortcuts(handlers: ShortcutHandlers, { isFallback = false } = {}): void {
   const latestHandlers = useRef(handlers);
   latestHandlers.current = handlers;
-  // A layout effect, because users can press keys before the first paint.
+  // Use a layout effect, because users can press keys before the first paint.
   useLayoutEffect(() => {
     if (isFallback) handlerStack.unshift(latestHandlers);
     else handlerStack.push(latestHandlers);
@@ -148,7 +148,7 @@ export const hasHandler = (action: string): boolean =>
   handlerStack.some(({ current }) => Object.hasOwn(current, action));
 
 /** Runs the current handler of an action, for buttons that mirror a shortcut. */
-export function triggerAction(action: Action): void {
+export function triggerAction(action: ShortcutAction): void {
   handlerStack.findLast(({ current }) => Object.hasOwn(current, action))?.current[action]?.('');
 }
 
@@ -156,7 +156,7 @@ export function installShortcuts(...tables: readonly ShortcutTable[]): void {
   for (const [name, group] of tables.flatMap((table) => Object.entries(table))) {
     shortcutGroups.set(name, { ...shortcutGroups.get(name), ...group });
     for (const [action, { keys }] of Object.entries(group))
-      for (const key of keys) actionsByKey.set(key, [...(actionsByKey.get(key) ?? []), action as Action]);
+      for (const key of keys) actionsByKey.set(key, [...(actionsByKey.get(key) ?? []), action as ShortcutAction]);
   }
   addEventListener('keydown', (event) => {
     if (event.defaultPrevented || event.altKey || event.isComposing) return;
@@ -191,7 +191,14 @@ export function installShortcuts(...tables: readonly ShortcutTable[]): void {
   });
 }
 
-const rowMoveActions: ReadonlySet<Action> = new Set(['nextRow', 'previousRow', 'first', 'last', 'pageDown', 'pageUp']);
+const rowMoveActions: ReadonlySet<ShortcutAction> = new Set([
+  'nextRow',
+  'previousRow',
+  'first',
+  'last',
+  'pageDown',
+  'pageUp',
+]);
 
 const isTextInput = (element: HTMLElement): boolean =>
   element.isContentEditable ||

@@ -25,7 +25,7 @@ export function saveToken(token: string): void {
   tokenVersion.value += 1;
 }
 
-/** Takes effect on the next page load. */
+/** Removes the token from session storage. The page keeps using the token until it is reloaded. */
 export function clearStoredToken(): void {
   try {
     sessionStorage.removeItem(storageKey);

@@ -1,10 +1,10 @@
 /** Trusted Types policy for worker URLs. It accepts only scripts from the node's own origin. */
-interface Policy {
+interface TrustedTypesPolicy {
   createScriptURL(url: string): string;
 }
 declare global {
   // Not supported by all browsers.
-  var trustedTypes: { createPolicy(name: string, policy: Policy): Policy } | undefined;
+  var trustedTypes: { createPolicy(name: string, policy: TrustedTypesPolicy): TrustedTypesPolicy } | undefined;
 }
 
 const policy = globalThis.trustedTypes?.createPolicy('quorate', {

@@ -1,6 +1,6 @@
 /** Tests the error that the UI reports when a request fails. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { ApiError, request } from '../../ui/api.ts';
+import { ApiError, sendRequest } from '../../ui/api.ts';
 
 afterEach(() => vi.unstubAllGlobals());
 
@@ -12,7 +12,7 @@ test.each([
   ['text/html', '<h1>502 Bad Gateway</h1>', 'the node answered 503'],
 ])('derives the error message from a %s response', async (type, body, message) => {
   vi.stubGlobal('fetch', async () => new Response(body, { status: 503, headers: { 'content-type': type } }));
-  await expect(request('/api/v1/cluster')).rejects.toThrow(
+  await expect(sendRequest('/api/v1/cluster')).rejects.toThrow(
     new ApiError(type.endsWith('json') ? 'busy' : 'unknown', message),
   );
 });

@@ -1,6 +1,6 @@
 /** Tests the cluster view: quorum calculations, failure scenarios, the timeline and the headline. */
 import { describe, expect, test } from 'vitest';
-import type { Cluster, Member } from '../../ui/cluster-status.ts';
+import type { ClusterInfo, ClusterMember } from '../../ui/cluster-status.ts';
 import {
   getLeaderlessIntervals,
   listClusterEvents,
@@ -164,7 +164,7 @@ describe('timeline', () => {
   });
 });
 
-const createMember = (id: string, overrides: Partial<Member> = {}): Member => ({
+const createMember = (id: string, overrides: Partial<ClusterMember> = {}): ClusterMember => ({
   id,
   connected: true,
   http: null,
@@ -189,7 +189,7 @@ const createMember = (id: string, overrides: Partial<Member> = {}): Member => ({
   ...overrides,
 });
 
-const createStatus = (overrides: Partial<Cluster> = {}): Cluster => ({
+const createStatus = (overrides: Partial<ClusterInfo> = {}): ClusterInfo => ({
   id: 'n3',
   mode: 'cp',
   ready: true,

@@ -4,8 +4,8 @@ import {
   buildHeatmapGrid,
   getDurationLabels,
   toRelativeHeight,
-  type Histogram,
-  findNeighbor,
+  type TraceHistogram,
+  findNeighborCell,
   getRowStartNs,
   sumHistogram,
   countIncompleteColumns,
@@ -13,7 +13,7 @@ import {
 } from '../../ui/charts/heatmap-grid.ts';
 
 /** Each step lists one duration bucket (a power-of-two exponent) per span. Spans in the `failed` buckets are errors. */
-function createHistogram(steps: readonly (readonly number[])[], failed: readonly number[] = []): Histogram {
+function createHistogram(steps: readonly (readonly number[])[], failed: readonly number[] = []): TraceHistogram {
   const countByBucket = (spans: readonly number[]): number[] =>
     Array.from(
       { length: Math.max(0, ...spans.map((bucket) => bucket + 1)) },
@@ -94,9 +94,9 @@ test('moves to the next non-empty cell with the arrow keys, and stops at the edg
   const { cells } = buildHeatmapGrid(createHistogram([[20, 25], [], [], [20], [24]]));
   const right = { right: 1, up: 0 };
   const from = { column: 0, row: 0 };
-  expect(findNeighbor(cells, from, right)).toMatchObject({ column: 3, row: 0 });
-  expect(findNeighbor(cells, from, { right: 0, up: 1 })).toMatchObject({ column: 0, row: 5 });
-  expect(findNeighbor(cells, { column: 4, row: 4 }, right)).toBeUndefined();
+  expect(findNeighborCell(cells, from, right)).toMatchObject({ column: 3, row: 0 });
+  expect(findNeighborCell(cells, from, { right: 0, up: 1 })).toMatchObject({ column: 0, row: 5 });
+  expect(findNeighborCell(cells, { column: 4, row: 4 }, right)).toBeUndefined();
 });
 
 test('trims leading empty steps and future steps, but keeps a minimum width', () => {

@@ -10,14 +10,14 @@ const parsePeriod = (parameters: Record<string, string>) => getPeriod({ path: '/
 test("computes a new cluster's rates over the time since its first span", () => {
   const hour = parsePeriod({});
   expect(getEffectivePeriod(hour, nowMs - 59 * minuteMs, nowMs)).toEqual({
-    lengthMs: 60 * minuteMs,
+    durationMs: 60 * minuteMs,
     label: 'in the last hour',
   });
   expect(getEffectivePeriod(hour, nowMs - 10 * minuteMs, nowMs)).toMatchObject({
-    lengthMs: 10 * minuteMs,
+    durationMs: 10 * minuteMs,
     label: expect.stringMatching(/^since \d\d:20$/),
   });
-  expect(getEffectivePeriod(hour, nowMs + minuteMs, nowMs).lengthMs).toBeGreaterThan(0);
+  expect(getEffectivePeriod(hour, nowMs + minuteMs, nowMs).durationMs).toBeGreaterThan(0);
   expect(getEffectivePeriod(parsePeriod({ last: '7d' }), nowMs - 3 * 1_440 * minuteMs, nowMs).label).toMatch(
     /^since 2026-12-18 /,
   );
@@ -29,7 +29,7 @@ test('keeps an absolute period fixed', () => {
   const period = parsePeriod(parameters);
   expect(period.getParameters()).toEqual(parameters);
   expect(getEffectivePeriod(period, nowMs - 40 * minuteMs, nowMs)).toEqual({
-    lengthMs: 10 * minuteMs,
+    durationMs: 10 * minuteMs,
     label: period.label,
   });
 });
@@ -46,11 +46,11 @@ test('aligns multi-day periods to the hour, and shorter ones to the minute', () 
 });
 
 test('prefills the time picker with the current range, rounded to seconds', () => {
-  const lengthMs = 360 * minuteMs;
-  expect(formatInputValues({ from: null, to: null, lengthMs }, 'utc', nowMs)).toEqual([
+  const durationMs = 360 * minuteMs;
+  expect(formatInputValues({ from: null, to: null, durationMs }, 'utc', nowMs)).toEqual([
     '2026-12-21T08:30:00',
     '2026-12-21T14:30:00',
   ]);
   const [from, to] = [`${nowMs + 7_900}000000`, `${nowMs + 9_100}000000`];
-  expect(formatInputValues({ from, to, lengthMs }, 'utc', 0)).toEqual(['2026-12-21T14:30:07', '2026-12-21T14:30:10']);
+  expect(formatInputValues({ from, to, durationMs }, 'utc', 0)).toEqual(['2026-12-21T14:30:07', '2026-12-21T14:30:10']);
 });

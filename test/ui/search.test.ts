@@ -1,6 +1,6 @@
 /** Tests the traces view's search while the node is down, and while there are no results yet. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Cluster } from '../../ui/cluster-status.ts';
+import type { ClusterInfo } from '../../ui/cluster-status.ts';
 import { getPeerLinks } from '../../ui/shared/peer-links.tsx';
 import { hasRecovered } from '../../ui/shared/error-message.tsx';
 import {
@@ -85,7 +85,7 @@ test('links to the same page on the other connected nodes', () => {
   const status = {
     id: 'n1',
     members: [createMember('n1'), createMember('n2'), createMember('n3', false)],
-  } as unknown as Cluster;
+  } as unknown as ClusterInfo;
   expect(getPeerLinks(status, { path: '/ui/', parameters: { q: 'error' } })).toEqual([
     { node: 'n2', url: 'http://n2:4318/ui/?q=error' },
   ]);

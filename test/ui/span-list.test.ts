@@ -1,7 +1,7 @@
 /** Tests the list of individual spans: its order, headline, footer and CSV export. */
 import { expect, test } from 'vitest';
 import type { RankedTrace } from '../../src/common/api-types.ts';
-import type { Histogram } from '../../ui/charts/heatmap-grid.ts';
+import type { TraceHistogram } from '../../ui/charts/heatmap-grid.ts';
 import { buildSearchParameters, type TraceOrder, type SearchCriteria } from '../../ui/views/traces/search.ts';
 import { formatSpansCsv } from '../../ui/views/traces/list-download.ts';
 import { countTruncatedTraces, buildSpanLink, rankSpans } from '../../ui/views/traces/span-list.ts';
@@ -100,7 +100,7 @@ test.each([
   [[40], { sample: { traces: 20 } }, 'At least 40 spans.'],
 ])("bases the headline on the chart's counts: %j %j", (counts, overrides, expected) => {
   const failed = counts[0] === 0 ? 0 : 1;
-  const histogram: Histogram = {
+  const histogram: TraceHistogram = {
     ...{ fromMs: 0, stepMs: 1, counts, errors: [failed], durations: [counts], errorDurations: [[failed]] },
     ...{ searchedTo: null, counted: 'all', ...overrides },
   };

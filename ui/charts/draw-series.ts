@@ -25,7 +25,7 @@ export function drawBars(
 }
 
 /** Draws a heatmap: the more calls in a cell, the stronger its color. */
-export function drawCells(
+export function drawHeatmapCells(
   { ctx, height, stepWidth, colors }: PlotArea,
   { cells, rows, maxCount: maxValue }: HeatmapGrid,
 ): void {
@@ -55,10 +55,10 @@ export function drawDurationLabels({ ctx, height, colors }: PlotArea, grid: Heat
   }
 }
 
-/** Draws a line through durations in ns, with a break at each null value. */
+/** Draws a line through one duration per step, with a break at each null value. */
 export function drawDurationLine(
   { ctx, height, stepWidth }: PlotArea,
-  values: readonly (number | null)[],
+  durationsNs: readonly (number | null)[],
   grid: HeatmapGrid,
   color: string,
 ): void {
@@ -66,12 +66,12 @@ export function drawDurationLine(
   ctx.lineWidth = 1.5;
   ctx.beginPath();
   let isDrawing = false;
-  for (const [step, ns] of values.entries()) {
-    if (ns === null) {
+  for (const [step, durationNs] of durationsNs.entries()) {
+    if (durationNs === null) {
       isDrawing = false;
       continue;
     }
-    const top = height * (1 - toRelativeHeight(grid, Math.max(1, ns)));
+    const top = height * (1 - toRelativeHeight(grid, Math.max(1, durationNs)));
     if (!isDrawing) ctx.moveTo(step * stepWidth, top);
     ctx.lineTo((step + 0.15) * stepWidth, top);
     ctx.lineTo((step + 0.85) * stepWidth, top);

@@ -1,6 +1,6 @@
 /**
  * Data model of the duration heatmap. Columns are time steps. Rows are duration buckets on a logarithmic scale: each
- * row covers twice the durations of the one below, or a higher power of two if there would be too many rows.
+ * row's upper bound is twice its lower bound, or a higher power of two if there would otherwise be too many rows.
  */
 import { formatDuration, toMs } from '../format.ts';
 
@@ -11,7 +11,7 @@ import { formatDuration, toMs } from '../format.ts';
 export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number } | { readonly share: number };
 
 /** Response of `GET /api/v1/traces/histogram` (docs/http.md). */
-export interface Histogram {
+export interface TraceHistogram {
   readonly fromMs: number;
   readonly stepMs: number;
   /** Number of matches in each step. */
@@ -32,31 +32,34 @@ export interface Histogram {
  * Removes leading empty steps, keeping at least `minSteps`. Also removes future steps, unless clock skew has put spans
  * in them.
  */
-export function trimEmptySteps(histogram: Histogram, minSteps: number, nowMs: number): Histogram {
+export function trimEmptySteps(histogram: TraceHistogram, minSteps: number, nowMs: number): TraceHistogram {
   const { fromMs, stepMs, counts, errors, durations, errorDurations } = histogram;
-  const end = Math.max(counts.findLastIndex((count) => count > 0) + 1, Math.ceil((nowMs - fromMs) / stepMs));
-  const firstNonEmpty = counts.findIndex((count) => count > 0);
-  const first = Math.max(
+  const endStep = Math.max(counts.findLastIndex((count) => count > 0) + 1, Math.ceil((nowMs - fromMs) / stepMs));
+  const firstNonEmptyStep = counts.findIndex((count) => count > 0);
+  const firstStep = Math.max(
     0,
-    Math.min(firstNonEmpty === -1 ? 0 : firstNonEmpty, Math.min(end, counts.length) - minSteps),
+    Math.min(firstNonEmptyStep === -1 ? 0 : firstNonEmptyStep, Math.min(endStep, counts.length) - minSteps),
   );
   return {
     ...histogram,
-    fromMs: fromMs + first * stepMs,
-    counts: counts.slice(first, end),
-    errors: errors.slice(first, end),
-    durations: durations.slice(first, end),
-    errorDurations: errorDurations.slice(first, end),
+    fromMs: fromMs + firstStep * stepMs,
+    counts: counts.slice(firstStep, endStep),
+    errors: errors.slice(firstStep, endStep),
+    durations: durations.slice(firstStep, endStep),
+    errorDurations: errorDurations.slice(firstStep, endStep),
   };
 }
 
 /** Returns the number of leading columns whose spans have not all been counted. */
-export function countIncompleteColumns({ fromMs, stepMs, counts, searchedTo }: Histogram): number {
+export function countIncompleteColumns({ fromMs, stepMs, counts, searchedTo }: TraceHistogram): number {
   const columnCount = searchedTo === null ? 0 : Math.ceil((toMs(searchedTo) - fromMs) / stepMs);
   return Math.min(counts.length, Math.max(0, columnCount));
 }
 
-/** The interval (`over`, `upTo`] in ns. A null bound is unlimited. */
+/**
+ * The duration interval (`over`, `upTo`] in ns. A null bound is unlimited. The fields are named after the API
+ * parameters.
+ */
 export interface DurationRange {
   readonly over: number | null;
   readonly upTo: number | null;
@@ -70,20 +73,20 @@ export function formatDurationRange({ over, upTo }: DurationRange): string {
 
 /** Returns the number of spans in the duration range, and how many of them failed. */
 export function sumHistogram(
-  { durations, errorDurations }: Histogram,
+  { durations, errorDurations }: TraceHistogram,
   { over, upTo }: DurationRange,
 ): [number, number] {
-  const sum = (steps: Histogram['durations']): number => {
+  const sumInRange = (steps: TraceHistogram['durations']): number => {
     let total = 0;
     for (const step of steps)
       for (const [bucket, count] of step.entries())
         if (2 ** (bucket - 1) >= (over ?? 0) && 2 ** bucket <= (upTo ?? Infinity)) total += count;
     return total;
   };
-  return [sum(durations), sum(errorDurations)];
+  return [sumInRange(durations), sumInRange(errorDurations)];
 }
 
-export interface Cell {
+export interface HeatmapCell {
   readonly column: number;
   /** Row 0 holds the shortest durations. */
   readonly row: number;
@@ -95,7 +98,7 @@ export interface HeatmapGrid {
   readonly columns: number;
   readonly rows: number;
   /** Non-empty cells, ordered by descending duration and then by time. */
-  readonly cells: readonly Cell[];
+  readonly cells: readonly HeatmapCell[];
   readonly maxCount: number;
   /** Row r covers (2^(minExponent + r * bucketsPerRow), 2^(minExponent + (r + 1) * bucketsPerRow)] ns. */
   readonly minExponent: number;
@@ -106,9 +109,9 @@ export interface HeatmapGrid {
 const minRows = 6;
 const maxRows = 16;
 
-/** The grid is extended to cover `extraDurationsNs` as well. */
+/** Builds the grid for a histogram. The duration axis is extended to cover `extraDurationsNs` as well. */
 export function buildHeatmapGrid(
-  { durations, errorDurations }: Pick<Histogram, 'durations' | 'errorDurations'>,
+  { durations, errorDurations }: Pick<TraceHistogram, 'durations' | 'errorDurations'>,
   extraDurationsNs: readonly number[] = [],
 ): HeatmapGrid {
   const usedBuckets = durations.flatMap((step) => step.flatMap((count, bucket) => (count > 0 ? [bucket] : [])));
@@ -118,7 +121,7 @@ export function buildHeatmapGrid(
   const lowestBucket = usedBuckets.reduce((min, bucket) => (bucket === 0 ? min : Math.min(min, bucket)), highestBucket);
   const bucketsPerRow = Math.ceil((highestBucket - lowestBucket + 1) / maxRows);
   const minExponent = Math.max(0, lowestBucket - 1);
-  const rows = Math.max(minRows, Math.ceil((highestBucket - minExponent) / bucketsPerRow));
+  const rowCount = Math.max(minRows, Math.ceil((highestBucket - minExponent) / bucketsPerRow));
   const cellsByKey = new Map<string, { column: number; row: number; count: number; errors: number }>();
   for (const [column, step] of durations.entries())
     for (const [bucket, count] of step.entries()) {
@@ -132,7 +135,7 @@ export function buildHeatmapGrid(
   const cells = [...cellsByKey.values()].sort((a, b) => b.row - a.row || a.column - b.column);
   return {
     columns: durations.length,
-    rows,
+    rows: rowCount,
     cells,
     maxCount: Math.max(1, ...cells.map(({ count }) => count)),
     minExponent,
@@ -162,14 +165,15 @@ export const getDurationLabels = (grid: HeatmapGrid): { readonly text: string; r
     .filter(({ height }) => height >= 0 && height <= 1);
 
 /**
- * Returns the cell that an arrow key moves to, or undefined at the edge. One of `right` and `up` is ±1, the other 0.
+ * Returns the cell that an arrow key moves to, or undefined at the edge of the grid. The direction is a unit vector:
+ * either `right` or `up` is ±1, and the other is 0.
  */
-export function findNeighbor(
-  cells: readonly Cell[],
-  origin: Pick<Cell, 'column' | 'row'>,
+export function findNeighborCell(
+  cells: readonly HeatmapCell[],
+  origin: Pick<HeatmapCell, 'column' | 'row'>,
   { right, up }: { readonly right: number; readonly up: number },
-): Cell | undefined {
-  let nearest: Cell | undefined;
+): HeatmapCell | undefined {
+  let nearest: HeatmapCell | undefined;
   let minDistance = Infinity;
   for (const cell of cells) {
     const [columnDelta, rowDelta] = [cell.column - origin.column, cell.row - origin.row];

@@ -9,14 +9,14 @@ import { pluralize, formatDuration, formatTime } from '../format.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import { settings } from '../settings.ts';
 import {
-  type Cell,
+  type HeatmapCell,
   buildHeatmapGrid,
   getDurationLabels,
   type DurationRange,
   formatDurationRange,
   toRelativeHeight,
-  type Histogram,
-  findNeighbor,
+  type TraceHistogram,
+  findNeighborCell,
   getRowStartNs,
   countIncompleteColumns,
 } from './heatmap-grid.ts';
@@ -36,12 +36,12 @@ export interface HeatmapDot {
 }
 
 export interface HeatmapProps {
-  readonly histogram: Histogram;
+  readonly histogram: TraceHistogram;
   readonly dots: readonly HeatmapDot[];
   /** Singular noun for the counted items, such as `trace`. */
   readonly unit: string;
   readonly label: string;
-  /** The active duration filter. Cells outside it are dimmed. */
+  /** The active duration filter. Cells outside this range are dimmed. */
   readonly selectedRange: DurationRange;
   readonly onOpen: (cell: HeatmapArea) => void;
   readonly onSelect: (area: HeatmapArea) => void;
@@ -52,7 +52,7 @@ export interface HeatmapProps {
 /** Shown while no cell is hovered. */
 const defaultLegend = 'Drag to choose. Strong colour: many. Red: failed.';
 
-type CellPosition = Pick<Cell, 'column' | 'row'>;
+type CellPosition = Pick<HeatmapCell, 'column' | 'row'>;
 interface Drag {
   readonly from: CellPosition;
   readonly to: CellPosition;
@@ -81,23 +81,26 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
   const { zone } = settings.value;
   const gridRef = useRef<HTMLDivElement>(null);
   /** The cell that last had keyboard focus. */
-  const [focused, setFocused] = useState<CellPosition | null>(null);
+  const [focusedPosition, setFocusedPosition] = useState<CellPosition | null>(null);
   const [drag, setDrag] = useState<Drag | null>(null);
-  const [hovered, setHovered] = useState<CellPosition | null>(null);
+  const [hoveredPosition, setHoveredPosition] = useState<CellPosition | null>(null);
   // Defaults to the slowest cell in the newest column.
   const currentCell =
-    cells.find((cell) => focused !== null && isSameCell(cell, focused)) ??
-    cells.reduce<Cell | undefined>((newest, cell) => (cell.column > (newest?.column ?? -1) ? cell : newest), undefined);
+    cells.find((cell) => focusedPosition !== null && isSameCell(cell, focusedPosition)) ??
+    cells.reduce<HeatmapCell | undefined>(
+      (newest, cell) => (cell.column > (newest?.column ?? -1) ? cell : newest),
+      undefined,
+    );
 
   const toArea = ({ from, to }: Drag): HeatmapArea => {
     const [top, bottom] = [Math.max(from.row, to.row), Math.min(from.row, to.row)];
     const [left, right] = [Math.min(from.column, to.column), Math.max(from.column, to.column)];
-    const durations = {
+    const durationRange = {
       over: bottom === 0 ? null : getRowStartNs(grid, bottom),
       upTo: top === rows - 1 ? null : getRowStartNs(grid, top + 1),
     };
     return {
-      ...durations,
+      ...durationRange,
       fromMs: fromMs + left * stepMs,
       toMs: fromMs + (right + 1) * stepMs,
     };
@@ -107,10 +110,10 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
     [`${formatMinute(selection.fromMs)} to ${formatMinute(selection.toMs)}`, formatDurationRange(selection)]
       .filter(Boolean)
       .join(', ');
-  const describeCell = ({ column, row, count, errors }: Cell): string => {
-    const durations = { over: row === 0 ? null : getRowStartNs(grid, row), upTo: getRowStartNs(grid, row + 1) };
+  const describeCell = ({ column, row, count, errors }: HeatmapCell): string => {
+    const durationRange = { over: row === 0 ? null : getRowStartNs(grid, row), upTo: getRowStartNs(grid, row + 1) };
     const errorSuffix = errors === 0 ? '' : `, ${errors} failed`;
-    return `${formatMinute(fromMs + column * stepMs)}, ${formatDurationRange(durations)}: ${pluralize(count, unit)}${errorSuffix}`;
+    return `${formatMinute(fromMs + column * stepMs)}, ${formatDurationRange(durationRange)}: ${pluralize(count, unit)}${errorSuffix}`;
   };
   const locatePointer = (event: PointerEvent): CellPosition => {
     const box = gridRef.current?.getBoundingClientRect() ?? new DOMRect(0, 0, 1, 1);
@@ -139,7 +142,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
       setDrag({ from, to: { column, row } });
     } else if (direction !== undefined) {
       setDrag(null);
-      focusCell(findNeighbor(cells, currentCell, direction) ?? currentCell);
+      focusCell(findNeighborCell(cells, currentCell, direction) ?? currentCell);
     } else if (event.key === 'Enter') finishDrag(drag ?? { from: currentCell, to: currentCell });
     else if (event.key === 'Escape' && drag !== null) setDrag(null);
     else if (event.key === 'Escape' && event.target instanceof HTMLElement) event.target.blur();
@@ -147,12 +150,12 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
     event.preventDefault();
   };
 
-  const isOutsideSelection = ({ row }: Cell): boolean =>
+  const isOutsideSelection = ({ row }: HeatmapCell): boolean =>
     (selectedRange.over !== null && getRowStartNs(grid, row) < selectedRange.over) ||
     (selectedRange.upTo !== null && getRowStartNs(grid, row + 1) > selectedRange.upTo);
-  const hoveredCell = cells.find((cell) => hovered !== null && isSameCell(cell, hovered));
+  const hoveredCell = cells.find((cell) => hoveredPosition !== null && isSameCell(cell, hoveredPosition));
   const rowsWithCells = [...new Set(cells.map(({ row }) => row))];
-  const area = drag === null || isSameCell(drag.from, drag.to) ? null : drag;
+  const selectionDrag = drag === null || isSameCell(drag.from, drag.to) ? null : drag;
   return (
     <figure class="cells" style={{ '--rows': rows, '--columns': columns }}>
       {getDurationLabels(grid).map(({ text, height }) => (
@@ -175,13 +178,13 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
         }}
         onPointerMove={(event) => {
           const to = locatePointer(event);
-          if (hovered === null || !isSameCell(to, hovered)) setHovered(to);
+          if (hoveredPosition === null || !isSameCell(to, hoveredPosition)) setHoveredPosition(to);
           if (drag !== null && event.currentTarget.hasPointerCapture(event.pointerId) && !isSameCell(to, drag.to))
             setDrag({ ...drag, to });
         }}
         onPointerUp={() => drag !== null && finishDrag(drag)}
         onPointerCancel={() => setDrag(null)}
-        onPointerLeave={() => setHovered(null)}
+        onPointerLeave={() => setHoveredPosition(null)}
       >
         {incompleteColumnCount === 0 ? null : (
           <div
@@ -203,10 +206,10 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
                   tabIndex={cell === currentCell ? 0 : -1}
                   data-cell={`${cell.row} ${cell.column}`}
                   onFocus={() => {
-                    setFocused(cell);
-                    setHovered(cell);
+                    setFocusedPosition(cell);
+                    setHoveredPosition(cell);
                   }}
-                  onBlur={() => setHovered(null)}
+                  onBlur={() => setHoveredPosition(null)}
                   style={{
                     'grid-row': rows - cell.row,
                     'grid-column': cell.column + 1,
@@ -219,7 +222,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
           </div>
         ))}
         {dots.map(({ traceId, atMs, durationNs }) => (
-          // Hidden from assistive technology, because the list below has the same link.
+          // The dot is hidden from assistive technology, because the trace list has the same link.
           <a
             key={traceId}
             class="dot"
@@ -234,12 +237,12 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
             }}
           />
         ))}
-        {area === null ? null : (
+        {selectionDrag === null ? null : (
           <div
             class="area"
             style={{
-              'grid-row': `${rows - Math.max(area.from.row, area.to.row)} / ${rows - Math.min(area.from.row, area.to.row) + 1}`,
-              'grid-column': `${Math.min(area.from.column, area.to.column) + 1} / ${Math.max(area.from.column, area.to.column) + 2}`,
+              'grid-row': `${rows - Math.max(selectionDrag.from.row, selectionDrag.to.row)} / ${rows - Math.min(selectionDrag.from.row, selectionDrag.to.row) + 1}`,
+              'grid-column': `${Math.min(selectionDrag.from.column, selectionDrag.to.column) + 1} / ${Math.max(selectionDrag.from.column, selectionDrag.to.column) + 2}`,
             }}
           />
         )}
@@ -258,8 +261,8 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
         })}
       </div>
       <p class="legend" aria-hidden="true">
-        {area !== null
-          ? describeArea(toArea(area))
+        {selectionDrag !== null
+          ? describeArea(toArea(selectionDrag))
           : hoveredCell === undefined
             ? defaultLegend
             : describeCell(hoveredCell)}

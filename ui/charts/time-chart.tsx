@@ -8,7 +8,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { palette, type Palette } from '../colors.ts';
 import { settings } from '../settings.ts';
 import { chartFont, prepareCanvas } from './canvas.ts';
-import { rangeLength, type Range } from './range.ts';
+import { getRangeLength, type AxisRange } from './range.ts';
 import type { TimeZone } from '../format.ts';
 import { type ChartMark, computeTimeTicks } from './time-ticks.ts';
 
@@ -21,14 +21,17 @@ export interface PlotArea {
   readonly colors: Palette;
 }
 
-/** The highlighted steps, from `anchor` to `to` inclusive, in either order. */
+/**
+ * The highlighted steps, from `anchor` to `head` inclusive. As in a text selection, `head` is the end that moves, and
+ * can precede `anchor`.
+ */
 export interface ChartCursor {
   readonly anchor: number;
   readonly to: number;
 }
 
 /** Returns the highlighted steps as a half-open range. */
-export const toStepRange = ({ anchor, to }: ChartCursor): Range => ({
+export const toStepRange = ({ anchor, to }: ChartCursor): AxisRange => ({
   from: Math.min(anchor, to),
   to: Math.max(anchor, to) + 1,
 });
@@ -39,18 +42,20 @@ export interface TimeChartProps {
   readonly label: string;
   readonly fromMs: number;
   readonly stepMs: number;
+  /** Number of time steps. */
   readonly steps: number;
   /** Events to annotate, such as deployments. */
   readonly marks?: readonly ChartMark[];
   readonly cursor: Signal<ChartCursor | null>;
   /** Returns the caption for a range of steps, or for the whole chart if `steps` is null. */
-  readonly describe: (steps: Range | null) => string;
+  readonly describe: (steps: AxisRange | null) => string;
   readonly draw: (area: PlotArea) => void;
   /**
-   * `steps` is half-open. If `selectsHeight` is set, `heights` is the selected fraction of the height, from the bottom.
+   * Called after a click or drag. `steps` is a half-open range. If `canSelectHeight` is set, `heights` is the selected
+   * vertical range, from 0 at the bottom to 1 at the top.
    */
-  readonly onSelect: (steps: Range, heights: Range) => void;
-  readonly selectsHeight?: boolean;
+  readonly onSelect: (steps: AxisRange, heights: AxisRange) => void;
+  readonly canSelectHeight?: boolean;
 }
 
 const labelHeightPx = 14;
@@ -65,7 +70,7 @@ interface Drag {
 }
 
 export function TimeChart(props: TimeChartProps) {
-  const { title, label, fromMs, stepMs, steps, marks = [], cursor, describe, selectsHeight = false } = props;
+  const { title, label, fromMs, stepMs, steps, marks = [], cursor, describe, canSelectHeight = false } = props;
   const canvas = useRef<HTMLCanvasElement>(null);
   const drag = useRef<Drag | null>(null);
   const colors = palette.value;
@@ -81,7 +86,7 @@ export function TimeChart(props: TimeChartProps) {
     drawTimeAxis(ctx, { width, base: height, range, zone, colors });
     ctx.font = chartFont;
     ctx.textBaseline = 'middle';
-    const labelEnds = Array<number>(maxLabelLines).fill(0);
+    const labelEndsPx = Array<number>(maxLabelLines).fill(0);
     for (const { atMs, label: name } of marks) {
       const left = Math.round(((atMs - fromMs) / (steps * stepMs)) * width);
       ctx.fillStyle = colors.accent;
@@ -93,10 +98,10 @@ export function TimeChart(props: TimeChartProps) {
       ctx.fill();
       const textWidth = ctx.measureText(name).width + 8;
       const labelLeft = left + textWidth > width ? left - textWidth : left + 1;
-      const line = labelEnds.findIndex((end) => end <= labelLeft);
-      // No room for this label. The caption still shows it on hover.
+      const line = labelEndsPx.findIndex((end) => end <= labelLeft);
+      // Skip a label that does not fit. The caption still shows the event on hover.
       if (line === -1) continue;
-      labelEnds[line] = labelLeft + textWidth;
+      labelEndsPx[line] = labelLeft + textWidth;
       const top = line * labelHeightPx;
       ctx.globalAlpha = 0.85;
       ctx.fillStyle = colors.ground;
@@ -108,9 +113,9 @@ export function TimeChart(props: TimeChartProps) {
     ctx.fillStyle = colors.accent;
     if (cursorSteps !== null) {
       ctx.globalAlpha = 0.25;
-      ctx.fillRect(cursorSteps.from * stepWidth, 0, Math.max(1, rangeLength(cursorSteps) * stepWidth), height);
+      ctx.fillRect(cursorSteps.from * stepWidth, 0, Math.max(1, getRangeLength(cursorSteps) * stepWidth), height);
     }
-    if (drag.current !== null && selectsHeight) {
+    if (drag.current !== null && canSelectHeight) {
       const { x, y, toX, toY } = drag.current;
       ctx.fillRect(Math.min(x, toX), Math.min(y, toY), Math.abs(toX - x), Math.abs(toY - y));
     }
@@ -134,7 +139,7 @@ export function TimeChart(props: TimeChartProps) {
     const isClick = Math.abs(toX - x) + Math.abs(toY - y) < 4;
     props.onSelect(
       { from: toStep(Math.min(x, toX)), to: toStep(Math.max(x, toX)) + 1 },
-      isClick || !selectsHeight
+      isClick || !canSelectHeight
         ? { from: 0, to: 1 }
         : { from: toRelativeY(Math.max(y, toY)), to: toRelativeY(Math.min(y, toY)) },
     );
@@ -152,9 +157,10 @@ export function TimeChart(props: TimeChartProps) {
           drag.current = { x, y, toX: x, toY: y };
         }}
         onPointerMove={({ offsetX, offsetY }) => {
-          const to = toStep(offsetX);
-          const anchor = drag.current === null ? to : toStep(drag.current.x);
-          if (cursor.value?.anchor !== anchor || cursor.value.to !== to) cursor.value = { anchor, to };
+          const pointerStep = toStep(offsetX);
+          const anchor = drag.current === null ? pointerStep : toStep(drag.current.x);
+          if (cursor.value?.anchor !== anchor || cursor.value.to !== pointerStep)
+            cursor.value = { anchor, to: pointerStep };
           if (drag.current === null) return;
           drag.current.toX = offsetX;
           drag.current.toY = offsetY;
@@ -163,9 +169,9 @@ export function TimeChart(props: TimeChartProps) {
         onPointerLeave={() => (cursor.value = null)}
         onPointerUp={() => {
           if (drag.current === null) return;
-          const dragged = drag.current;
+          const finishedDrag = drag.current;
           drag.current = null;
-          finishDrag(dragged);
+          finishDrag(finishedDrag);
         }}
         onPointerCancel={() => (drag.current = null)}
       />
@@ -178,14 +184,20 @@ const axisHeightPx = 17;
 /** Draws the time axis below the y coordinate `base`. `range` is in ms since the epoch. */
 function drawTimeAxis(
   ctx: CanvasRenderingContext2D,
-  { width, base, range, zone, colors }: { width: number; base: number; range: Range; zone: TimeZone; colors: Palette },
+  {
+    width,
+    base,
+    range,
+    zone,
+    colors,
+  }: { width: number; base: number; range: AxisRange; zone: TimeZone; colors: Palette },
 ): void {
   ctx.fillStyle = colors.line;
   ctx.fillRect(0, base, width, 1);
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
   for (const { atMs, text } of computeTimeTicks(range, width / 90, zone)) {
-    const left = ((atMs - range.from) / rangeLength(range)) * width;
+    const left = ((atMs - range.from) / getRangeLength(range)) * width;
     ctx.fillStyle = colors.line;
     ctx.fillRect(Math.round(left), base, 1, 5);
     ctx.fillStyle = colors.quiet;

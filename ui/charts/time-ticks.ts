@@ -1,7 +1,7 @@
 /** Computes round wall-clock times for the ticks of a time axis. */
 import type { TimeZone } from '../format.ts';
 import { formatTime } from '../format.ts';
-import { rangeLength, type Range } from './range.ts';
+import { getRangeLength, type AxisRange } from './range.ts';
 
 const secondMs = 1_000;
 const minuteMs = 60 * secondMs;
@@ -25,9 +25,9 @@ export interface ChartMark extends TimeTick {
   readonly label: string;
 }
 
-/** Returns about `maxTicks` ticks, or fewer, within a range in ms since the epoch. */
-export function computeTimeTicks(range: Range, maxTicks: number, zone: TimeZone): TimeTick[] {
-  const stepMs = tickIntervalsMs.find((candidate) => rangeLength(range) / candidate <= maxTicks) ?? dayMs * 365;
+/** Returns the ticks within a range in ms since the epoch. `maxTicks` is an approximate limit on their number. */
+export function computeTimeTicks(range: AxisRange, maxTicks: number, zone: TimeZone): TimeTick[] {
+  const stepMs = tickIntervalsMs.find((candidate) => getRangeLength(range) / candidate <= maxTicks) ?? dayMs * 365;
   // Align the ticks to midnight in the selected time zone.
   const zoneOffsetMs = zone === 'utc' ? 0 : -new Date(range.from).getTimezoneOffset() * minuteMs;
   const ticks: TimeTick[] = [];

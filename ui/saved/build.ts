@@ -1,7 +1,7 @@
 /**
- * Vite plugin that builds the viewer for saved traces. `import page from './saved.tsx?page'` yields its HTML as a
- * string, with the script and styles inlined. The content security policy allows only their hashes, so span data can
- * never run as code.
+ * Vite plugin that builds the viewer for saved traces. `import page from './saved.tsx?page'` yields the viewer's HTML
+ * as a string, with the script and styles inlined. The content security policy allows only that script and those
+ * styles, by hash, so span data can never run as code.
  */
 import { createHash } from 'node:crypto';
 import { build, type InlineConfig, type Plugin } from 'vite';
@@ -26,7 +26,7 @@ interface BundleOutput {
   readonly source?: string;
 }
 
-async function buildPage(input: string, options: Pick<InlineConfig, 'oxc' | 'build'>): Promise<string> {
+async function buildPage(entryPath: string, options: Pick<InlineConfig, 'oxc' | 'build'>): Promise<string> {
   const buildResult = await build({
     ...options,
     configFile: false,
@@ -37,7 +37,7 @@ async function buildPage(input: string, options: Pick<InlineConfig, 'oxc' | 'bui
       ...options.build,
       write: false,
       cssCodeSplit: false,
-      rolldownOptions: { input, output: { format: 'iife' } },
+      rolldownOptions: { input: entryPath, output: { format: 'iife' } },
     },
   });
   const [{ output } = { output: [] }] = [buildResult].flat() as readonly { readonly output: readonly BundleOutput[] }[];
@@ -45,11 +45,11 @@ async function buildPage(input: string, options: Pick<InlineConfig, 'oxc' | 'bui
   const style = output.find(({ type }) => type === 'asset')?.source ?? '';
   if (output.length !== 2 || /<\/script|<!--/i.test(script) || /<\/style/i.test(style))
     throw new Error('the page of a saved trace must be one script and one style sheet that can stand in HTML');
-  const hash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
+  const toCspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
   const policy = [
     "default-src 'none'",
-    `script-src ${hash(script)}`,
-    `style-src ${hash(style)}`,
+    `script-src ${toCspHash(script)}`,
+    `style-src ${toCspHash(style)}`,
     // Allows images embedded in messages.
     'img-src data:',
     "base-uri 'none'",

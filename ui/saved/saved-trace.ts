@@ -12,19 +12,22 @@ export interface SavedTrace {
   readonly parameters: Readonly<Record<string, string>>;
   /** The agent conversation, or null if the trace has none. */
   readonly run: AgentRun | null;
-  /** Protobuf, gzipped and base64-encoded. */
+  /** The spans as protobuf, gzipped and base64-encoded. */
   readonly spans: string;
 }
 
 /** Marks where the trace is inserted into the built page (ui/saved/build.ts). */
 export const tracePlaceholder = '"the trace"';
 
-/** Returns the parts of the file. Every `<` is escaped, so that span data and URLs cannot close the script element. */
-export function embedTrace(page: string, saved: SavedTrace): string[] {
-  const offset = page.indexOf(tracePlaceholder);
+/**
+ * Inserts the trace into the viewer's HTML, and returns the resulting file in chunks. Every `<` is escaped, so that
+ * span data and URLs cannot close the script element.
+ */
+export function embedTrace(pageHtml: string, savedTrace: SavedTrace): string[] {
+  const offset = pageHtml.indexOf(tracePlaceholder);
   return [
-    page.slice(0, offset),
-    JSON.stringify(saved).replaceAll('<', String.raw`\u003c`),
-    page.slice(offset + tracePlaceholder.length),
+    pageHtml.slice(0, offset),
+    JSON.stringify(savedTrace).replaceAll('<', String.raw`\u003c`),
+    pageHtml.slice(offset + tracePlaceholder.length),
   ];
 }

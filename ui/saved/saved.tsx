@@ -14,14 +14,14 @@ import { triggerAction, commonShortcuts, installShortcuts, traceShortcuts, useSh
 import { persistSettings, updateSettings, settings } from '../settings.ts';
 import { toastMessage } from '../shell/clipboard.ts';
 import { HelpDialog, isHelpOpen } from '../shell/help.tsx';
-import { Conversation } from '../trace/agents/conversation.tsx';
+import { ConversationPanel } from '../trace/agents/conversation.tsx';
 import { decodeSpanDetails } from '../trace/span-details.ts';
 import { findSpans } from '../trace/find-spans.ts';
-import { buildLoadedTrace } from '../trace/loaded-trace.ts';
-import { SpanColumns } from '../trace/span-columns.ts';
+import { analyzeTrace } from '../trace/analyze-trace.ts';
+import { SpanColumnTable } from '../trace/span-columns.ts';
 import { TraceState } from '../trace/trace-state.ts';
 import { findMainRoot, getSpanName, noIndex } from '../trace/trace.ts';
-import { TracePage } from '../trace/trace-page.tsx';
+import { TraceViewer } from '../trace/trace-page.tsx';
 import type { SavedTrace } from './saved-trace.ts';
 
 function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly state: TraceState }) {
@@ -67,7 +67,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
         </form>
       </header>
       <main>
-        <TracePage state={state} loaded={loaded} conversation={Conversation} onLeave={() => undefined} />
+        <TraceViewer state={state} loaded={loaded} conversation={ConversationPanel} onLeave={() => undefined} />
       </main>
       <HelpDialog />
       <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
@@ -79,10 +79,10 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
  * Some browsers do not let a local file change its URL. Everything still works, except for linking to the current view.
  */
 function ignoreHistoryErrors(): void {
-  const replace = history.replaceState.bind(history);
+  const originalReplaceState = history.replaceState.bind(history);
   history.replaceState = (...args) => {
     try {
-      replace(...args);
+      originalReplaceState(...args);
     } catch {
       // The URL stays unchanged.
     }
@@ -99,35 +99,35 @@ function redirectLinksToNode(nodeUrl: string): void {
   });
 }
 
-async function start(): Promise<void> {
-  const saved = JSON.parse(document.querySelector('#saved')?.textContent ?? '') as SavedTrace;
+async function startViewer(): Promise<void> {
+  const savedTrace = JSON.parse(document.querySelector('#saved')?.textContent ?? '') as SavedTrace;
   persistSettings();
   watchTheme();
   installShortcuts(commonShortcuts, traceShortcuts);
   ignoreHistoryErrors();
-  redirectLinksToNode(saved.from);
+  redirectLinksToNode(savedTrace.from);
   const initialLocation = parseLocation(location.href);
   currentLocation.value =
     Object.keys(initialLocation.parameters).length > 0
       ? initialLocation
-      : { ...initialLocation, parameters: saved.parameters };
+      : { ...initialLocation, parameters: savedTrace.parameters };
 
-  const compressed = Uint8Array.from(atob(saved.spans), (character) => character.charCodeAt(0));
-  const stream = new Blob([compressed]).stream().pipeThrough(new DecompressionStream('gzip'));
-  const columns = new SpanColumns();
-  columns.add(new Uint8Array(await new Response(stream).arrayBuffer()));
-  const loaded = buildLoadedTrace(columns, saved.source, true);
+  const compressedBytes = Uint8Array.from(atob(savedTrace.spans), (character) => character.charCodeAt(0));
+  const stream = new Blob([compressedBytes]).stream().pipeThrough(new DecompressionStream('gzip'));
+  const columns = new SpanColumnTable();
+  columns.addPage(new Uint8Array(await new Response(stream).arrayBuffer()));
+  const loaded = analyzeTrace(columns, savedTrace.source, true);
   const { trace } = loaded;
-  const state = new TraceState(saved.id, {
+  const state = new TraceState(savedTrace.id, {
     getDetails: async (span) => decodeSpanDetails(columns, span),
     find: async (text) => findSpans(columns, text),
-    getAgentRun: async () => saved.run,
+    getAgentRun: async () => savedTrace.run,
     close: () => undefined,
   });
   state.setTrace(loaded);
   const root = findMainRoot(trace);
-  document.title = `${root === noIndex ? saved.id : getSpanName(trace, root)} · Quorate`;
-  render(<SavedTracePage saved={saved} state={state} />, document.body);
+  document.title = `${root === noIndex ? savedTrace.id : getSpanName(trace, root)} · Quorate`;
+  render(<SavedTracePage saved={savedTrace} state={state} />, document.body);
 }
 
-void start();
+void startViewer();

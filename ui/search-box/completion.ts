@@ -12,13 +12,13 @@ export interface Suggestion {
 }
 
 /** The word before the caret, and its offset in the query. */
-export interface Word {
+export interface PartialWord {
   readonly from: number;
   readonly text: string;
 }
 
 /** A quoted string can contain spaces. Parentheses and braces start a new word. */
-export function getWordBeforeCaret(query: string, caret: number): Word {
+export function getWordBeforeCaret(query: string, caret: number): PartialWord {
   const textBeforeCaret = query.slice(0, caret);
   const text = /(?:"(?:\\.|[^"\\])*"?|[^\s"(){}])*$/.exec(textBeforeCaret)?.[0] ?? '';
   const negationLength = /^[-!]/.test(text) ? 1 : 0;
@@ -64,14 +64,14 @@ const fetchAddresses = async (service: string | null): Promise<string[]> => {
   return series.filter(({ name, to }) => to !== '' && (service ?? name) === name).map(({ to }) => to);
 };
 
-const fetchValues = async (path: string): Promise<string[]> =>
+const fetchAttributeValues = async (path: string): Promise<string[]> =>
   (await getCachedJson<{ values: readonly { value: string | number | boolean }[] }>(path)).values.map(({ value }) =>
     String(value),
   );
 
 const fetchVersions = (service: string | null): Promise<string[]> => {
   const serviceFilter = service === null ? '' : `&service=${encodeURIComponent(service)}`;
-  return fetchValues(`/api/v1/attributes/service.version/values?limit=50${serviceFilter}`);
+  return fetchAttributeValues(`/api/v1/attributes/service.version/values?limit=50${serviceFilter}`);
 };
 
 /** Each agent SDK uses different attribute keys for the same field. */
@@ -82,9 +82,9 @@ const agentAttributeKeys: Readonly<Record<string, readonly string[]>> = {
   conversation: genAiKeys.conversation,
 };
 const fetchAgentValues = async (keys: readonly string[]): Promise<string[]> =>
-  (await Promise.all(keys.map((key) => fetchValues(`/api/v1/attributes/${key}/values?limit=50`)))).flat();
+  (await Promise.all(keys.map((key) => fetchAttributeValues(`/api/v1/attributes/${key}/values?limit=50`)))).flat();
 
-/** Returns the names that start with `typed`, followed by those that contain it. */
+/** Returns the names that start with `typedText`, followed by those that contain it. */
 export function rankMatches(names: readonly string[], typedText: string): string[] {
   const term = typedText.replaceAll('"', '').toLowerCase();
   const rank = (name: string): number => {
@@ -94,7 +94,7 @@ export function rankMatches(names: readonly string[], typedText: string): string
   return [...new Set(names)].filter((name) => rank(name) < 2).sort((a, b) => rank(a) - rank(b));
 }
 
-/** Suggests stored operation names and attribute values that match `typed`. */
+/** Suggests stored operation names and attribute values that match `typedText`. */
 const suggestStoredValues = async (typedText: string): Promise<Suggestion[]> =>
   (await fetchMatchingConditions(typedText.replaceAll('"', '')))
     .filter(({ condition }) => !condition.startsWith('service:'))
@@ -103,14 +103,17 @@ const suggestStoredValues = async (typedText: string): Promise<Suggestion[]> =>
       description: condition.startsWith('operation:') ? 'an operation' : 'a value',
     }));
 
-/** Suggests the saved searches whose names match `typed`, or all of them if it is empty. */
-export const suggestSavedSearches = (savedMatches: readonly SavedSearch[], typedText: string): Suggestion[] =>
-  savedMatches
+/** Suggests the saved searches whose names match `typedText`, or all saved searches if `typedText` is empty. */
+export const suggestSavedSearches = (searches: readonly SavedSearch[], typedText: string): Suggestion[] =>
+  searches
     .filter(({ name }) => typedText === '' || name?.toLowerCase().includes(typedText.toLowerCase()) === true)
     .map(({ q, name }) => ({ text: q, description: name ?? 'searched before' }));
 
-/** Returns completions for `word`. The whole `query` is needed because operation names depend on its service. */
-export async function getSuggestions(query: string, word: Word): Promise<Suggestion[]> {
+/**
+ * Returns completions for `word`. The whole `query` is needed because the suggested operation names depend on the
+ * service that it selects.
+ */
+export async function getSuggestions(query: string, word: PartialWord): Promise<Suggestion[]> {
   const savedMatches = query.trim() === word.text ? suggestSavedSearches(savedSearches.peek(), word.text) : [];
   const conditions = (await suggestConditions(query, word)).filter(({ text }) =>
     savedMatches.every((suggestion) => suggestion.text !== text),
@@ -118,7 +121,7 @@ export async function getSuggestions(query: string, word: Word): Promise<Suggest
   return [...savedMatches, ...conditions];
 }
 
-async function suggestConditions(query: string, word: Word): Promise<Suggestion[]> {
+async function suggestConditions(query: string, word: PartialWord): Promise<Suggestion[]> {
   const [, field = '', operator = '', typedText = ''] =
     /^("(?:\\.|[^"\\])*"|[^\s:=<>"]+)(:|=)(.*)$/s.exec(word.text) ?? [];
   const suggestValues = (names: readonly string[], description: string): Suggestion[] =>
@@ -177,8 +180,8 @@ async function suggestConditions(query: string, word: Word): Promise<Suggestion[
     const key = field.startsWith('"') ? (JSON.parse(field) as string) : field;
     const path = `/api/v1/attributes/${encodeURIComponent(key)}/values?limit=50`;
     const prefix = encodeURIComponent(typedText.replaceAll('"', ''));
-    const prefixMatches = prefix === '' ? [] : await fetchValues(`${path}&prefix=${prefix}`);
-    suggestions = suggestValues(prefixMatches.length > 0 ? prefixMatches : await fetchValues(path), '');
+    const prefixMatches = prefix === '' ? [] : await fetchAttributeValues(`${path}&prefix=${prefix}`);
+    suggestions = suggestValues(prefixMatches.length > 0 ? prefixMatches : await fetchAttributeValues(path), '');
   } else return [];
   return suggestions.filter(({ text }) => text.trim() !== word.text).slice(0, maxSuggestions);
 }

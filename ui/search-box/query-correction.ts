@@ -36,7 +36,7 @@ export async function suggestQueries(
   for (let index = 0; index < tokens.length;) {
     const { conditions, wordCount } = await correctWord(tokens, index, lookup);
     queries = queries
-      .flatMap((prefix) => conditions.map((option) => `${prefix} ${option}`.trim()))
+      .flatMap((prefix) => conditions.map((condition) => `${prefix} ${condition}`.trim()))
       .slice(0, maxQueries);
     index += wordCount;
   }

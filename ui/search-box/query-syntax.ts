@@ -14,7 +14,7 @@ export const reservedWords: ReadonlySet<string> = new Set([
   'or',
 ]);
 
-export const quote = (text: string): string =>
+export const quoteQueryString = (text: string): string =>
   `"${text
     .replaceAll(/["\\]/g, String.raw`\$&`)
     .replaceAll('\n', String.raw`\n`)
@@ -23,13 +23,13 @@ export const quote = (text: string): string =>
 
 /** Quotes the value if it would otherwise be parsed differently. */
 export const formatQueryValue = (value: string): string =>
-  /^[\w.-]+(?:[/][\w.-]+)*$/.test(value) ? value : quote(value);
+  /^[\w.-]+(?:[/][\w.-]+)*$/.test(value) ? value : quoteQueryString(value);
 
 export const formatQueryKey = (key: string): string =>
-  /^[A-Za-z_][\w.-]*$/.test(key) && !reservedWords.has(key.toLowerCase()) ? key : quote(key);
+  /^[A-Za-z_][\w.-]*$/.test(key) && !reservedWords.has(key.toLowerCase()) ? key : quoteQueryString(key);
 
-/** If `isString` is set, a value that resembles a number or a boolean is quoted. */
+/** Returns `key=value`. If `isString` is set, a value that resembles a number or a boolean is quoted. */
 export function formatAttributeCondition(key: string, value: string, isString: boolean): string {
   const isNumberOrBoolean = /^[-+.\d]/.test(value) || /^(?:true|false)$/.test(value);
-  return `${formatQueryKey(key)}=${isString && isNumberOrBoolean ? quote(value) : formatQueryValue(value)}`;
+  return `${formatQueryKey(key)}=${isString && isNumberOrBoolean ? quoteQueryString(value) : formatQueryValue(value)}`;
 }

@@ -3,6 +3,7 @@ import { signal } from '@preact/signals';
 import { proxyPath } from '../proxy-path.ts';
 
 export interface SavedSearch {
+  /** The query text. */
   readonly q: string;
   /** Null for a recent search, which newer ones eventually evict. */
   readonly name: string | null;
@@ -12,7 +13,7 @@ export interface SavedSearch {
 const storageKey = `quorate-searches${proxyPath}`;
 const maxRecentSearches = 8;
 
-/** Named searches first, then the most recent. */
+/** Named searches come first, followed by recent searches, newest first. */
 export const savedSearches = signal<readonly SavedSearch[]>(loadSearches());
 /** Only typed queries are recorded. Queries from links would flood the history. */
 let lastTypedQuery: string | null = null;
@@ -21,31 +22,42 @@ export const recordTypedQuery = (q: string): void => void (lastTypedQuery = q);
 export function recordSuccessfulSearch(q: string): void {
   if (q === lastTypedQuery && q !== '') storeSearches(withSearch(savedSearches.peek(), { q, name: null }));
 }
-export const nameSearch = (q: string, name: string): void =>
+export const saveNamedSearch = (q: string, name: string): void =>
   storeSearches(withSearch(savedSearches.peek(), { q, name }));
 export const removeSearch = (q: string): void => storeSearches(savedSearches.peek().filter((search) => search.q !== q));
 
-/** Moves the search to the front of its group. An existing search keeps its name. */
-export function withSearch(list: readonly SavedSearch[], { q, name }: SavedSearch): SavedSearch[] {
-  const existing = list.find((search) => search.q === q);
-  const next = [{ q, name: name ?? existing?.name ?? null }, ...list.filter((search) => search !== existing)];
+/**
+ * Adds the search, or moves it to the front of the named or recent searches. An existing search keeps its name unless a
+ * new name is given.
+ */
+export function withSearch(searches: readonly SavedSearch[], { q, name }: SavedSearch): SavedSearch[] {
+  const existingSearch = searches.find((search) => search.q === q);
+  const reorderedSearches = [
+    { q, name: name ?? existingSearch?.name ?? null },
+    ...searches.filter((search) => search !== existingSearch),
+  ];
   const isNamed = (search: SavedSearch): boolean => search.name !== null;
-  return [...next.filter(isNamed), ...next.filter((search) => !isNamed(search)).slice(0, maxRecentSearches)];
+  return [
+    ...reorderedSearches.filter(isNamed),
+    ...reorderedSearches.filter((search) => !isNamed(search)).slice(0, maxRecentSearches),
+  ];
 }
 
 function loadSearches(): readonly SavedSearch[] {
   try {
-    const stored: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '[]');
-    return Array.isArray(stored) ? (stored as readonly SavedSearch[]).filter(({ q }) => typeof q === 'string') : [];
+    const storedSearches: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '[]');
+    return Array.isArray(storedSearches)
+      ? (storedSearches as readonly SavedSearch[]).filter(({ q }) => typeof q === 'string')
+      : [];
   } catch {
     return [];
   }
 }
 
-function storeSearches(list: readonly SavedSearch[]): void {
-  savedSearches.value = list;
+function storeSearches(searches: readonly SavedSearch[]): void {
+  savedSearches.value = searches;
   try {
-    localStorage.setItem(storageKey, JSON.stringify(list));
+    localStorage.setItem(storageKey, JSON.stringify(searches));
   } catch {
     // Storage is unavailable, so the searches last only until the page is reloaded.
   }

@@ -1,9 +1,9 @@
 /** The autocomplete list below the search box. Arrow keys select a suggestion, and Enter or Tab accepts it. */
 import './suggestions.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Suggestion, getSuggestions, type Word, getWordBeforeCaret } from './completion.ts';
+import { type Suggestion, getSuggestions, type PartialWord, getWordBeforeCaret } from './completion.ts';
 
-export interface Suggestions {
+export interface SuggestionState {
   readonly list: readonly Suggestion[];
   /** -1 if nothing is selected. */
   readonly selectedIndex: number;
@@ -17,14 +17,14 @@ export interface Suggestions {
 
 const debounceMs = 90;
 
-function isInWord(input: HTMLInputElement | null): boolean {
+function isCaretInWord(input: HTMLInputElement | null): boolean {
   return input !== null && getWordBeforeCaret(input.value, input.selectionStart ?? 0).text !== '';
 }
 
-export function useSuggestions(getInput: () => HTMLInputElement | null, isEnabled: boolean): Suggestions {
+export function useSuggestions(getInput: () => HTMLInputElement | null, isEnabled: boolean): SuggestionState {
   const [list, setList] = useState<readonly Suggestion[]>([]);
   const [selectedIndex, setSelectedIndex] = useState(-1);
-  const word = useRef<Word>({ from: 0, text: '' });
+  const word = useRef<PartialWord>({ from: 0, text: '' });
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
   const generation = useRef(0);
   /** Whether Tab was pressed before the suggestions arrived. */
@@ -72,7 +72,7 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
     refresh();
   };
   const handleKey = (key: string): boolean => {
-    if (key === 'Tab' && timer.current !== undefined && isInWord(getInput())) {
+    if (key === 'Tab' && timer.current !== undefined && isCaretInWord(getInput())) {
       isTabPending.current = true;
       return true;
     }
@@ -90,7 +90,7 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
   return { list, selectedIndex, refresh, close, accept, handleKey };
 }
 
-export function SuggestionList({ list, selectedIndex, accept }: Suggestions) {
+export function SuggestionList({ list, selectedIndex, accept }: SuggestionState) {
   if (list.length === 0) return null;
   return (
     <div id="suggestions" role="listbox" aria-label="What could stand here">

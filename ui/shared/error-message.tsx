@@ -2,14 +2,14 @@
 import { useEffect, useRef } from 'preact/hooks';
 import { replaceParameters, currentLocation } from '../router.ts';
 import { ApiError } from '../api.ts';
-import { type Cluster, cluster } from '../cluster-status.ts';
+import { type ClusterInfo, clusterStatus } from '../cluster-status.ts';
 import { getSignInLink } from '../session.ts';
 import { getPeerLinks, PeerLinks } from './peer-links.tsx';
 import { InlineCodeText } from './inline-code-text.tsx';
 
 /** Errors that a retry cannot fix. */
 const permanentErrorCodes = ['bad-request', 'not-found', 'conflict', 'forbidden'];
-/** Errors that mean there is no quorum, or this node is not part of it. */
+/** Error codes that mean the cluster has no quorum, or this node is cut off from the quorum. */
 const noQuorumCodes = ['unavailable', 'not-ready'];
 
 export function ErrorMessage({ error, retry }: { readonly error: unknown; readonly retry?: () => void }) {
@@ -23,7 +23,9 @@ export function ErrorMessage({ error, retry }: { readonly error: unknown; readon
   // Loss of quorum is a cluster state rather than a failure, so it is shown as a warning.
   const severity = noQuorumCodes.includes(code) ? 'warn' : 'error';
   const links =
-    code === 'no-answer' && cluster.value !== null ? getPeerLinks(cluster.value, currentLocation.value) : [];
+    code === 'no-answer' && clusterStatus.value !== null
+      ? getPeerLinks(clusterStatus.value, currentLocation.value)
+      : [];
   return (
     <p class={severity} role="alert">
       <InlineCodeText text={message.charAt(0).toUpperCase() + message.slice(1)} />{' '}
@@ -42,13 +44,13 @@ export function ErrorMessage({ error, retry }: { readonly error: unknown; readon
 
 /** Calls `retry` when a new cluster status shows that the failed request can succeed. */
 function useRetryOnRecovery(code: string, retry: (() => void) | undefined): void {
-  const statusAtMount = useRef(cluster.peek());
-  const status = cluster.value;
+  const statusAtMount = useRef(clusterStatus.peek());
+  const status = clusterStatus.value;
   useEffect(() => {
     if (status !== null && status !== statusAtMount.current && hasRecovered(code, status)) retry?.();
   }, [status]);
 }
 
-/** Whether a cluster status received after the error shows that its cause is gone. */
-export const hasRecovered = (code: string, { ready, leader }: Pick<Cluster, 'ready' | 'leader'>): boolean =>
+/** Whether a cluster status that was received after an error shows that the error's cause has been resolved. */
+export const hasRecovered = (code: string, { ready, leader }: Pick<ClusterInfo, 'ready' | 'leader'>): boolean =>
   code === 'no-answer' || (noQuorumCodes.includes(code) && ready && leader !== null);

@@ -5,15 +5,15 @@ import type { OperationBaseline } from '../../src/common/api-types.ts';
 import { getJson } from '../api.ts';
 import { formatQueryValue } from '../search-box/query-syntax.ts';
 
-export interface Operation {
+export interface ServiceOperation {
   readonly service: string;
   readonly name: string;
 }
 
-/** `atNs` is in ns since the epoch. */
+/** Fetches the baselines of the operations for the hour around `timeNs`, which is in ns since the epoch. */
 export async function fetchBaselines(
-  operations: readonly Operation[],
-  atNs: bigint,
+  operations: readonly ServiceOperation[],
+  timeNs: bigint,
   signal: AbortSignal,
 ): Promise<readonly OperationBaseline[]> {
   const q = operations
@@ -21,7 +21,7 @@ export async function fetchBaselines(
     .join(' or ');
   const response = await getJson<{ operations: readonly OperationBaseline[] }>(
     '/api/v1/usual',
-    { q, at: `${atNs}` },
+    { q, at: `${timeNs}` },
     signal,
   );
   return response.operations;
@@ -36,12 +36,16 @@ export function findBaseline(
   kind: string,
   attributes: readonly { readonly value: string }[],
 ): OperationBaseline | null {
-  const sameKind = baselines.filter((baseline) => baseline.kind === (kind || 'unspecified'));
+  const sameKindBaselines = baselines.filter((baseline) => baseline.kind === (kind || 'unspecified'));
   const values = new Set(attributes.map(({ value }) => value));
-  return sameKind.find(({ to }) => to !== '' && values.has(to)) ?? sameKind.find(({ to }) => to === '') ?? null;
+  return (
+    sameKindBaselines.find(({ to }) => to !== '' && values.has(to)) ??
+    sameKindBaselines.find(({ to }) => to === '') ??
+    null
+  );
 }
 
-export interface ObservedCall extends Operation {
+export interface ObservedCall extends ServiceOperation {
   /** The span kind as written in queries, or empty if unspecified. */
   readonly kind: string;
   readonly atNs: bigint;
@@ -50,10 +54,10 @@ export interface ObservedCall extends Operation {
 }
 
 /** Returns `slower than 98 % of 4,987 such calls in that hour`, or null if there are too few calls to compare with. */
-export async function describeSlowness(call: ObservedCall, signal: AbortSignal): Promise<string | null> {
+export async function fetchLatencyRank(call: ObservedCall, signal: AbortSignal): Promise<string | null> {
   const baseline = findBaseline(await fetchBaselines([call], call.atNs, signal), call.kind, call.attributes);
-  return baseline === null || baseline.calls < minBaselineCalls ? null : formatSlowness(baseline, call.durationNs);
+  return baseline === null || baseline.calls < minBaselineCalls ? null : formatLatencyRank(baseline, call.durationNs);
 }
 
-export const formatSlowness = ({ calls, fineDurations }: OperationBaseline, durationNs: number): string =>
+export const formatLatencyRank = ({ calls, fineDurations }: OperationBaseline, durationNs: number): string =>
   formatPercentileRank(countShorterThan(fineDurations, durationNs), calls);

@@ -1,7 +1,7 @@
 /** Wraps a component whose code is loaded on first render. */
 import type { ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { request } from '../api.ts';
+import { sendRequest } from '../api.ts';
 import { ErrorMessage } from './error-message.tsx';
 
 export function lazy<Props extends object>(load: () => Promise<ComponentType<Props>>): ComponentType<Props> {
@@ -30,9 +30,12 @@ export function lazy<Props extends object>(load: () => Promise<ComponentType<Pro
   };
 }
 
-/** The browser does not report whether the node was unreachable or now serves different files, so probe the node. */
+/**
+ * Probes the node to explain a failed module load. The browser does not report whether the node was unreachable or now
+ * serves different files.
+ */
 const diagnoseLoadFailure = (): Promise<unknown> =>
-  request('/ui/').then(
+  sendRequest('/ui/').then(
     () => new Error('This part of the UI could not be loaded. Reload the page: the node may have a new version.'),
     (error: unknown) => error,
   );

@@ -5,21 +5,21 @@ import { TimeRangePicker } from './time-range-picker.tsx';
 import { periodPresets, getPeriod, defaultPreset } from './period.ts';
 
 export function PeriodButtons() {
-  const { last, lengthMs } = getPeriod(currentLocation.value);
+  const { last: selectedPreset, durationMs } = getPeriod(currentLocation.value);
   const { from = null, to = null } = currentLocation.value.parameters;
   return (
     <div class="choices" role="group" aria-label="How far back">
       {Object.entries(periodPresets).map(([preset, { label }]) => (
         <button
           key={preset}
-          aria-pressed={last === preset}
+          aria-pressed={selectedPreset === preset}
           onClick={() => replaceParameters({ last: preset === defaultPreset ? null : preset, from: null, to: null })}
         >
           {label === 'hour' || label === 'day' ? `1 ${label}` : label}
         </button>
       ))}
       <TimeRangePicker
-        displayed={{ from, to, lengthMs }}
+        displayed={{ from, to, durationMs }}
         onSelect={(range) => replaceParameters({ last: null, ...range })}
       />
     </div>

@@ -21,9 +21,9 @@ export const defaultPreset: PeriodPreset = '1h';
 
 const unitMs = { s: 1_000, m: minuteMs, h: 60 * minuteMs, d: 1_440 * minuteMs, w: 10_080 * minuteMs } as const;
 
-/** Parses a length such as `6h`. Returns null if it is invalid. */
-export function parseLengthMs(length: string): number | null {
-  const [, count = '', unit = ''] = /^(\d{1,6})([smhdw])$/.exec(length) ?? [];
+/** Parses a duration such as `6h`. Returns null if it is invalid. */
+export function parseDurationMs(durationText: string): number | null {
+  const [, count = '', unit = ''] = /^(\d{1,6})([smhdw])$/.exec(durationText) ?? [];
   return count === '' ? null : Number(count) * unitMs[unit as keyof typeof unitMs];
 }
 
@@ -32,37 +32,37 @@ export function parseLengthMs(length: string): number | null {
  * node resolves it against its own clock. Periods with hourly steps are rounded to a whole hour
  * (src/query/scan/time-steps.ts).
  */
-export function toAlignedRelativeTime(length: string): string {
-  return `now-${length}/${(parseLengthMs(length) ?? 0) >= 30 * unitMs.h ? 'h' : 'm'}`;
+export function toAlignedRelativeTime(durationText: string): string {
+  return `now-${durationText}/${(parseDurationMs(durationText) ?? 0) >= 30 * unitMs.h ? 'h' : 'm'}`;
 }
 
-export interface Period {
-  /** Null if the period has an absolute start and end. */
+export interface ViewPeriod {
+  /** The preset, from the `last` URL parameter. Null if the period has an absolute start and end. */
   readonly last: PeriodPreset | null;
   /** Uniquely identifies the period. */
   readonly key: string;
   /** For example, `in the last hour`. */
   readonly label: string;
-  readonly lengthMs: number;
+  readonly durationMs: number;
   /** Null if the period ends now. */
   readonly endMs: number | null;
   /** Returns the `from` and `to` request parameters. */
   readonly getParameters: () => QueryParameters;
 }
 
-export function getPeriod({ parameters }: UiLocation): Period {
+export function getPeriod({ parameters }: UiLocation): ViewPeriod {
   const { last = defaultPreset } = parameters;
-  const [from, to] = [parameters['from'], parameters['to']].map((time) => parseTimestampNs(time ?? ''));
-  if (typeof from === 'string' && typeof to === 'string') {
+  const [fromNs, endNs] = [parameters['from'], parameters['to']].map((time) => parseTimestampNs(time ?? ''));
+  if (typeof fromNs === 'string' && typeof endNs === 'string') {
     const { zone } = settings.value;
     const formatNs = (ns: string): string => formatClock(toMs(ns), zone);
     return {
       last: null,
-      key: `${from} ${to}`,
-      label: `from ${formatNs(from)} to ${formatNs(to)}`,
-      lengthMs: Math.max(1, toMs(to) - toMs(from)),
-      endMs: toMs(to),
-      getParameters: () => ({ from, to }),
+      key: `${fromNs} ${endNs}`,
+      label: `from ${formatNs(fromNs)} to ${formatNs(endNs)}`,
+      durationMs: Math.max(1, toMs(endNs) - toMs(fromNs)),
+      endMs: toMs(endNs),
+      getParameters: () => ({ from: fromNs, to: endNs }),
     };
   }
   const preset = Object.hasOwn(periodPresets, last) ? (last as PeriodPreset) : defaultPreset;
@@ -70,7 +70,7 @@ export function getPeriod({ parameters }: UiLocation): Period {
     last: preset,
     key: preset,
     label: `in the last ${periodPresets[preset].label}`,
-    lengthMs: periodPresets[preset].ms,
+    durationMs: periodPresets[preset].ms,
     endMs: null,
     getParameters: () => ({ from: toAlignedRelativeTime(preset) }),
   };
@@ -78,7 +78,7 @@ export function getPeriod({ parameters }: UiLocation): Period {
 
 /** The part of a period that has data. A new cluster has less history than the period covers. */
 export interface EffectivePeriod {
-  readonly lengthMs: number;
+  readonly durationMs: number;
   /** `since 14:20`, or the label of the period. */
   readonly label: string;
 }
@@ -87,16 +87,20 @@ export interface EffectivePeriod {
 const negligibleFraction = 1 / 20;
 const minPeriodMs = 10_000;
 
-/** `firstMs` is the time of the first span. */
+/** Shortens the period to start at the first span, unless the difference is negligible. */
 export function getEffectivePeriod(
-  { lengthMs, label, endMs }: Period,
-  firstMs: number | null,
+  { durationMs, label, endMs }: ViewPeriod,
+  firstSpanMs: number | null,
   nowMs: number = Date.now(),
 ): EffectivePeriod {
-  const end = endMs ?? nowMs;
-  if (firstMs === null || firstMs - (end - lengthMs) < negligibleFraction * lengthMs) return { lengthMs, label };
-  const startLabel = formatClock(firstMs, settings.value.zone, nowMs);
-  return { lengthMs: Math.max(minPeriodMs, end - firstMs), label: endMs === null ? `since ${startLabel}` : label };
+  const periodEndMs = endMs ?? nowMs;
+  if (firstSpanMs === null || firstSpanMs - (periodEndMs - durationMs) < negligibleFraction * durationMs)
+    return { durationMs, label };
+  const startLabel = formatClock(firstSpanMs, settings.value.zone, nowMs);
+  return {
+    durationMs: Math.max(minPeriodMs, periodEndMs - firstSpanMs),
+    label: endMs === null ? `since ${startLabel}` : label,
+  };
 }
 
 /** Returns the URL parameters that carry the period over to another view. */

@@ -1,16 +1,16 @@
 /** A form for selecting an arbitrary time range, prefilled with the range currently displayed. */
 import { formatTime, toMs, toNs } from '../format.ts';
-import { settings, type Settings } from '../settings.ts';
+import { settings, type UserSettings } from '../settings.ts';
 import { showToast } from '../shell/clipboard.ts';
 import { closeMenu, Menu } from './menu.tsx';
 
 export interface DisplayedRange {
-  /** Nanoseconds since the epoch, or null. */
+  /** The start in ns since the epoch, or null for a relative range. */
   readonly from: string | null;
-  /** Nanoseconds since the epoch, or null for now. */
+  /** The end in ns since the epoch, or null if the range ends now. */
   readonly to: string | null;
   /** Determines the start if `from` is null. */
-  readonly lengthMs: number;
+  readonly durationMs: number;
 }
 
 export interface TimeRangePickerProps {
@@ -23,18 +23,18 @@ const parseNsToMs = (ns: string | null, fallbackMs: number): number =>
 
 /** Formats the range for `datetime-local` inputs: `2026-12-21T13:52:07`. The end is rounded up to a whole second. */
 export function formatInputValues(
-  { from, to, lengthMs }: DisplayedRange,
-  zone: Settings['zone'],
+  { from, to, durationMs }: DisplayedRange,
+  zone: UserSettings['zone'],
   nowMs: number,
 ): [string, string] {
   const format = (ms: number): string => formatTime(ms, zone, { date: true, fraction: false }).replace(' ', 'T');
   const endMs = parseNsToMs(to, nowMs);
-  return [format(parseNsToMs(from, endMs - lengthMs)), format(endMs + 999)];
+  return [format(parseNsToMs(from, endMs - durationMs)), format(endMs + 999)];
 }
 
 export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
   const { zone } = settings.value;
-  const [start, end] = formatInputValues(displayed, zone, Date.now());
+  const [startInputValue, endInputValue] = formatInputValues(displayed, zone, Date.now());
   const submit = (event: Event): void => {
     event.preventDefault();
     const form = event.currentTarget as HTMLFormElement;
@@ -53,10 +53,10 @@ export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
     <Menu label="other time">
       <form onSubmit={submit}>
         <label>
-          from <input type="datetime-local" step="1" required defaultValue={start} />
+          from <input type="datetime-local" step="1" required defaultValue={startInputValue} />
         </label>{' '}
         <label>
-          to <input type="datetime-local" step="1" required defaultValue={end} />
+          to <input type="datetime-local" step="1" required defaultValue={endInputValue} />
         </label>{' '}
         <button>show</button>
       </form>

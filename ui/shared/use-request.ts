@@ -44,7 +44,7 @@ const maxBackoffMs = 30_000;
  */
 export function useRequest<Value>(
   key: string,
-  load: (signal: AbortSignal, onPartial: (part: Value) => void) => Promise<Value>,
+  load: (signal: AbortSignal, onPartial: (partialValue: Value) => void) => Promise<Value>,
   options: PollOptions<Value> = {},
 ): RequestState<Value> {
   const [state, setState] = useState<Omit<RequestState<Value>, 'retry'>>({ value: null, error: null, isLoading: true });

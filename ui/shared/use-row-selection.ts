@@ -12,9 +12,9 @@ export function useRowSelection(
 ): [selectedRow: number, select: (row: number) => void] {
   const [selectedRow, setSelectedRow] = useState(0);
   const select = (row: number): void => {
-    const next = Math.max(0, Math.min(row, rowCount - 1));
-    setSelectedRow(next);
-    container.current?.children[next]?.scrollIntoView({ block: 'nearest' });
+    const clampedRow = Math.max(0, Math.min(row, rowCount - 1));
+    setSelectedRow(clampedRow);
+    container.current?.children[clampedRow]?.scrollIntoView({ block: 'nearest' });
   };
   return [selectedRow, select];
 }

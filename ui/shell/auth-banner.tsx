@@ -56,7 +56,8 @@ export function AuthBanner() {
 }
 
 /**
- * Replaces the node's error message where it explains how API clients send a token, which does not help in a browser.
+ * Returns the prompt for an authentication error. A message that explains how API clients send a token is replaced,
+ * because that advice does not apply in a browser.
  */
 function formatAuthPrompt(message: string, canSignIn: boolean): string {
   if (!message.startsWith('this needs a token') && !message.startsWith('the session has ended'))

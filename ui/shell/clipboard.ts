@@ -3,12 +3,12 @@ import { signal } from '@preact/signals';
 
 /** The message shown briefly at the bottom of the page. */
 export const toastMessage = signal('');
-let timer: ReturnType<typeof setTimeout> | undefined;
+let toastTimer: ReturnType<typeof setTimeout> | undefined;
 
 export function showToast(message: string): void {
   toastMessage.value = message;
-  clearTimeout(timer);
-  timer = setTimeout(() => (toastMessage.value = ''), 2_500);
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => (toastMessage.value = ''), 2_500);
 }
 
 export async function copyToClipboard(text: string, description: string): Promise<void> {
@@ -17,7 +17,7 @@ export async function copyToClipboard(text: string, description: string): Promis
 }
 
 async function writeClipboard(text: string): Promise<boolean> {
-  // Undefined over plain HTTP, despite its declared type.
+  // `navigator.clipboard` is undefined over plain HTTP, despite its declared type.
   const clipboard = navigator.clipboard as Clipboard | undefined;
   if (clipboard !== undefined) {
     try {
@@ -27,15 +27,15 @@ async function writeClipboard(text: string): Promise<boolean> {
       // Fall back to `execCommand`.
     }
   }
-  const field = document.createElement('textarea');
-  field.value = text;
-  field.className = 'spoken';
-  const focused = document.activeElement;
-  document.body.append(field);
-  field.select();
+  const textArea = document.createElement('textarea');
+  textArea.value = text;
+  textArea.className = 'spoken';
+  const previouslyFocusedElement = document.activeElement;
+  document.body.append(textArea);
+  textArea.select();
   // Deprecated, but the only option over plain HTTP.
   const isCopied = document.execCommand('copy');
-  field.remove();
-  if (focused instanceof HTMLElement) focused.focus();
+  textArea.remove();
+  if (previouslyFocusedElement instanceof HTMLElement) previouslyFocusedElement.focus();
   return isCopied;
 }

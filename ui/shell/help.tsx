@@ -3,7 +3,7 @@ import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { hasHandler, type ShortcutGroup, shortcutGroups } from '../shortcuts.ts';
-import { updateSettings, settings, type Settings } from '../settings.ts';
+import { updateSettings, settings, type UserSettings } from '../settings.ts';
 
 export const isHelpOpen = signal(false);
 
@@ -28,7 +28,7 @@ const keyNames: Readonly<Record<string, string>> = {
   ' ': 'Space',
 };
 
-/** `children` are additional settings, which saved traces omit. */
+/** `children` holds additional settings controls. The viewer for saved traces passes none. */
 export function HelpDialog({ children }: { readonly children?: ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
   useEffect(() => {
@@ -66,7 +66,7 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
           Colours{' '}
           <select
             value={theme}
-            onChange={({ currentTarget }) => updateSettings({ theme: currentTarget.value as Settings['theme'] })}
+            onChange={({ currentTarget }) => updateSettings({ theme: currentTarget.value as UserSettings['theme'] })}
           >
             <option value="system">as the system</option>
             <option value="light">light</option>
@@ -77,7 +77,7 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
           Times in{' '}
           <select
             value={zone}
-            onChange={({ currentTarget }) => updateSettings({ zone: currentTarget.value as Settings['zone'] })}
+            onChange={({ currentTarget }) => updateSettings({ zone: currentTarget.value as UserSettings['zone'] })}
           >
             <option value="local">my zone</option>
             <option value="utc">UTC</option>

@@ -6,20 +6,20 @@ import { replaceParameters, navigate, currentLocation } from '../router.ts';
 import { SearchBox, focusSearchBox } from '../search-box/search-box.tsx';
 import { triggerAction, useShortcuts } from '../shortcuts.ts';
 import { matchPath } from '../match-path.ts';
-import { type Route, routes } from '../routes.ts';
+import { type UiRoute, uiRoutes } from '../routes.ts';
 import { updateSettings, settings } from '../settings.ts';
 import { clearStoredToken, authError, tokenVersion } from '../token.ts';
 import { copyToClipboard, toastMessage } from './clipboard.ts';
 import { HelpDialog, isHelpOpen } from './help.tsx';
 import { buildLogLink, logPlaceholders } from '../trace/log-link.ts';
-import { cluster, clusterError } from '../cluster-status.ts';
+import { clusterStatus, clusterError } from '../cluster-status.ts';
 import { pluralize } from '../format.ts';
 import { currentUser, getSignInLink, signOut } from '../session.ts';
 import { AuthBanner } from './auth-banner.tsx';
 import { Menu } from '../shared/menu.tsx';
 
-const getNavRoutes = (): Route[] =>
-  routes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
+const getNavRoutes = (): UiRoute[] =>
+  uiRoutes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
 
 export function Shell() {
   const { path } = currentLocation.value;
@@ -98,8 +98,8 @@ export function Shell() {
   );
 }
 
-function matchRoute(path: string): { readonly route: Route; readonly parameters: Record<string, string> } | null {
-  for (const route of routes) {
+function matchRoute(path: string): { readonly route: UiRoute; readonly parameters: Record<string, string> } | null {
+  for (const route of uiRoutes) {
     const parameters = matchPath(route.path, path);
     if (parameters !== null) return { route, parameters };
   }
@@ -136,7 +136,7 @@ interface StatusSummary {
 }
 
 function summarizeCluster(): StatusSummary {
-  const status = cluster.value;
+  const status = clusterStatus.value;
   if (clusterError.value?.code === 'unauthenticated')
     return { severity: 'warn', text: getSignInLink() === null ? 'needs a token' : 'not signed in' };
   if (clusterError.value !== null)
@@ -173,7 +173,7 @@ const isStaleReadEnabled = (): boolean => currentLocation.value.parameters['cons
 
 function StaleReadBanner() {
   if (!isStaleReadEnabled()) return null;
-  const status = cluster.value;
+  const status = clusterStatus.value;
   const hasLeader = status !== null && status.leader !== null;
   return (
     <p class="stale" role="status">

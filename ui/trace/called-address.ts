@@ -10,12 +10,12 @@ const valueTag = makeTag(2, wireTypes.bytes);
 const decoder = new TextDecoder();
 
 /** Returns the byte range of the address, which is empty if the span has none. */
-export function findCalledAddress(span: WireReader, kind: number): readonly [start: number, end: number] {
-  const { bytes } = span;
+export function findCalledAddress(spanReader: WireReader, kind: number): readonly [start: number, end: number] {
+  const { bytes } = spanReader;
   const decodeRange = (range: readonly [number, number]): string => decoder.decode(bytes.subarray(...range));
   let bestRange: readonly [number, number] = [0, 0];
   let bestRank = Infinity;
-  for (const [start, end] of scanFields(span, attributesTag)) {
+  for (const [start, end] of scanFields(spanReader, attributesTag)) {
     if (bytes[start] === firstFieldTag && !isAddressKeyLength(bytes[start + 1] as number)) continue;
     const valueRange = findLastField(new WireReader(bytes, start, end), valueTag);
     const stringRange = findLastField(new WireReader(bytes, ...valueRange), firstFieldTag);

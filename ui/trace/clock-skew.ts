@@ -1,7 +1,7 @@
 /**
- * Clock skew adjustment. A call between services cannot start before its parent, and a client waits for its response. A
- * call that violates this is centered in its parent, because the network latency is unknown. Its descendants move with
- * it.
+ * Clock skew adjustment. A call between services cannot start before its parent, and a synchronous call cannot end
+ * after its client span. A call that violates either rule is centered in its parent, because the network latency is
+ * unknown. The call's descendants are shifted by the same amount.
  */
 import { isClient, isConsumer } from './span-columns.ts';
 import { shiftSpans, noIndex, type Trace } from './trace.ts';

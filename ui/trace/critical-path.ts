@@ -33,7 +33,7 @@ export function computeCriticalPath(trace: Trace): CriticalPath {
     untilNs[span] = pathEndNs;
     const children = [...iterateChildren(trace, span)];
     if (children.length > 1) children.sort((a, b) => getEndNs(trace, b) - getEndNs(trace, a));
-    let ownNs = 0;
+    let spanSelfNs = 0;
     let cursorNs = pathEndNs;
     for (const child of children) {
       if (cursorNs <= pathStartNs) break;
@@ -42,13 +42,13 @@ export function computeCriticalPath(trace: Trace): CriticalPath {
       if (isConsumer(kind[child] as number) && childEndNs > getEndNs(trace, span)) continue;
       const childUntilNs = Math.min(childEndNs, pathEndNs);
       const childFromNs = Math.max(startNs[child] as number, pathStartNs);
-      // The child overlapped a sibling that finished later, or has zero duration.
+      // Skip a child that overlaps a sibling already on the path, or that has zero duration.
       if (childUntilNs > cursorNs || childFromNs >= childUntilNs) continue;
-      ownNs += cursorNs - childUntilNs;
+      spanSelfNs += cursorNs - childUntilNs;
       stack.push(child, childFromNs, childUntilNs);
       cursorNs = childFromNs;
     }
-    selfNs[span] = ownNs + Math.max(0, cursorNs - pathStartNs);
+    selfNs[span] = spanSelfNs + Math.max(0, cursorNs - pathStartNs);
   }
   const subtreeNs = selfNs.slice();
   for (let position = count - 1; position >= 0; position -= 1) {

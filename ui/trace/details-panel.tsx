@@ -9,7 +9,7 @@ import { copyToClipboard } from '../shell/clipboard.ts';
 import { buildSimilarSpansLink } from './similar-spans-link.ts';
 import type { SpanDetails, SpanEvent } from './span-details.ts';
 import type { LiveFeatures } from './live-features.ts';
-import type { LoadedTrace } from './worker-protocol.ts';
+import type { AnalyzedTrace } from './worker-protocol.ts';
 import { spanKindNames } from './span-columns.ts';
 import type { TraceState } from './trace-state.ts';
 import {
@@ -21,7 +21,7 @@ import {
   getSpanId,
   type Trace,
 } from './trace.ts';
-import { Attributes } from './values/attributes.tsx';
+import { AttributeList } from './values/attributes.tsx';
 import { compileFilter } from './values/filter.ts';
 import { TextValue } from './values/text-value.tsx';
 import { getFailureReason } from './failure-cause.ts';
@@ -30,7 +30,7 @@ import { nsPerMs } from '../../src/common/units.ts';
 
 interface PanelProps {
   readonly state: TraceState;
-  readonly loaded: LoadedTrace;
+  readonly loaded: AnalyzedTrace;
   readonly liveFeatures: LiveFeatures | undefined;
 }
 
@@ -39,7 +39,7 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
   const row = state.cursor.value;
   const rows = state.rows.value;
   if (span === noIndex || rows === null) return null;
-  const size = rows.size[row] ?? 1;
+  const groupSize = rows.size[row] ?? 1;
   const firstMember = rows.firstMember[row] ?? 0;
   const { trace } = loaded;
   // Until the user sets a width, the panel scales with the window.
@@ -70,8 +70,12 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
             ×
           </button>
         </header>
-        {size > 1 ? (
-          <GroupDetails trace={trace} members={rows.members.slice(firstMember, firstMember + size)} state={state} />
+        {groupSize > 1 ? (
+          <GroupDetails
+            trace={trace}
+            members={rows.members.slice(firstMember, firstMember + groupSize)}
+            state={state}
+          />
         ) : (
           <SingleSpanDetails key={span} span={span} state={state} loaded={loaded} liveFeatures={liveFeatures} />
         )}
@@ -89,12 +93,12 @@ function GroupDetails({
   readonly members: readonly number[];
   readonly state: TraceState;
 }) {
-  const byDuration = members.toSorted((a, b) => (trace.durationNs[a] ?? 0) - (trace.durationNs[b] ?? 0));
+  const spansByDuration = members.toSorted((a, b) => (trace.durationNs[a] ?? 0) - (trace.durationNs[b] ?? 0));
   const getQuantileNs = (quantile: number): number =>
-    trace.durationNs[byDuration[Math.floor(quantile * (members.length - 1))] ?? 0] ?? 0;
+    trace.durationNs[spansByDuration[Math.floor(quantile * (members.length - 1))] ?? 0] ?? 0;
   const sumNs = members.reduce((sum, span) => sum + (trace.durationNs[span] ?? 0), 0);
   const failedSpans = members.filter((span) => trace.isError[span] === 1);
-  const [slowest = noIndex, firstFailed = noIndex] = [byDuration.at(-1), failedSpans[0]];
+  const [slowestSpan = noIndex, firstFailedSpan = noIndex] = [spansByDuration.at(-1), failedSpans[0]];
   return (
     <>
       <p>
@@ -104,7 +108,7 @@ function GroupDetails({
         <DetailRow name="Median">{formatDuration(getQuantileNs(0.5))}</DetailRow>
         <DetailRow name="99 of 100">{formatDuration(getQuantileNs(0.99))}</DetailRow>
         <DetailRow name="Slowest">
-          <button class="bare" onClick={() => state.select(slowest)}>
+          <button class="bare" onClick={() => state.select(slowestSpan)}>
             {formatDuration(getQuantileNs(1))}
           </button>
         </DetailRow>
@@ -112,7 +116,7 @@ function GroupDetails({
           {failedSpans.length === 0 ? (
             'none'
           ) : (
-            <button class="bare error" onClick={() => state.select(firstFailed)}>
+            <button class="bare error" onClick={() => state.select(firstFailedSpan)}>
               ✕ {failedSpans.length}
             </button>
           )}
@@ -124,9 +128,9 @@ function GroupDetails({
 
 function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & { readonly span: number }) {
   const { trace, path } = loaded;
-  const { Links, Logs, Slowness } = liveFeatures ?? {};
+  const { Links, Logs, LatencyRank } = liveFeatures ?? {};
   const [details, setDetails] = useState<SpanDetails | null>(null);
-  const [filter, setFilter] = useState('');
+  const [filterText, setFilterText] = useState('');
   useEffect(() => {
     let isCurrent = true;
     void state.reader.getDetails(span).then((result) => {
@@ -134,7 +138,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
     });
     return () => void (isCurrent = false);
   }, [span, loaded]);
-  const { zone, logs: template } = settings.value;
+  const { zone, logs: logUrlTemplate } = settings.value;
   const startNs = trace.startNs[span] ?? 0;
   const durationNs = trace.durationNs[span] ?? 0;
   const parent = trace.parent[span] ?? noIndex;
@@ -142,7 +146,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
   const reportedStartNs = getReportedStartNs(trace, span);
   const startMs = Number(reportedStartNs / nsPerMs);
   const logsUrl =
-    liveFeatures?.buildLogLink(template, {
+    liveFeatures?.buildLogLink(logUrlTemplate, {
       traceId: state.traceId,
       spanId: getSpanId(trace, span),
       service: getServiceName(trace, span),
@@ -156,10 +160,10 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
     kind: spanKindNames[trace.kind[span] ?? 0] ?? '',
   };
   const buildGroupLink = (key: string): string => buildSimilarSpansLink(key, { ...identity, startMs });
-  const pattern = useMemo(() => compileFilter(filter), [filter]);
+  const pattern = useMemo(() => compileFilter(filterText), [filterText]);
   const renderEvents = (events: readonly SpanEvent[]) =>
     events.map((event, index) => (
-      <Attributes
+      <AttributeList
         key={index}
         title={`${event.name || 'Event'} after ${formatDuration(Number(event.timeNs - reportedStartNs))}`}
         attributes={event.attributes}
@@ -185,7 +189,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
       <dl>
         <DetailRow name="Duration">
           {formatDuration(durationNs)}
-          {details === null || Slowness === undefined ? null : <Slowness {...{ state, trace, span, details }} />}
+          {details === null || LatencyRank === undefined ? null : <LatencyRank {...{ state, trace, span, details }} />}
         </DetailRow>
         <DetailRow name="Adds">
           {criticalNs > 0
@@ -234,14 +238,19 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
         <>
           <input
             type="search"
-            value={filter}
+            value={filterText}
             placeholder="Find an attribute or a value"
             aria-label="Find an attribute or a value"
-            onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+            onInput={({ currentTarget }) => setFilterText(currentTarget.value)}
           />
           {/* Newest first, because the last exception is the cause of the failure. */}
           {renderEvents(details.events.filter(isException).toReversed())}
-          <Attributes title="Span" attributes={details.attributes} pattern={pattern} buildGroupLink={buildGroupLink} />
+          <AttributeList
+            title="Span"
+            attributes={details.attributes}
+            pattern={pattern}
+            buildGroupLink={buildGroupLink}
+          />
           {renderEvents(details.events.filter((event) => !isException(event)))}
           {details.links.map((link) => (
             <section key={link.traceId + link.spanId}>
@@ -252,10 +261,10 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
               >
                 Span {link.spanId} of trace {link.traceId.slice(0, 8)}…
               </a>
-              <Attributes title="" attributes={link.attributes} pattern={pattern} buildGroupLink={buildGroupLink} />
+              <AttributeList title="" attributes={link.attributes} pattern={pattern} buildGroupLink={buildGroupLink} />
             </section>
           ))}
-          <Attributes
+          <AttributeList
             title="Resource"
             attributes={details.resource}
             pattern={pattern}

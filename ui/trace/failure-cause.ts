@@ -1,7 +1,7 @@
 /** Finds the cause of a trace's failure: the deepest failed span, and its error message. */
 import { truncateMiddle } from '../format.ts';
 import { decodeSpanDetails, type SpanDetails } from './span-details.ts';
-import type { SpanColumns } from './span-columns.ts';
+import type { SpanColumnTable } from './span-columns.ts';
 import { iterateChildren, getEndNs, findMainRoot, noIndex, formatSpanLabel, type Trace } from './trace.ts';
 
 export interface FailureCause {
@@ -13,7 +13,7 @@ export interface FailureCause {
 }
 
 /** Returns null if no span failed. */
-export function findFailureCause(trace: Trace, columns: SpanColumns): FailureCause | null {
+export function findFailureCause(trace: Trace, columns: SpanColumnTable): FailureCause | null {
   const root = findMainRoot(trace);
   const isRootFailure = root !== noIndex && trace.isError[root] === 1;
   const span = findDeepestFailure(trace, isRootFailure ? root : noIndex);
@@ -27,32 +27,32 @@ export function findFailureCause(trace: Trace, columns: SpanColumns): FailureCau
 function findDeepestFailure(trace: Trace, startSpan: number): number {
   const { isError, descendantErrors } = trace;
   const rank = (span: number): number => (isError[span] === 1 ? 2 : (descendantErrors[span] as number) > 0 ? 1 : 0);
-  let deepest = startSpan;
-  for (let current = startSpan; ;) {
-    let next = noIndex;
-    for (const child of iterateChildren(trace, current)) {
-      const rankDifference = rank(child) - (next === noIndex ? 0 : rank(next));
+  let deepestFailedSpan = startSpan;
+  for (let currentSpan = startSpan; ;) {
+    let nextSpan = noIndex;
+    for (const child of iterateChildren(trace, currentSpan)) {
+      const rankDifference = rank(child) - (nextSpan === noIndex ? 0 : rank(nextSpan));
       if (
         rankDifference > 0 ||
-        (rankDifference === 0 && next !== noIndex && getEndNs(trace, child) > getEndNs(trace, next))
+        (rankDifference === 0 && nextSpan !== noIndex && getEndNs(trace, child) > getEndNs(trace, nextSpan))
       )
-        next = child;
+        nextSpan = child;
     }
-    if (next === noIndex) return deepest;
-    if (isError[next] === 1) deepest = next;
-    current = next;
+    if (nextSpan === noIndex) return deepestFailedSpan;
+    if (isError[nextSpan] === 1) deepestFailedSpan = nextSpan;
+    currentSpan = nextSpan;
   }
 }
 
 /** Returns the exception message, the status message or the error type, in that order of preference. */
 export function getFailureReason({ events, statusMessage, attributes }: SpanDetails): string {
-  const exception = events.findLast(({ name }) => name === 'exception')?.attributes ?? [];
+  const exceptionAttributes = events.findLast(({ name }) => name === 'exception')?.attributes ?? [];
   const findValue = (list: SpanDetails['attributes'], targetKey: string): string =>
     list.find(({ key }) => key === targetKey)?.value ?? '';
   return (
-    findValue(exception, 'exception.message') ||
+    findValue(exceptionAttributes, 'exception.message') ||
     statusMessage ||
-    findValue(exception, 'exception.type') ||
+    findValue(exceptionAttributes, 'exception.type') ||
     findValue(attributes, 'error.type')
   ).trim();
 }
@@ -61,13 +61,13 @@ export function getFailureReason({ events, statusMessage, attributes }: SpanDeta
 const maxReasonLength = 120;
 
 /** Returns `no rate for currency XTS, in quotes Quote`. */
-export function describeFailure(trace: Trace, { span, reason }: FailureCause): string {
+export function describeFailureCause(trace: Trace, { span, reason }: FailureCause): string {
   const spanLabel = formatSpanLabel(trace, span);
-  const line = reason.split('\n', 1)[0]?.replace(/[\s.]+$/, '') ?? '';
-  const truncated = truncateMiddle(line, maxReasonLength);
-  return truncated === '' ? `${spanLabel} gives no reason` : `${truncated}, in ${spanLabel}`;
+  const firstLine = reason.split('\n', 1)[0]?.replace(/[\s.]+$/, '') ?? '';
+  const shortReason = truncateMiddle(firstLine, maxReasonLength);
+  return shortReason === '' ? `${spanLabel} gives no reason` : `${shortReason}, in ${spanLabel}`;
 }
 
 /** Returns the headline for a trace with a failure. */
 export const summarizeFailure = (trace: Trace, failure: FailureCause): string =>
-  `${failure.isRootFailure ? 'Failed' : 'A call in it failed'}: ${describeFailure(trace, failure)}.`;
+  `${failure.isRootFailure ? 'Failed' : 'A call in it failed'}: ${describeFailureCause(trace, failure)}.`;

@@ -7,10 +7,10 @@ import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { formatAnyValue } from './span-details.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 import { readMessage } from './protobuf-message.ts';
-import type { Envelope, SpanColumns } from './span-columns.ts';
+import type { SpanEnvelope, SpanColumnTable } from './span-columns.ts';
 
 /** Returns one flag per span, set to 1 if the span matches. */
-export function findSpans(columns: SpanColumns, text: string): Uint8Array {
+export function findSpans(columns: SpanColumnTable, text: string): Uint8Array {
   const matches = new Uint8Array(columns.count);
   const term = text.trim();
   if (term === '') return matches;
@@ -32,10 +32,10 @@ export function findSpans(columns: SpanColumns, text: string): Uint8Array {
     matchesMessage(page, ...resource, resourceAttributesTag),
   );
   for (let span = 0; span < columns.count; span += 1) {
-    const envelope = columns.arrays.envelope[span] as number;
-    const { page } = columns.envelopes[envelope] as Envelope;
+    const envelopeIndex = columns.arrays.envelope[span] as number;
+    const { page } = columns.envelopes[envelopeIndex] as SpanEnvelope;
     const [start, end] = [columns.arrays.start[span] as number, columns.arrays.end[span] as number];
-    if (resourceMatches[envelope] === true || matchesMessage(page, start, end, attributesTag)) matches[span] = 1;
+    if (resourceMatches[envelopeIndex] === true || matchesMessage(page, start, end, attributesTag)) matches[span] = 1;
   }
   return matches;
 }

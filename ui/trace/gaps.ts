@@ -5,7 +5,7 @@
 import { iterateChildren, getEndNs, noIndex, type Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 
-export interface Gap {
+export interface UntracedGap {
   /** The span that contains the gap. */
   readonly span: number;
   readonly fromNs: number;
@@ -15,14 +15,14 @@ export interface Gap {
 /** Minimum length of a gap as a fraction of the root's duration, so there are at most ten gaps. */
 const minGapFraction = 0.1;
 
-export function findGaps(trace: Trace, { root, selfNs, fromNs, untilNs }: CriticalPath): Gap[] {
+export function findGaps(trace: Trace, { root, selfNs, fromNs, untilNs }: CriticalPath): UntracedGap[] {
   const minGapNs = root === noIndex ? 0 : (trace.durationNs[root] as number) * minGapFraction;
   if (minGapNs === 0) return [];
   const { count, parent, operation } = trace;
   const operationHasChildren = new Uint8Array(trace.operationCount);
   for (const parentSpan of parent)
     if (parentSpan !== noIndex) operationHasChildren[operation[parentSpan] as number] = 1;
-  const gaps: Gap[] = [];
+  const gaps: UntracedGap[] = [];
   for (let span = 0; span < count; span += 1) {
     if ((selfNs[span] as number) < minGapNs || operationHasChildren[operation[span] as number] === 0) continue;
     let gapStartNs = fromNs[span] as number;

@@ -4,7 +4,7 @@ import type { SpanLinksProps } from './links/span-links.tsx';
 import type { buildLogLink } from './log-link.ts';
 import type { SpanLogsProps } from './logs/span-logs.tsx';
 import type { VisualizationProps } from './waterfall-view.tsx';
-import type { SpanSlownessProps } from './span-slowness.tsx';
+import type { SpanLatencyRankProps } from './span-latency-rank.tsx';
 
 export interface LiveFeatures {
   readonly Flame: ComponentType<VisualizationProps>;
@@ -12,5 +12,5 @@ export interface LiveFeatures {
   readonly buildLogLink: typeof buildLogLink;
   /** Producers and consumers of a message in other traces. */
   readonly Links: ComponentType<SpanLinksProps>;
-  readonly Slowness: ComponentType<SpanSlownessProps>;
+  readonly LatencyRank: ComponentType<SpanLatencyRankProps>;
 }

@@ -21,7 +21,7 @@ interface SearchResult {
   readonly durationNs: string;
 }
 
-/** The requests to the node, which tests replace. */
+/** The API calls that the search makes. Tests supply a fake. */
 export interface MedianTraceApi {
   /** `durations[step][k]` is the number of traces with a duration in (2^(k-1), 2^k] ns. */
   readonly count: () => Promise<{ readonly durations: readonly (readonly number[])[] }>;
@@ -38,29 +38,30 @@ function createApi(root: RootOperation): MedianTraceApi {
   };
 }
 
-/** Returns null if there are no candidates other than `excluded`. */
+/** Returns null if there are no candidates other than `excludedTrace`. */
 export async function findMedianTrace(
   root: RootOperation,
-  excluded: ExcludedTrace,
+  excludedTrace: ExcludedTrace,
   api = createApi(root),
 ): Promise<MedianTrace | null> {
-  const counts: number[] = [];
+  const bucketCounts: number[] = [];
   for (const step of (await api.count()).durations)
-    for (const [bucket, count] of step.entries()) counts[bucket] = (counts[bucket] ?? 0) + count;
-  const excludedBucket = excluded.durationNs === null ? -1 : Math.max(0, Math.ceil(Math.log2(excluded.durationNs)));
-  if ((counts[excludedBucket] ?? 0) > 0) counts[excludedBucket] = (counts[excludedBucket] ?? 0) - 1;
-  const count = counts.reduce((sum, bucketCount) => sum + bucketCount, 0);
+    for (const [bucket, count] of step.entries()) bucketCounts[bucket] = (bucketCounts[bucket] ?? 0) + count;
+  const excludedBucket =
+    excludedTrace.durationNs === null ? -1 : Math.max(0, Math.ceil(Math.log2(excludedTrace.durationNs)));
+  if ((bucketCounts[excludedBucket] ?? 0) > 0) bucketCounts[excludedBucket] = (bucketCounts[excludedBucket] ?? 0) - 1;
+  const count = bucketCounts.reduce((sum, bucketCount) => sum + bucketCount, 0);
   if (count === 0) return null;
   let rank = Math.floor((count - 1) / 2);
   let bucket = 0;
-  while (rank >= (counts[bucket] ?? 0)) {
-    rank -= counts[bucket] ?? 0;
+  while (rank >= (bucketCounts[bucket] ?? 0)) {
+    rank -= bucketCounts[bucket] ?? 0;
     bucket += 1;
   }
   const { traces } = await api.search(bucket === 0 ? 0 : 2 ** (bucket - 1), 2 ** bucket);
-  const candidates = traces.filter(({ traceId }) => traceId !== excluded.traceId);
+  const candidates = traces.filter(({ traceId }) => traceId !== excludedTrace.traceId);
   candidates.sort((a, b) => Number(a.durationNs) - Number(b.durationNs));
   // The page is a sample of the bucket, so pick the same relative rank within it.
-  const median = candidates[Math.floor((rank / (counts[bucket] ?? 1)) * candidates.length)];
+  const median = candidates[Math.floor((rank / (bucketCounts[bucket] ?? 1)) * candidates.length)];
   return median === undefined ? null : { traceId: median.traceId, count };
 }

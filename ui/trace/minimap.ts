@@ -2,7 +2,7 @@
  * The minimap: the whole trace as a strip of time by depth, colored by service, with error markers below. Drag to zoom.
  */
 import { prepareCanvas } from '../charts/canvas.ts';
-import type { Range } from '../charts/range.ts';
+import type { AxisRange } from '../charts/range.ts';
 import type { Palette } from '../colors.ts';
 import { getEndNs, type Trace } from './trace.ts';
 
@@ -18,10 +18,11 @@ export interface MinimapCells {
 }
 
 /**
- * Each cell goes to the first span that covers it. Filled cells are skipped, so the cost is independent of span length.
+ * Assigns each cell to the first span that covers it. Filled cells are skipped, so the cost is independent of span
+ * duration.
  */
 export function rasterizeTrace(trace: Trace, width: number, maxLevels: number): MinimapCells {
-  const { order, depth, startNs, service, isError, lengthNs } = trace;
+  const { order, depth, startNs, service, isError, extentNs } = trace;
   let maxDepth = 0;
   for (const spanDepth of depth) maxDepth = Math.max(maxDepth, spanDepth);
   const levelCount = Math.min(maxLevels, maxDepth + 1);
@@ -29,26 +30,26 @@ export function rasterizeTrace(trace: Trace, width: number, maxLevels: number): 
   const errors = new Uint8Array(width);
   /** Union-find pointers to the next free cell of the same level. Each level ends with a sentinel cell. */
   const freeLinks = Uint32Array.from({ length: (width + 1) * levelCount }, (_, index) => index);
-  const findNextFree = (from: number): number => {
-    let index = from;
+  const findNextFreeCell = (startIndex: number): number => {
+    let index = startIndex;
     while (freeLinks[index] !== index) {
       freeLinks[index] = freeLinks[freeLinks[index] as number] as number;
       index = freeLinks[index] as number;
     }
     return index;
   };
-  const scale = lengthNs === 0 ? 0 : width / lengthNs;
+  const columnsPerNs = extentNs === 0 ? 0 : width / extentNs;
   for (const span of order) {
-    const firstColumn = Math.min(width - 1, Math.floor((startNs[span] as number) * scale));
+    const firstColumn = Math.min(width - 1, Math.floor((startNs[span] as number) * columnsPerNs));
     if (isError[span] === 1) errors[firstColumn] = 1;
     const level = depth[span] as number;
     if (level >= levelCount) continue;
-    const lastColumn = Math.max(firstColumn, Math.min(width - 1, Math.ceil(getEndNs(trace, span) * scale) - 1));
+    const lastColumn = Math.max(firstColumn, Math.min(width - 1, Math.ceil(getEndNs(trace, span) * columnsPerNs) - 1));
     const levelOffset = level * (width + 1);
     for (
-      let index = findNextFree(levelOffset + firstColumn);
+      let index = findNextFreeCell(levelOffset + firstColumn);
       index <= levelOffset + lastColumn;
-      index = findNextFree(index)
+      index = findNextFreeCell(index)
     ) {
       cells[index - level] = (service[span] as number) + 1;
       freeLinks[index] = index + 1;
@@ -72,7 +73,7 @@ const errorMarkerHeightPx = 4;
 
 export class Minimap {
   readonly #canvas: HTMLCanvasElement;
-  /** Caches the rendered trace without the range overlay, so that scrolling and zooming need not redraw it. */
+  /** Caches the rendered trace without the range overlay, so that scrolling and zooming redraw only the overlay. */
   readonly #offscreen = document.createElement('canvas');
   #offscreenInputs: readonly unknown[] = [];
   #drawnInputs: readonly unknown[] = [];
@@ -81,7 +82,7 @@ export class Minimap {
     this.#canvas = canvas;
   }
 
-  draw(trace: Trace, range: Range, theme: MinimapTheme): void {
+  draw(trace: Trace, range: AxisRange, theme: MinimapTheme): void {
     const { clientWidth: width, clientHeight: height } = this.#canvas;
     const offscreenInputs = [trace, theme.palette, width, height, devicePixelRatio];
     const drawnInputs = [...offscreenInputs, range];
@@ -114,11 +115,11 @@ export class Minimap {
       range,
       trace,
       palette,
-    }: { width: number; height: number; range: Range; trace: Trace; palette: Palette },
+    }: { width: number; height: number; range: AxisRange; trace: Trace; palette: Palette },
   ): void {
-    if (range.from <= 0 && range.to >= trace.lengthNs) return;
-    const left = (range.from / trace.lengthNs) * width;
-    const right = Math.max(left + 2, (range.to / trace.lengthNs) * width);
+    if (range.from <= 0 && range.to >= trace.extentNs) return;
+    const left = (range.from / trace.extentNs) * width;
+    const right = Math.max(left + 2, (range.to / trace.extentNs) * width);
     ctx.globalAlpha = 0.72;
     ctx.fillStyle = palette.ground;
     ctx.fillRect(0, 0, left, height);
@@ -142,15 +143,20 @@ function drawCells(
   const { width, levelCount, service, errors } = cells;
   const levelHeight = Math.min(6, (height - errorMarkerHeightPx - 6) / levelCount);
   for (let level = 0; level < levelCount; level += 1)
-    for (let from = 0; from < width;) {
-      const cell = service[level * width + from] as number;
-      let to = from + 1;
-      while (to < width && service[level * width + to] === cell) to += 1;
+    for (let startColumn = 0; startColumn < width;) {
+      const cell = service[level * width + startColumn] as number;
+      let endColumn = startColumn + 1;
+      while (endColumn < width && service[level * width + endColumn] === cell) endColumn += 1;
       if (cell !== emptyCell) {
         ctx.fillStyle = colors[cell - 1] ?? palette.quiet;
-        ctx.fillRect(from, 3 + level * levelHeight, to - from, levelHeight - (levelHeight > 3 ? 1 : 0));
+        ctx.fillRect(
+          startColumn,
+          3 + level * levelHeight,
+          endColumn - startColumn,
+          levelHeight - (levelHeight > 3 ? 1 : 0),
+        );
       }
-      from = to;
+      startColumn = endColumn;
     }
   ctx.fillStyle = palette.error;
   for (let index = 0; index < width; index += 1)

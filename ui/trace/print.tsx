@@ -4,12 +4,12 @@
  */
 import { render } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { type Range, rangeLength } from '../charts/range.ts';
+import { type AxisRange, getRangeLength } from '../charts/range.ts';
 import { formatCount, formatDuration } from '../format.ts';
 import { assignServiceColors } from './scene.ts';
 import type { TraceState } from './trace-state.ts';
 import { formatCall, getEndNs, getServiceName, type Trace } from './trace.ts';
-import type { Rows } from './rows.ts';
+import type { TraceRows } from './rows.ts';
 import { describeGap } from './trace-summary.ts';
 
 /** About 20 pages. */
@@ -40,7 +40,15 @@ export function usePrintLayout(state: TraceState): void {
   }, [state]);
 }
 
-function PrintedRows({ trace, rows, range }: { readonly trace: Trace; readonly rows: Rows; readonly range: Range }) {
+function PrintedRows({
+  trace,
+  rows,
+  range,
+}: {
+  readonly trace: Trace;
+  readonly rows: TraceRows;
+  readonly range: AxisRange;
+}) {
   const colors = assignServiceColors(trace);
   return (
     <>
@@ -85,17 +93,17 @@ function PrintedRows({ trace, rows, range }: { readonly trace: Trace; readonly r
 export function computePrintBars(
   trace: Trace,
   members: readonly number[],
-  range: Range,
+  range: AxisRange,
 ): [left: number, right: number][] {
   const toPercent = (ns: number): number =>
-    Math.min(100, Math.max(0, (100 * (ns - range.from)) / Math.max(1, rangeLength(range))));
+    Math.min(100, Math.max(0, (100 * (ns - range.from)) / Math.max(1, getRangeLength(range))));
   const bars: [number, number][] = [];
   for (const span of members) {
     const startNs = trace.startNs[span] ?? 0;
     if (startNs > range.to || getEndNs(trace, span) < range.from) continue;
     const [left, right] = [toPercent(startNs), toPercent(getEndNs(trace, span))];
-    const previous = bars.at(-1);
-    if (previous !== undefined && left - previous[1] < 0.2) previous[1] = Math.max(previous[1], right);
+    const previousBar = bars.at(-1);
+    if (previousBar !== undefined && left - previousBar[1] < 0.2) previousBar[1] = Math.max(previousBar[1], right);
     else bars.push([left, right]);
   }
   return bars;

@@ -21,7 +21,7 @@ export function* scanFields(
 
 /** Returns the byte range of the last field with the given tag, or an empty range if there is none. */
 export function findLastField(reader: WireReader, fieldTag: number): readonly [start: number, end: number] {
-  let last: readonly [number, number] = [reader.offset, reader.offset];
-  for (const range of scanFields(reader, fieldTag)) last = range;
-  return last;
+  let lastRange: readonly [number, number] = [reader.offset, reader.offset];
+  for (const range of scanFields(reader, fieldTag)) lastRange = range;
+  return lastRange;
 }

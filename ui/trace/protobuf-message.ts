@@ -2,20 +2,20 @@
 import { type FieldSchema, type MessageSchema, getWireType } from '../../src/otlp/schema.ts';
 import { makeTag, WireReader } from '../../src/otlp/wire.ts';
 
-export type FieldValue = string | number | boolean | bigint | Uint8Array | Message | readonly FieldValue[];
-export interface Message {
+export type FieldValue = string | number | boolean | bigint | Uint8Array | DecodedMessage | readonly FieldValue[];
+export interface DecodedMessage {
   readonly [name: string]: FieldValue;
 }
 
 /** Returns the messages of a repeated field. */
-export const getMessages = (message: Message, name: string): readonly Message[] =>
-  (message[name] as readonly Message[] | undefined) ?? [];
-export const getString = (message: Message, name: string): string => (message[name] as string | undefined) ?? '';
+export const getMessages = (message: DecodedMessage, name: string): readonly DecodedMessage[] =>
+  (message[name] as readonly DecodedMessage[] | undefined) ?? [];
+export const getString = (message: DecodedMessage, name: string): string => (message[name] as string | undefined) ?? '';
 
 const decoder = new TextDecoder();
 
 /** Skips fields that are not in the schema. Throws `WireError` if the message is malformed. */
-export function readMessage(schema: MessageSchema, reader: WireReader): Message {
+export function readMessage(schema: MessageSchema, reader: WireReader): DecodedMessage {
   const message: Record<string, FieldValue> = {};
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
@@ -25,8 +25,8 @@ export function readMessage(schema: MessageSchema, reader: WireReader): Message 
       continue;
     }
     const value = readValue(field, reader);
-    const existing = message[field.name];
-    if (field.repeated && Array.isArray(existing)) (existing as FieldValue[]).push(value);
+    const existingValue = message[field.name];
+    if (field.repeated && Array.isArray(existingValue)) (existingValue as FieldValue[]).push(value);
     else message[field.name] = field.repeated ? [value] : value;
   }
   return message;

@@ -1,8 +1,6 @@
-/**
- * Hides the rows outside the zoomed time range, so that the user need not scroll to find the few that have a bar in it.
- */
-import type { Range } from '../charts/range.ts';
-import { type Rows, pickRows } from './rows.ts';
+/** Hides the rows that have no bar in the zoomed time range, so that the user need not scroll past empty rows. */
+import type { AxisRange } from '../charts/range.ts';
+import { type TraceRows, pickRows } from './rows.ts';
 import { getEndNs, noIndex, type Trace } from './trace.ts';
 
 /** The earliest start and latest end in each span's subtree, including collapsed descendants. */
@@ -25,10 +23,10 @@ export function computeSubtreeExtents(trace: Trace): SubtreeExtents {
   return { fromNs, untilNs };
 }
 
-export const overlapsRange = ({ fromNs, untilNs }: SubtreeExtents, span: number, { from, to }: Range): boolean =>
+export const overlapsRange = ({ fromNs, untilNs }: SubtreeExtents, span: number, { from, to }: AxisRange): boolean =>
   (fromNs[span] as number) <= to && (untilNs[span] as number) >= from;
 
-export function filterRowsByRange(rows: Rows, extents: SubtreeExtents, range: Range): Rows {
+export function filterRowsByRange(rows: TraceRows, extents: SubtreeExtents, range: AxisRange): TraceRows {
   const visibleRows: number[] = [];
   for (let row = 0; row < rows.count; row += 1) {
     const gap = rows.gaps.get(row);

@@ -9,7 +9,7 @@ interface ResizeHandleProps {
   readonly maxWidth: number;
   /** Returns the column's width for a handle position in viewport coordinates. */
   readonly computeWidth: (clientX: number, handle: HTMLElement) => number;
-  /** Null resets the width to its default. */
+  /** Called with the new width, or with null to restore the default width. */
   readonly onResize: (width: number | null) => void;
 }
 
@@ -25,7 +25,7 @@ export function ResizeHandle({
   computeWidth,
   onResize,
 }: ResizeHandleProps) {
-  const move = (handle: HTMLElement, clientX: number): void =>
+  const resizeTo = (handle: HTMLElement, clientX: number): void =>
     onResize(Math.round(Math.min(maxWidth, Math.max(minWidth, computeWidth(clientX, handle)))));
   return (
     <div
@@ -40,7 +40,7 @@ export function ResizeHandle({
       title="Drag to change the width"
       onPointerDown={(event) => event.currentTarget.setPointerCapture(event.pointerId)}
       onPointerMove={({ currentTarget, pointerId, clientX }) => {
-        if (currentTarget.hasPointerCapture(pointerId)) move(currentTarget, clientX);
+        if (currentTarget.hasPointerCapture(pointerId)) resizeTo(currentTarget, clientX);
       }}
       onDblClick={() => onResize(null)}
       onKeyDown={(event) => {
@@ -48,7 +48,7 @@ export function ResizeHandle({
         if (step === undefined) return;
         event.preventDefault();
         const { left, right } = event.currentTarget.getBoundingClientRect();
-        move(event.currentTarget, (left + right) / 2 + step);
+        resizeTo(event.currentTarget, (left + right) / 2 + step);
       }}
     />
   );

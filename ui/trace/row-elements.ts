@@ -1,6 +1,6 @@
 /** The waterfall's name column, as a virtualized list: a small pool of elements is reused while scrolling. */
 import { formatCount } from '../format.ts';
-import { rowHeight, type Scene, describeRow } from './scene.ts';
+import { rowHeightPx, type Scene, describeRow } from './scene.ts';
 import { formatCall, getServiceName } from './trace.ts';
 import { describeGap } from './trace-summary.ts';
 
@@ -23,7 +23,7 @@ interface RowElement {
 /** `containerId` keeps IDs unique on a page with several trees. */
 export const getRowElementId = (row: number, containerId = ''): string => `${containerId}row-${row}`;
 
-export class RowElements {
+export class RowElementPool {
   readonly #parent: HTMLElement;
   readonly #elements: RowElement[] = [];
   #scene: Pick<Scene, 'rows' | 'trace'> | null = null;
@@ -32,23 +32,23 @@ export class RowElements {
     this.#parent = parent;
   }
 
-  /** Shows the rows in [first, last). `top` is the scroll offset in px. */
-  show(scene: Scene, first: number, last: number, top: number): void {
+  /** Shows the rows in [firstRow, endRow). */
+  show(scene: Scene, firstRow: number, endRow: number, scrollTopPx: number): void {
     if (this.#scene?.rows !== scene.rows || this.#scene.trace !== scene.trace) {
       for (const element of this.#elements) element.renderKey = '';
       this.#scene = scene;
     }
-    while (this.#elements.length < last - first) this.#elements.push(this.#createElement());
+    while (this.#elements.length < endRow - firstRow) this.#elements.push(this.#createElement());
     for (const [index, element] of this.#elements.entries()) {
       // The pool is a ring buffer, so a row keeps its element while it stays visible.
-      const count = this.#elements.length;
-      const row = first + ((((index - first) % count) + count) % count);
-      if (row >= last) {
+      const poolSize = this.#elements.length;
+      const row = firstRow + ((((index - firstRow) % poolSize) + poolSize) % poolSize);
+      if (row >= endRow) {
         element.row.hidden = true;
         continue;
       }
       element.row.hidden = false;
-      element.row.style.transform = `translateY(${row * rowHeight - top}px)`;
+      element.row.style.transform = `translateY(${row * rowHeightPx - scrollTopPx}px)`;
       const isMatch = scene.matches !== null && this.#isMatch(scene, row);
       const renderKey = `${row} ${scene.cursor === row} ${isMatch}`;
       if (element.renderKey === renderKey) continue;
@@ -66,7 +66,7 @@ export class RowElements {
   }
 
   #createElement(): RowElement {
-    const createSpan = (name: string): HTMLElement => {
+    const createSpanElement = (name: string): HTMLElement => {
       const element = document.createElement('span');
       element.className = name;
       // The text node is reused for every row.
@@ -78,12 +78,12 @@ export class RowElements {
     row.setAttribute('role', 'treeitem');
     const element = {
       row,
-      expander: createSpan('twist'),
-      service: createSpan('service'),
-      name: createSpan('operation'),
-      groupSize: createSpan('times'),
-      errorBadge: createSpan('failed'),
-      bar: createSpan('spoken'),
+      expander: createSpanElement('twist'),
+      service: createSpanElement('service'),
+      name: createSpanElement('operation'),
+      groupSize: createSpanElement('times'),
+      errorBadge: createSpanElement('failed'),
+      bar: createSpanElement('spoken'),
       renderKey: '',
     };
     row.append(element.expander, element.service, element.name, element.groupSize, element.errorBadge, element.bar);

@@ -2,7 +2,7 @@
  * Flattens a span tree into visible rows. Three or more sibling calls with the same operation and address form a group
  * that shares one row, because a thousand identical rows would hide everything else.
  */
-import type { Gap } from './gaps.ts';
+import type { UntracedGap } from './gaps.ts';
 import { iterateChildren, noIndex, type Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 
@@ -19,11 +19,11 @@ export interface ExpansionState {
    */
   readonly visible: Uint8Array | null;
   /** Untraced gaps to show among the children of their spans. */
-  readonly gaps?: readonly Gap[];
+  readonly gaps?: readonly UntracedGap[];
 }
 
 /** Rows in columnar form: each array has one element per row, except for `members`. */
-export interface Rows {
+export interface TraceRows {
   readonly count: number;
   /** The row's span, or the first span of its group. */
   readonly span: readonly number[];
@@ -40,14 +40,14 @@ export interface Rows {
   /** Null for a row that cannot be expanded. */
   readonly isOpen: readonly (boolean | null)[];
   /** Keyed by row. */
-  readonly gaps: ReadonlyMap<number, Gap>;
+  readonly gaps: ReadonlyMap<number, UntracedGap>;
 }
 
 /** The spans of one row: `size` elements of `members`, starting at `firstMember`. */
 interface RowEntry {
   readonly firstMember: number;
   readonly size: number;
-  readonly gap?: Gap;
+  readonly gap?: UntracedGap;
 }
 
 class SiblingGrouper {
@@ -107,7 +107,7 @@ class SiblingGrouper {
   }
 }
 
-export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
+export function buildRows(trace: Trace, expansion: ExpansionState): TraceRows {
   const { open, openGroups, visible } = expansion;
   const grouper = new SiblingGrouper(trace, expansion);
   const { members } = grouper;
@@ -119,7 +119,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
   const isOpen: (boolean | null)[] = [];
   /** Entries still to be emitted, for an iterative depth-first traversal. */
   const stack: { readonly entry: RowEntry; readonly depth: number; readonly parent: number }[] = [];
-  const push = (entries: readonly RowEntry[], rowDepth: number, parentRow: number): void => {
+  const pushEntries = (entries: readonly RowEntry[], rowDepth: number, parentRow: number): void => {
     for (const entry of entries.toReversed()) stack.push({ entry, depth: rowDepth, parent: parentRow });
   };
   const hasVisibleChildren = (parentSpan: number): boolean => {
@@ -127,7 +127,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
     return false;
   };
   const gapsBySpan = Map.groupBy(expansion.gaps ?? [], (gap) => gap.span);
-  const gaps = new Map<number, Gap>();
+  const gaps = new Map<number, UntracedGap>();
   /** Returns the children of a span and the gaps between them, in start order. */
   const getChildEntries = (parentSpan: number): readonly RowEntry[] => {
     const calls = grouper.groupChildren(parentSpan);
@@ -139,13 +139,13 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
       (a, b) => getStartNs(a) - getStartNs(b),
     );
   };
-  push(getChildEntries(noIndex), 0, noIndex);
-  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
-    const { entry } = next;
+  pushEntries(getChildEntries(noIndex), 0, noIndex);
+  for (let stackItem = stack.pop(); stackItem !== undefined; stackItem = stack.pop()) {
+    const { entry } = stackItem;
     const firstSpan = (entry.gap?.span ?? members[entry.firstMember]) as number;
     const row = span.push(firstSpan) - 1;
-    depth.push(next.depth);
-    parent.push(next.parent);
+    depth.push(stackItem.depth);
+    parent.push(stackItem.parent);
     firstMember.push(entry.firstMember);
     size.push(entry.size);
     if (entry.gap !== undefined) {
@@ -155,14 +155,14 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
       const isGroupOpen = openGroups.has(firstSpan);
       isOpen.push(isGroupOpen);
       if (isGroupOpen)
-        push(
+        pushEntries(
           Array.from({ length: entry.size }, (_, index) => ({ firstMember: entry.firstMember + index, size: 1 })),
-          next.depth + 1,
+          stackItem.depth + 1,
           row,
         );
     } else if (hasVisibleChildren(firstSpan) || gapsBySpan.has(firstSpan)) {
       isOpen.push(open[firstSpan] === 1);
-      if (open[firstSpan] === 1) push(getChildEntries(firstSpan), next.depth + 1, row);
+      if (open[firstSpan] === 1) pushEntries(getChildEntries(firstSpan), stackItem.depth + 1, row);
     } else isOpen.push(null);
   }
   return { count: span.length, span, depth, parent, firstMember, size, members, isOpen, gaps };
@@ -171,15 +171,16 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
 const initialRowBudget = 80;
 
 /**
- * Chooses which spans to expand when a trace opens. It greedily expands those with the most critical-path time or with
- * errors below them, until the row budget is exhausted. Groups stay collapsed, so there are never more rows than spans.
+ * Chooses which spans to expand when a trace opens. Greedily expands the spans that have the most critical-path time or
+ * have failed descendants, until the row budget is exhausted. Groups stay collapsed, so there are never more rows than
+ * spans.
  */
 export function computeInitialExpansion(
   trace: Trace,
   { selfNs, subtreeNs }: CriticalPath,
   isGrouped = true,
 ): ExpansionState {
-  const { firstChild, descendantErrors, lengthNs } = trace;
+  const { firstChild, descendantErrors, extentNs } = trace;
   const open = new Uint8Array(trace.count);
   const grouper = new SiblingGrouper(trace, { isGrouped, visible: null });
   let rowCount = 0;
@@ -192,7 +193,7 @@ export function computeInitialExpansion(
       if (size > 1 || firstChild[span] === noIndex) continue;
       // A span's self time is visible without expanding it.
       const descendantNs = (subtreeNs[span] as number) - (selfNs[span] as number);
-      candidates.push({ span, weight: descendantNs + ((descendantErrors[span] as number) > 0 ? lengthNs / 20 : 0) });
+      candidates.push({ span, weight: descendantNs + ((descendantErrors[span] as number) > 0 ? extentNs / 20 : 0) });
     }
   };
   addCandidates(grouper.groupChildren(noIndex));
@@ -211,23 +212,23 @@ export function computeInitialExpansion(
 }
 
 /** Returns a subset of the rows. `selectedRows` must be in ascending order. */
-export function pickRows(rows: Rows, selectedRows: readonly number[]): Rows {
-  const newRowByOld = new Map(selectedRows.map((row, index) => [row, index]));
-  const pick = <Value>(column: readonly Value[]): Value[] => selectedRows.map((row) => column[row] as Value);
+export function pickRows(rows: TraceRows, selectedRows: readonly number[]): TraceRows {
+  const newRowByOldRow = new Map(selectedRows.map((row, index) => [row, index]));
+  const pickColumn = <Value>(column: readonly Value[]): Value[] => selectedRows.map((row) => column[row] as Value);
   return {
     count: selectedRows.length,
     members: rows.members,
     ...{
-      span: pick(rows.span),
-      depth: pick(rows.depth),
-      firstMember: pick(rows.firstMember),
-      size: pick(rows.size),
-      isOpen: pick(rows.isOpen),
+      span: pickColumn(rows.span),
+      depth: pickColumn(rows.depth),
+      firstMember: pickColumn(rows.firstMember),
+      size: pickColumn(rows.size),
+      isOpen: pickColumn(rows.isOpen),
     },
-    parent: pick(rows.parent).map((row) => newRowByOld.get(row) ?? noIndex),
+    parent: pickColumn(rows.parent).map((row) => newRowByOldRow.get(row) ?? noIndex),
     gaps: new Map(
       [...rows.gaps].flatMap(([row, gap]) => {
-        const newRow = newRowByOld.get(row);
+        const newRow = newRowByOldRow.get(row);
         return newRow === undefined ? [] : [[newRow, gap]];
       }),
     ),
@@ -236,16 +237,16 @@ export function pickRows(rows: Rows, selectedRows: readonly number[]): Rows {
 
 /** Returns a mask of the matching spans and their ancestors. */
 export function withAncestors(trace: Trace, predicate: (span: number) => boolean): Uint8Array {
-  const visible = new Uint8Array(trace.count);
+  const isVisible = new Uint8Array(trace.count);
   for (let span = 0; span < trace.count; span += 1)
     if (predicate(span))
       for (
         let ancestor = span;
-        ancestor !== noIndex && visible[ancestor] === 0;
+        ancestor !== noIndex && isVisible[ancestor] === 0;
         ancestor = trace.parent[ancestor] as number
       )
-        visible[ancestor] = 1;
-  return visible;
+        isVisible[ancestor] = 1;
+  return isVisible;
 }
 
 /** Expands the span's ancestors and enclosing groups, so that it gets its own row. */
@@ -265,7 +266,7 @@ export function expandToSpan(trace: Trace, expansion: ExpansionState, span: numb
 }
 
 /** Returns the span's own row, or else the row of its group, or -1 if the span is hidden. */
-export function findRowForSpan({ count, firstMember, size, members }: Rows, span: number): number {
+export function findRowForSpan({ count, firstMember, size, members }: TraceRows, span: number): number {
   // Scan backward, because an expanded group's row precedes the rows of its members.
   for (let row = count - 1; row >= 0; row -= 1)
     if (sliceIncludes(members, firstMember[row] as number, size[row] as number, span)) return row;

@@ -18,7 +18,7 @@ export const getRootOperation = (trace: Trace, span: number): RootOperation => (
   startNs: getReportedStartNs(trace, span),
 });
 
-interface Page {
+interface SearchPage {
   readonly traces: readonly { readonly traceId: string }[];
   readonly next: string | null;
 }
@@ -27,7 +27,7 @@ export type SearchFunction = (range: {
   readonly from: bigint;
   readonly to: bigint;
   readonly limit: number;
-}) => Promise<Page>;
+}) => Promise<SearchPage>;
 
 const secondNs = 1_000_000_000n;
 const pageSize = 50;
@@ -49,7 +49,7 @@ export const getSurroundingHourParameters = (
 const createSearch =
   (root: RootOperation): SearchFunction =>
   ({ from, to, limit }) =>
-    getJson<Page>('/api/v1/traces', {
+    getJson<SearchPage>('/api/v1/traces', {
       q: buildRootQuery(root),
       from: String(from),
       to: String(to),
@@ -66,8 +66,8 @@ export async function findPreviousTrace(
 }
 
 /**
- * Returns the ID of the earliest trace that started after `root`, or null. Searches return the newest first, so this
- * uses a galloping search: the time range grows while it is empty, and shrinks while its results overflow a page.
+ * Returns the ID of the earliest trace that started after `root`, or null. The API returns the newest traces first, so
+ * this uses a galloping search: the time range grows while it is empty, and shrinks while its results overflow a page.
  */
 export async function findNextTrace(
   root: RootOperation,
@@ -77,8 +77,8 @@ export async function findNextTrace(
   let fromNs = root.startNs + 1n;
   let rangeNs = secondNs;
   while (fromNs <= nowNs) {
-    const { traces, next } = await search({ from: fromNs, to: fromNs + rangeNs - 1n, limit: pageSize });
-    const isLastPage = next === null;
+    const { traces, next: nextCursor } = await search({ from: fromNs, to: fromNs + rangeNs - 1n, limit: pageSize });
+    const isLastPage = nextCursor === null;
     if (isLastPage && traces.length > 0) return traces.at(-1)?.traceId ?? null;
     if (isLastPage) {
       fromNs += rangeNs;

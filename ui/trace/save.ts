@@ -4,26 +4,26 @@ import { currentLocation } from '../router.ts';
 import { saveFile } from '../shared/save-file.ts';
 import { getNodeUrl } from '../proxy-path.ts';
 import { embedTrace, type SavedTrace } from '../saved/saved-trace.ts';
-import type { LoadedTrace } from './worker-protocol.ts';
+import type { AnalyzedTrace } from './worker-protocol.ts';
 import type { TraceReader } from './trace-reader.ts';
-import { initialRunBytes } from './trace-state.ts';
+import { initialAgentRunLimitBytes } from './trace-state.ts';
 import { findMainRoot, getSpanName, noIndex } from './trace.ts';
 
-export async function saveTrace(id: string, { trace, source }: LoadedTrace, reader: TraceReader): Promise<void> {
-  const [bytes, run] = await Promise.all([reader.getBytes(), reader.getAgentRun(initialRunBytes)]);
-  const compressed = bytes.stream().pipeThrough(new CompressionStream('gzip'));
-  const saved: SavedTrace = {
-    id,
+export async function saveTrace(traceId: string, { trace, source }: AnalyzedTrace, reader: TraceReader): Promise<void> {
+  const [bytes, run] = await Promise.all([reader.getBytes(), reader.getAgentRun(initialAgentRunLimitBytes)]);
+  const compressedStream = bytes.stream().pipeThrough(new CompressionStream('gzip'));
+  const savedTrace: SavedTrace = {
+    id: traceId,
     source,
     from: getNodeUrl(),
     savedMs: Date.now(),
     parameters: currentLocation.peek().parameters,
     run,
-    spans: await encodeBase64(await new Response(compressed).blob()),
+    spans: await encodeBase64(await new Response(compressedStream).blob()),
   };
   const root = findMainRoot(trace);
   const name = root === noIndex ? '' : getSpanName(trace, root);
-  saveFile(`${name} ${id.slice(0, 8)}.html`, 'text/html', embedTrace(page, saved));
+  saveFile(`${name} ${traceId.slice(0, 8)}.html`, 'text/html', embedTrace(page, savedTrace));
 }
 
 function encodeBase64(blob: Blob): Promise<string> {

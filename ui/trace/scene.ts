@@ -1,20 +1,19 @@
 /** The inputs for rendering a trace. */
-import type { Range } from '../charts/range.ts';
+import type { AxisRange } from '../charts/range.ts';
 import { type Palette, getServiceColor } from '../colors.ts';
 import { pluralize, formatDuration } from '../format.ts';
-import type { Rows } from './rows.ts';
+import type { TraceRows } from './rows.ts';
 import type { Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 
-/** In px. */
-export const rowHeight = 24;
+export const rowHeightPx = 24;
 
 export interface Scene {
   readonly trace: Trace;
   readonly path: CriticalPath;
-  readonly rows: Rows;
+  readonly rows: TraceRows;
   /** The visible time range, in ns since the start of the trace. */
-  readonly range: Range;
+  readonly range: AxisRange;
   /** The selected row, or -1. */
   readonly cursor: number;
   readonly matches: Uint8Array | null;
@@ -34,16 +33,16 @@ export function assignServiceColors({ strings, service }: Trace): string[] {
 export function describeRow({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: number): string {
   const gap = rows.gaps.get(row);
   if (gap !== undefined) return `after ${formatDuration(gap.fromNs)}`;
-  const size = rows.size[row] as number;
+  const groupSize = rows.size[row] as number;
   const firstMember = rows.firstMember[row] as number;
   let sumNs = 0;
   let errorCount = 0;
-  for (let index = firstMember; index < firstMember + size; index += 1) {
+  for (let index = firstMember; index < firstMember + groupSize; index += 1) {
     sumNs += trace.durationNs[rows.members[index] as number] as number;
     errorCount += trace.isError[rows.members[index] as number] as number;
   }
   const startOffset = formatDuration(trace.startNs[rows.span[row] as number] as number);
-  if (size > 1)
-    return `${pluralize(size, 'call')}, ${formatDuration(sumNs)} in all, the first after ${startOffset}${errorCount > 0 ? `, ${errorCount} failed` : ''}`;
+  if (groupSize > 1)
+    return `${pluralize(groupSize, 'call')}, ${formatDuration(sumNs)} in all, the first after ${startOffset}${errorCount > 0 ? `, ${errorCount} failed` : ''}`;
   return `${formatDuration(sumNs)}, after ${startOffset}${errorCount > 0 ? ', failed' : ''}`;
 }

@@ -12,13 +12,13 @@ import { bytesEqual, StringTable } from './string-table.ts';
 
 const makeBytesTag = (field: number): number => makeTag(field, wireTypes.bytes);
 /**
- * `resource_spans` of TracesData, `resource` of ResourceSpans, `scope` of ScopeSpans, `attributes` of Resource, and
- * `key` of KeyValue.
+ * The tag shared by `resource_spans` of TracesData, `resource` of ResourceSpans, `scope` of ScopeSpans, `attributes` of
+ * Resource, and `key` of KeyValue.
  */
 const field1Tag = makeBytesTag(1);
 /**
- * `scope_spans` of ResourceSpans, `spans` of ScopeSpans, `value` of KeyValue, `span_id` of Span, and `message` of
- * Status.
+ * The tag shared by `scope_spans` of ResourceSpans, `spans` of ScopeSpans, `value` of KeyValue, `span_id` of Span, and
+ * `message` of Status.
  */
 const field2Tag = makeBytesTag(2);
 const parentTag = makeBytesTag(4);
@@ -37,7 +37,7 @@ export const isClient = (kind: number): boolean => spanKindNames[kind] === 'clie
 export const isConsumer = (kind: number): boolean => spanKindNames[kind] === 'consumer';
 
 /** The byte ranges of a span's resource and scope within its page. */
-export interface Envelope {
+export interface SpanEnvelope {
   readonly page: Uint8Array;
   readonly service: number;
   readonly resource: readonly [start: number, end: number];
@@ -81,9 +81,9 @@ const [factorHigh = 1, factorLow = 1] = crypto.getRandomValues(new Uint32Array(2
 const hashToSlot = (high: number, low: number): number =>
   (Math.imul(high, factorHigh) + Math.imul(low, factorLow)) >>> 16;
 
-export class SpanColumns {
+export class SpanColumnTable {
   readonly strings = new StringTable();
-  readonly envelopes: Envelope[] = [];
+  readonly envelopes: SpanEnvelope[] = [];
   #columns = createColumns(() => new Uint32Array(initialCapacity));
   #count = 0;
   /** The head of each hash chain: 1 + the index of the slot's latest span, or 0 if the slot is empty. */
@@ -99,27 +99,27 @@ export class SpanColumns {
   }
 
   /** Adds the spans of a page, which must not be modified afterward. Throws `WireError` if the page is malformed. */
-  add(page: Uint8Array): void {
+  addPage(page: Uint8Array): void {
     for (const _ of this.addIncrementally(page));
   }
 
-  /** Like `add`, but yields after every 1,000 spans. */
+  /** Like `addPage`, but yields after every 1,000 spans. */
   *addIncrementally(page: Uint8Array): Generator<void, void, void> {
     for (const resourceSpans of scanFields(new WireReader(page), field1Tag))
       yield* this.#addResource(page, resourceSpans);
   }
 
   /** Returns the first span with this ID, or -1. */
-  find(high: number, low: number): number {
+  findById(high: number, low: number): number {
     const { idHigh, idLow, previousInSlot } = this.#columns;
-    let earliest = -1;
+    let firstSpan = -1;
     for (
-      let next = this.#slotHeads[hashToSlot(high, low)] as number;
-      next !== 0;
-      next = previousInSlot[next - 1] as number
+      let chainLink = this.#slotHeads[hashToSlot(high, low)] as number;
+      chainLink !== 0;
+      chainLink = previousInSlot[chainLink - 1] as number
     )
-      if (idHigh[next - 1] === high && idLow[next - 1] === low) earliest = next - 1;
-    return earliest;
+      if (idHigh[chainLink - 1] === high && idLow[chainLink - 1] === low) firstSpan = chainLink - 1;
+    return firstSpan;
   }
 
   *#addResource(page: Uint8Array, [start, end]: readonly [number, number]): Generator<void, void, void> {
@@ -129,8 +129,8 @@ export class SpanColumns {
       for (const [scopeStart, scopeEnd] of scanFields(new WireReader(page, start, end), tag)) {
         const scope = findLastField(new WireReader(page, scopeStart, scopeEnd), field1Tag);
         const envelope = this.envelopes.push({ page, service, resource, scope }) - 1;
-        for (const [from, to] of scanFields(new WireReader(page, scopeStart, scopeEnd), field2Tag)) {
-          this.#addSpan(envelope, page, from, to);
+        for (const [spanStart, spanEnd] of scanFields(new WireReader(page, scopeStart, scopeEnd), field2Tag)) {
+          this.#addSpan(envelope, page, spanStart, spanEnd);
           if (this.count % 1_000 === 0) yield;
         }
       }
@@ -138,16 +138,16 @@ export class SpanColumns {
 
   /** Returns the string ID of `service.name`, or that of the empty string if the attribute is missing. */
   #readServiceName(page: Uint8Array, resource: readonly [number, number]): number {
-    let service: readonly [number, number] = [0, 0];
+    let nameRange: readonly [number, number] = [0, 0];
     for (const [start, end] of scanFields(new WireReader(page, ...resource), field1Tag)) {
       const [keyStart, keyEnd] = findLastField(new WireReader(page, start, end), field1Tag);
       if (bytesEqual(serviceNameKey, page, keyStart, keyEnd))
-        service = findLastField(
+        nameRange = findLastField(
           new WireReader(page, ...findLastField(new WireReader(page, start, end), field2Tag)),
           field1Tag,
         );
     }
-    return this.strings.intern(page, ...service);
+    return this.strings.intern(page, ...nameRange);
   }
 
   #addSpan(envelope: number, page: Uint8Array, start: number, end: number): void {
@@ -170,14 +170,14 @@ export class SpanColumns {
       if (tag === attributesTag) reader.advance(reader.readLength());
       else if (tag === field2Tag) {
         const length = reader.readLength();
-        if (length === spanIdBytes) {
+        if (length === spanIdSizeBytes) {
           idHigh = readUint32BigEndian(page, reader.offset);
           idLow = readUint32BigEndian(page, reader.offset + 4);
         }
         reader.advance(length);
       } else if (tag === parentTag) {
         const length = reader.readLength();
-        if (length === spanIdBytes) {
+        if (length === spanIdSizeBytes) {
           parentHigh = readUint32BigEndian(page, reader.offset);
           parentLow = readUint32BigEndian(page, reader.offset + 4);
         }
@@ -205,11 +205,11 @@ export class SpanColumns {
     const slot = hashToSlot(idHigh, idLow);
     const previousInSlot = this.#slotHeads[slot] as number;
     const columns = this.#columns;
-    for (let next = previousInSlot; next !== 0; next = columns.previousInSlot[next - 1] as number)
+    for (let chainLink = previousInSlot; chainLink !== 0; chainLink = columns.previousInSlot[chainLink - 1] as number)
       if (
-        columns.idHigh[next - 1] === idHigh &&
-        columns.idLow[next - 1] === idLow &&
-        this.#hasSameBytes(next - 1, page, start, end)
+        columns.idHigh[chainLink - 1] === idHigh &&
+        columns.idLow[chainLink - 1] === idLow &&
+        this.#hasSameBytes(chainLink - 1, page, start, end)
       )
         return;
     const target = this.#count === columns.start.length ? this.#grow() : columns;
@@ -246,10 +246,10 @@ export class SpanColumns {
     return this.#columns;
   }
 
-  #hasSameBytes(existing: number, page: Uint8Array, start: number, end: number): boolean {
-    const { envelope, start: from, end: to } = this.#columns;
-    const existingPage = (this.envelopes[envelope[existing] as number] as Envelope).page;
-    return bytesEqual(existingPage.subarray(from[existing], to[existing]), page, start, end);
+  #hasSameBytes(existingSpan: number, page: Uint8Array, start: number, end: number): boolean {
+    const { envelope, start: startOffsets, end: endOffsets } = this.#columns;
+    const existingPage = (this.envelopes[envelope[existingSpan] as number] as SpanEnvelope).page;
+    return bytesEqual(existingPage.subarray(startOffsets[existingSpan], endOffsets[existingSpan]), page, start, end);
   }
 }
 
@@ -263,7 +263,7 @@ function readStatusCode(reader: WireReader): number {
   return code;
 }
 
-const spanIdBytes = 8;
+const spanIdSizeBytes = 8;
 
 const readUint32BigEndian = (bytes: Uint8Array, offset: number): number =>
   (((bytes[offset] as number) << 24) |

@@ -2,10 +2,10 @@
 import { scopeSpans, span as spanSchema, resourceSpans } from '../../src/otlp/schema.ts';
 import type { MessageSchema } from '../../src/otlp/schema.ts';
 import { WireReader } from '../../src/otlp/wire.ts';
-import { getMessages, type Message, readMessage, getString } from './protobuf-message.ts';
-import type { Envelope, SpanColumns } from './span-columns.ts';
+import { getMessages, type DecodedMessage, readMessage, getString } from './protobuf-message.ts';
+import type { SpanEnvelope, SpanColumnTable } from './span-columns.ts';
 
-export interface Attribute {
+export interface DisplayAttribute {
   readonly key: string;
   readonly value: string;
   /** Whether the value is a string, which determines how it is quoted in a query. */
@@ -16,18 +16,18 @@ export interface SpanEvent {
   readonly name: string;
   /** Nanoseconds since the epoch. */
   readonly timeNs: bigint;
-  readonly attributes: readonly Attribute[];
+  readonly attributes: readonly DisplayAttribute[];
 }
 
 export interface SpanLink {
   readonly traceId: string;
   readonly spanId: string;
-  readonly attributes: readonly Attribute[];
+  readonly attributes: readonly DisplayAttribute[];
 }
 
 export interface SpanDetails {
-  readonly attributes: readonly Attribute[];
-  readonly resource: readonly Attribute[];
+  readonly attributes: readonly DisplayAttribute[];
+  readonly resource: readonly DisplayAttribute[];
   readonly scope: string;
   readonly events: readonly SpanEvent[];
   readonly links: readonly SpanLink[];
@@ -45,36 +45,39 @@ const getFieldSchema = (schema: MessageSchema, name: string): MessageSchema => {
 const resourceSchema = getFieldSchema(resourceSpans, 'resource');
 const scopeSchema = getFieldSchema(scopeSpans, 'scope');
 
-export function decodeSpanDetails(columns: SpanColumns, span: number): SpanDetails {
-  const { page, resource, scope } = columns.envelopes[columns.arrays.envelope[span] as number] as Envelope;
-  const decoded = readMessage(spanSchema, new WireReader(page, columns.arrays.start[span], columns.arrays.end[span]));
+export function decodeSpanDetails(columns: SpanColumnTable, span: number): SpanDetails {
+  const { page, resource, scope } = columns.envelopes[columns.arrays.envelope[span] as number] as SpanEnvelope;
+  const spanMessage = readMessage(
+    spanSchema,
+    new WireReader(page, columns.arrays.start[span], columns.arrays.end[span]),
+  );
   const scopeMessage = readMessage(scopeSchema, new WireReader(page, ...scope));
   return {
-    attributes: decodeAttributes(decoded),
+    attributes: decodeAttributes(spanMessage),
     resource: decodeAttributes(readMessage(resourceSchema, new WireReader(page, ...resource))),
     scope: `${getString(scopeMessage, 'name')} ${getString(scopeMessage, 'version')}`.trim(),
-    events: getMessages(decoded, 'events').map((event) => ({
+    events: getMessages(spanMessage, 'events').map((event) => ({
       name: getString(event, 'name'),
       timeNs: (event['timeUnixNano'] as bigint | undefined) ?? 0n,
       attributes: decodeAttributes(event),
     })),
-    links: getMessages(decoded, 'links').map((link) => ({
+    links: getMessages(spanMessage, 'links').map((link) => ({
       traceId: getString(link, 'traceId'),
       spanId: getString(link, 'spanId'),
       attributes: decodeAttributes(link),
     })),
-    statusMessage: getString((decoded['status'] as Message | undefined) ?? {}, 'message'),
-    traceState: getString(decoded, 'traceState'),
+    statusMessage: getString((spanMessage['status'] as DecodedMessage | undefined) ?? {}, 'message'),
+    traceState: getString(spanMessage, 'traceState'),
     droppedCount: ['droppedAttributesCount', 'droppedEventsCount', 'droppedLinksCount'].reduce(
-      (sum, name) => sum + Number(decoded[name] ?? 0),
+      (sum, name) => sum + Number(spanMessage[name] ?? 0),
       0,
     ),
   };
 }
 
-const decodeAttributes = (message: Message): Attribute[] =>
+const decodeAttributes = (message: DecodedMessage): DisplayAttribute[] =>
   getMessages(message, 'attributes').map((attribute) => {
-    const value = attribute['value'] as Message | undefined;
+    const value = attribute['value'] as DecodedMessage | undefined;
     return {
       key: getString(attribute, 'key'),
       value: formatAnyValue(value),
@@ -83,18 +86,18 @@ const decodeAttributes = (message: Message): Attribute[] =>
   });
 
 /** Formats an OTLP AnyValue. Maps and arrays become JSON, without loss of numeric precision. */
-export function formatAnyValue(value: Message | undefined): string {
+export function formatAnyValue(value: DecodedMessage | undefined): string {
   const [[kind, payload] = ['', '']] = Object.entries(value ?? {});
   switch (kind) {
     case 'arrayValue':
-      return `[${getMessages(payload as Message, 'values')
+      return `[${getMessages(payload as DecodedMessage, 'values')
         .map(formatAsJson)
         .join(',')}]`;
     case 'kvlistValue':
-      return `{${getMessages(payload as Message, 'values')
+      return `{${getMessages(payload as DecodedMessage, 'values')
         .map(
           (entry) =>
-            `${JSON.stringify(getString(entry, 'key'))}:${formatAsJson(entry['value'] as Message | undefined)}`,
+            `${JSON.stringify(getString(entry, 'key'))}:${formatAsJson(entry['value'] as DecodedMessage | undefined)}`,
         )
         .join(',')}}`;
     case 'bytesValue':
@@ -104,7 +107,7 @@ export function formatAnyValue(value: Message | undefined): string {
   }
 }
 
-function formatAsJson(value: Message | undefined): string {
+function formatAsJson(value: DecodedMessage | undefined): string {
   const [kind] = Object.keys(value ?? {});
   const text = formatAnyValue(value);
   return kind === 'stringValue' || kind === 'bytesValue' ? JSON.stringify(text) : text || 'null';

@@ -1,7 +1,7 @@
 /** Interns UTF-8 strings, so that a name that occurs a thousand times is decoded once. The empty string has ID 0. */
 export class StringTable {
   readonly all: string[] = [];
-  readonly #byHash = new Map<number, number[]>();
+  readonly #idsByHash = new Map<number, number[]>();
   readonly #bytes: Uint8Array[] = [];
   readonly #decoder = new TextDecoder();
 
@@ -13,12 +13,12 @@ export class StringTable {
   intern(bytes: Uint8Array, start: number, end: number): number {
     let hash = 0x811c9dc5;
     for (let index = start; index < end; index += 1) hash = Math.imul(hash ^ (bytes[index] as number), 0x01000193);
-    const bucket = this.#byHash.get(hash) ?? [];
+    const bucket = this.#idsByHash.get(hash) ?? [];
     for (const id of bucket) if (bytesEqual(this.#bytes[id] as Uint8Array, bytes, start, end)) return id;
-    const text = bytes.subarray(start, end);
-    const id = this.all.push(this.#decoder.decode(text)) - 1;
-    this.#bytes.push(text);
-    this.#byHash.set(hash, [...bucket, id]);
+    const utf8Bytes = bytes.subarray(start, end);
+    const id = this.all.push(this.#decoder.decode(utf8Bytes)) - 1;
+    this.#bytes.push(utf8Bytes);
+    this.#idsByHash.set(hash, [...bucket, id]);
     return id;
   }
 }

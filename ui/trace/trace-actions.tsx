@@ -3,7 +3,7 @@ import { navigate } from '../router.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import { lazy } from '../shared/lazy.tsx';
 import { showToast } from '../shell/clipboard.ts';
-import type { LoadedTrace } from './worker-protocol.ts';
+import type { AnalyzedTrace } from './worker-protocol.ts';
 import type { TraceReader } from './trace-reader.ts';
 import { getRootOperation, findNextTrace, findPreviousTrace } from './same-operation.ts';
 import { findMainRoot, noIndex } from './trace.ts';
@@ -11,7 +11,7 @@ import { nsPerMs } from '../../src/common/units.ts';
 
 interface TraceActionsProps {
   readonly id: string;
-  readonly loaded: LoadedTrace;
+  readonly loaded: AnalyzedTrace;
   readonly reader: TraceReader;
 }
 
@@ -20,7 +20,7 @@ const DeleteButton = lazy(async () => (await import('./deletion/delete-button.ts
 export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   const { trace } = loaded;
   const root = findMainRoot(trace);
-  const openRelated = async (relation: 'before' | 'after' | 'typical'): Promise<void> => {
+  const openRelatedTrace = async (relation: 'before' | 'after' | 'typical'): Promise<void> => {
     if (root === noIndex || trace.isOrphan[root] === 1)
       return showToast('The root span is missing, so no trace is like this one.');
     const rootOperation = getRootOperation(trace, root);
@@ -44,11 +44,11 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
     return saveTrace(id, loaded, reader);
   };
   const withErrorToast = (action: () => Promise<void>) => (): void =>
-    void action().catch((reason: unknown) => showToast(reason instanceof Error ? reason.message : String(reason)));
+    void action().catch((error: unknown) => showToast(error instanceof Error ? error.message : String(error)));
   const [openPrevious, openNext, compare] = [
-    withErrorToast(() => openRelated('before')),
-    withErrorToast(() => openRelated('after')),
-    withErrorToast(() => openRelated('typical')),
+    withErrorToast(() => openRelatedTrace('before')),
+    withErrorToast(() => openRelatedTrace('after')),
+    withErrorToast(() => openRelatedTrace('typical')),
   ];
   useShortcuts({ previousTrace: openPrevious, nextTrace: openNext, compare });
   return (

@@ -9,7 +9,7 @@ import { useShortcuts } from '../shortcuts.ts';
 import { settings } from '../settings.ts';
 import { DetailsPanel } from './details-panel.tsx';
 import type { LiveFeatures } from './live-features.ts';
-import type { LoadedTrace } from './worker-protocol.ts';
+import type { AnalyzedTrace } from './worker-protocol.ts';
 import { usePrintLayout } from './print.tsx';
 import { type VisualizationProps, WaterfallView } from './waterfall-view.tsx';
 import type { SpanFilter } from './trace-state.ts';
@@ -18,8 +18,8 @@ import { summarizeFailure } from './failure-cause.ts';
 import { formatTraceDurations, summarizeBottleneck, summarizeCompleteness } from './trace-summary.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
-export interface TracePageProps extends VisualizationProps {
-  readonly loaded: LoadedTrace;
+export interface TraceViewerProps extends VisualizationProps {
+  readonly loaded: AnalyzedTrace;
   /** Buttons that act on the whole trace. */
   readonly actions?: ComponentChildren;
   /** The conversation view, for traces with AI agents. */
@@ -37,12 +37,15 @@ function getViewMode(): ViewMode {
 }
 
 /** Switches to the given mode, or back to the waterfall if that mode is already active. */
-function toggleViewMode(target: ViewMode): void {
-  const next = getViewMode() === target ? 'rows' : target;
-  replaceParameters({ view: next === 'conversation' ? next : null, as: next === 'flame' ? next : null });
+function toggleViewMode(targetMode: ViewMode): void {
+  const nextMode = getViewMode() === targetMode ? 'rows' : targetMode;
+  replaceParameters({
+    view: nextMode === 'conversation' ? nextMode : null,
+    as: nextMode === 'flame' ? nextMode : null,
+  });
 }
 
-export function TracePage({ state, loaded, actions, conversation, liveFeatures, onLeave }: TracePageProps) {
+export function TraceViewer({ state, loaded, actions, conversation, liveFeatures, onLeave }: TraceViewerProps) {
   usePrintLayout(state);
   const mode = getViewMode();
   useShortcuts({
@@ -63,7 +66,7 @@ export function TracePage({ state, loaded, actions, conversation, liveFeatures, 
   );
 }
 
-interface TraceHeaderProps extends Pick<TracePageProps, 'loaded' | 'state' | 'actions'> {
+interface TraceHeaderProps extends Pick<TraceViewerProps, 'loaded' | 'state' | 'actions'> {
   readonly hasFlame: boolean;
 }
 
@@ -83,8 +86,8 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
   const run = state.run.value;
   const mode = getViewMode();
   const hasConversation = run != null || mode === 'conversation';
-  const renderModeButton = (target: ViewMode, label: string, key: string) => (
-    <button aria-pressed={mode === target} onClick={() => toggleViewMode(target)}>
+  const renderModeButton = (targetMode: ViewMode, label: string, key: string) => (
+    <button aria-pressed={mode === targetMode} onClick={() => toggleViewMode(targetMode)}>
       {label} {key === '' ? null : <kbd aria-hidden="true">{key}</kbd>}
     </button>
   );
@@ -110,7 +113,7 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
           <button
             class="bare error"
             title="Go to what made the trace fail, then to the next error"
-            onClick={() => state.selectNextError(1)}
+            onClick={() => state.nextError(1)}
           >
             ✕ {pluralize(errorCount, 'error')} <kbd aria-hidden="true">e</kbd>
           </button>

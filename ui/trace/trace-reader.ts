@@ -3,13 +3,13 @@ import { ApiError, reportApiError, getAuthToken } from '../api.ts';
 import { toTrustedScriptUrl } from '../trusted-script.ts';
 import type { AgentRun } from './agents/agent-run.ts';
 import type { SpanDetails } from './span-details.ts';
-import type { LoadedTrace, WorkerRequest, WorkerResponse } from './worker-protocol.ts';
+import type { AnalyzedTrace, WorkerRequest, WorkerResponse } from './worker-protocol.ts';
 import type { SpanDataSource } from './trace-state.ts';
 import workerUrl from './worker.ts?worker&url';
 
 export interface TraceListener {
   /** Called as the trace loads, each time with all spans received so far. */
-  readonly onTrace: (loaded: LoadedTrace) => void;
+  readonly onTrace: (loaded: AnalyzedTrace) => void;
   readonly onError: (error: ApiError) => void;
 }
 
@@ -18,8 +18,8 @@ export class TraceReader implements SpanDataSource {
   readonly #pendingRequests = new Map<number, (response: WorkerResponse) => void>();
   #lastRequestId = 0;
 
-  /** `path` is the API path, `/api/v1/traces/ID`. */
-  constructor(path: string, { onTrace, onError }: TraceListener) {
+  /** `apiPath` has the form `/api/v1/traces/ID`. */
+  constructor(apiPath: string, { onTrace, onError }: TraceListener) {
     const token = getAuthToken();
     this.#worker.addEventListener('message', ({ data }: MessageEvent<WorkerResponse>) => {
       if (data.kind === 'trace') onTrace(data);
@@ -33,7 +33,7 @@ export class TraceReader implements SpanDataSource {
       }
     });
     this.#worker.addEventListener('error', (event) => onError(new ApiError('unknown', event.message)));
-    this.#worker.postMessage({ kind: 'open', path, token } satisfies WorkerRequest);
+    this.#worker.postMessage({ kind: 'open', path: apiPath, token } satisfies WorkerRequest);
   }
 
   async getDetails(span: number): Promise<SpanDetails> {

@@ -1,23 +1,23 @@
 /**
  * View state of the trace page, and the commands that change it. The selection, search text, filter and zoom are stored
- * in the URL. The expansion state is not, because selecting a span expands its ancestors.
+ * in the URL. The expansion state is not, because restoring the selection expands the selected span's ancestors.
  */
 import { computed, effect, signal } from '@preact/signals';
 import { replaceParameters, currentLocation } from '../router.ts';
 import type { ApiError } from '../api.ts';
-import { rangeLength, panRange, type Range, clampRange, zoomRange } from '../charts/range.ts';
+import { getRangeLength, panRange, type AxisRange, clampRange, zoomRange } from '../charts/range.ts';
 import { showToast } from '../shell/clipboard.ts';
 import type { AgentRun } from './agents/agent-run.ts';
 import { undoSkewAdjustment, summarizeSkew } from './clock-skew.ts';
 import type { SpanDetails } from './span-details.ts';
 import { findGaps } from './gaps.ts';
-import type { LoadedTrace } from './worker-protocol.ts';
+import type { AnalyzedTrace } from './worker-protocol.ts';
 import {
   computeInitialExpansion,
   type ExpansionState,
   expandToSpan,
   findRowForSpan,
-  type Rows,
+  type TraceRows,
   buildRows,
   withAncestors,
 } from './rows.ts';
@@ -34,10 +34,10 @@ export type SpanFilter = (typeof spanFilters)[number];
 
 const minRangeNs = 100;
 /**
- * Initial limit on the bytes of spans that are read for the agent transcript. Each model call repeats the history, so
- * these traces can be very large.
+ * Initial limit on the bytes of spans that are read for the agent transcript. Each model call repeats the whole message
+ * history, so agent traces can be very large.
  */
-export const initialRunBytes = 16 * 1024 * 1024;
+export const initialAgentRunLimitBytes = 16 * 1024 * 1024;
 
 const emptySearchMessage = 'Type something to find into the box first: /';
 
@@ -55,24 +55,24 @@ export interface SpanDataSource {
 
 export class TraceState {
   /** The trace with clock skew adjusted. */
-  readonly #adjustedTrace = signal<LoadedTrace | null>(null);
+  readonly #adjustedTrace = signal<AnalyzedTrace | null>(null);
   readonly skew = computed(() =>
     this.#adjustedTrace.value === null ? null : summarizeSkew(this.#adjustedTrace.value.trace),
   );
   readonly isSkewAdjusted = computed(() => getParameter('times') !== 'sent');
   /** The trace as displayed, with or without the skew adjustment. */
-  readonly loaded = computed((): LoadedTrace | null => {
-    const adjusted = this.#adjustedTrace.value;
-    if (adjusted === null || this.isSkewAdjusted.value) return adjusted;
-    const trace = undoSkewAdjustment(adjusted.trace);
-    return { ...adjusted, trace, path: computeCriticalPath(trace) };
+  readonly loaded = computed((): AnalyzedTrace | null => {
+    const adjustedTrace = this.#adjustedTrace.value;
+    if (adjustedTrace === null || this.isSkewAdjusted.value) return adjustedTrace;
+    const trace = undoSkewAdjustment(adjustedTrace.trace);
+    return { ...adjustedTrace, trace, path: computeCriticalPath(trace) };
   });
   readonly error = signal<ApiError | null>(null);
   readonly matches = signal<Uint8Array | null>(null);
-  /** Undefined until the trace has been checked for agent calls. */
+  /** The agent transcript. Null if the trace has no agent calls, and undefined until the trace has been checked. */
   readonly run = signal<AgentRun | null | undefined>(undefined);
   /** The range during a zoom gesture, before it is written to the URL. */
-  readonly #pendingZoom = signal<Range | null>(null);
+  readonly #pendingZoom = signal<AxisRange | null>(null);
   readonly #expansion = signal<ExpansionState | null>(null);
   readonly traceId: string;
   readonly reader: SpanDataSource;
@@ -86,27 +86,33 @@ export class TraceState {
     (): SpanFilter | null => spanFilters.find((candidate) => candidate === getParameter('show')) ?? null,
   );
   readonly isGrouped = computed(() => getParameter('groups') !== 'off');
-  /** A string, so that changes to other URL parameters do not trigger recomputation. */
+  /**
+   * The range parameters are joined into one string, so that changes to other URL parameters do not trigger
+   * recomputation.
+   */
   readonly #rangeParameters = computed(() => `${getParameter('from')} ${getParameter('to')}`);
   /** The range given in the URL, or the full range. */
-  readonly #urlRange = computed((): Range => {
+  readonly #urlRange = computed((): AxisRange => {
     const [from = 0, to = 0] = this.#rangeParameters.value.split(' ').map(Number);
     return to > from ? clampRange({ from, to }, this.fullRange) : this.fullRange;
   });
   readonly range = computed(() => this.#pendingZoom.value ?? this.#urlRange.value);
-  readonly isZoomed = computed(() => rangeLength(this.range.value) < rangeLength(this.fullRange));
+  readonly isZoomed = computed(() => getRangeLength(this.range.value) < getRangeLength(this.fullRange));
 
   readonly #extents = computed((): SubtreeExtents | null => {
     const trace = this.loaded.value?.trace;
     return trace === undefined ? null : computeSubtreeExtents(trace);
   });
-  readonly #allRows = computed((): Rows | null => {
+  readonly #allRows = computed((): TraceRows | null => {
     const trace = this.loaded.value?.trace;
     const expansion = this.#expansion.value;
     return trace === undefined || expansion === null ? null : buildRows(trace, expansion);
   });
-  /** The rows stay fixed during a zoom gesture, and update when the URL does. */
-  readonly rows = computed((): Rows | null => {
+  /**
+   * The rows in the zoomed range. They stay fixed during a zoom gesture, and update when the range is written to the
+   * URL.
+   */
+  readonly rows = computed((): TraceRows | null => {
     const [rows, extents] = [this.#allRows.value, this.#extents.value];
     return rows === null || extents === null ? null : filterRowsByRange(rows, extents, this.#urlRange.value);
   });
@@ -170,14 +176,17 @@ export class TraceState {
     this.#revealSelection();
   }
 
-  /** A nonzero `step` skips gap rows in that direction. Otherwise, a gap row selects the span that contains it. */
-  selectRow(row: number, step: -1 | 0 | 1 = 0): void {
+  /**
+   * Selects a row. If it is a gap row, a nonzero `direction` moves on to the next span row in that direction, and 0
+   * selects the span that contains the gap.
+   */
+  selectRow(row: number, direction: -1 | 0 | 1 = 0): void {
     const rows = this.rows.peek();
     if (rows === null || rows.count === 0) return;
-    let target = Math.min(Math.max(row, 0), rows.count - 1);
-    while (step !== 0 && rows.size[target] === 0) target += step;
-    if (target === rows.count) for (target -= 1; rows.size[target] === 0;) target -= 1;
-    this.select(rows.span[target] ?? noIndex, { isGroup: (rows.size[target] ?? 1) > 1 });
+    let targetRow = Math.min(Math.max(row, 0), rows.count - 1);
+    while (direction !== 0 && rows.size[targetRow] === 0) targetRow += direction;
+    if (targetRow === rows.count) for (targetRow -= 1; rows.size[targetRow] === 0;) targetRow -= 1;
+    this.select(rows.span[targetRow] ?? noIndex, { isGroup: (rows.size[targetRow] ?? 1) > 1 });
   }
 
   moveCursor(delta: number): void {
@@ -215,17 +224,20 @@ export class TraceState {
     else if ((rows.parent[cursor] ?? noIndex) !== noIndex) this.selectRow(rows.parent[cursor] as number);
   }
 
-  /** Selects the next matching span, or the previous one if `step` is -1, wrapping around at either end. */
-  selectNext(step: 1 | -1, predicate: (span: number) => boolean, noun: string): void {
+  /**
+   * Selects the next matching span, or the previous one if `direction` is -1, wrapping around at either end. `noun`
+   * names the kind of span in messages.
+   */
+  selectNext(direction: 1 | -1, predicate: (span: number) => boolean, noun: string): void {
     const trace = this.loaded.peek()?.trace;
     if (trace === undefined) return;
     const { count, order, position } = trace;
-    const selected = this.selectedSpan.peek();
-    const start = selected === noIndex ? (step === 1 ? -1 : 0) : (position[selected] as number);
+    const selectedSpan = this.selectedSpan.peek();
+    const startPosition = selectedSpan === noIndex ? (direction === 1 ? -1 : 0) : (position[selectedSpan] as number);
     for (let distance = 1; distance <= count; distance += 1) {
-      const span = order[(((start + step * distance) % count) + count) % count] as number;
+      const span = order[(((startPosition + direction * distance) % count) + count) % count] as number;
       if (!predicate(span)) continue;
-      if (span === selected) showToast(`This is the only ${noun}.`);
+      if (span === selectedSpan) showToast(`This is the only ${noun}.`);
       this.select(span);
       return;
     }
@@ -233,21 +245,22 @@ export class TraceState {
   }
 
   /** Selects the cause of the trace's failure first, and then each error in order. */
-  selectNextError(step: 1 | -1): void {
+  nextError(direction: 1 | -1): void {
     const loaded = this.loaded.peek();
     const isError = (span: number): boolean => loaded?.trace.isError[span] === 1;
-    if (step === 1 && loaded?.failure != null && !isError(this.selectedSpan.peek())) this.select(loaded.failure.span);
-    else this.selectNext(step, isError, 'error');
+    if (direction === 1 && loaded?.failure != null && !isError(this.selectedSpan.peek()))
+      this.select(loaded.failure.span);
+    else this.selectNext(direction, isError, 'error');
   }
 
-  async selectNextMatch(step: 1 | -1): Promise<void> {
+  async selectNextMatch(direction: 1 | -1): Promise<void> {
     const text = this.searchText.peek();
     if (text === '') {
       showToast(emptySearchMessage);
       return;
     }
     if (text !== this.#searchedText) await this.#search(text);
-    this.selectNext(step, (span) => this.matches.peek()?.[span] === 1, 'match');
+    this.selectNext(direction, (span) => this.matches.peek()?.[span] === 1, 'match');
   }
 
   /** Applies the filter, or clears it if it is already active. */
@@ -275,14 +288,14 @@ export class TraceState {
     else replaceParameters({ times: this.isSkewAdjusted.peek() ? 'sent' : null, from: null, to: null });
   }
 
-  get fullRange(): Range {
-    return { from: 0, to: Math.max(1, this.loaded.value?.trace.lengthNs ?? 1) };
+  get fullRange(): AxisRange {
+    return { from: 0, to: Math.max(1, this.loaded.value?.trace.extentNs ?? 1) };
   }
 
-  showRange(range: Range): void {
+  showRange(range: AxisRange): void {
     clearTimeout(this.#zoomTimer);
     const { from, to } = clampRange(range, this.fullRange);
-    const isFullRange = to - from >= rangeLength(this.fullRange);
+    const isFullRange = to - from >= getRangeLength(this.fullRange);
     replaceParameters(
       isFullRange ? { from: null, to: null } : { from: `${Math.round(from)}`, to: `${Math.round(to)}` },
     );
@@ -290,17 +303,17 @@ export class TraceState {
   }
 
   /** Delays the URL update, because browsers allow only about 200 history changes in 30 s. */
-  #showRangeDebounced(range: Range): void {
+  #showRangeDebounced(range: AxisRange): void {
     this.#pendingZoom.value = range;
     clearTimeout(this.#zoomTimer);
     this.#zoomTimer = setTimeout(() => this.showRange(range), 250);
   }
 
-  zoom(factor: number, anchor?: number): void {
+  zoom(factor: number, anchorNs?: number): void {
     const range = this.range.peek();
-    const middle = (range.from + range.to) / 2;
+    const centerNs = (range.from + range.to) / 2;
     this.#showRangeDebounced(
-      zoomRange(range, { factor, anchor: anchor ?? middle, bounds: this.fullRange, minLength: minRangeNs }),
+      zoomRange(range, { factor, anchor: anchorNs ?? centerNs, bounds: this.fullRange, minLength: minRangeNs }),
     );
   }
 
@@ -320,19 +333,19 @@ export class TraceState {
     }
     const firstMember = rows.firstMember[cursor] as number;
     const members = rows.members.slice(firstMember, firstMember + (rows.size[cursor] as number));
-    const start = members.reduce((min, span) => Math.min(min, trace.startNs[span] as number), Infinity);
-    const end = members.reduce((max, span) => Math.max(max, getEndNs(trace, span)), 0);
-    const paddingNs = Math.max((end - start) * 0.08, minRangeNs / 2);
-    this.showRange({ from: start - paddingNs, to: end + paddingNs });
+    const startNs = members.reduce((min, span) => Math.min(min, trace.startNs[span] as number), Infinity);
+    const endNs = members.reduce((max, span) => Math.max(max, getEndNs(trace, span)), 0);
+    const paddingNs = Math.max((endNs - startNs) * 0.08, minRangeNs / 2);
+    this.showRange({ from: startNs - paddingNs, to: endNs + paddingNs });
   }
 
   /** Displays a newly loaded trace, or a more complete version of it. */
-  setTrace(loaded: LoadedTrace): void {
+  setTrace(loaded: AnalyzedTrace): void {
     this.#adjustedTrace.value = loaded;
-    if (loaded.isComplete) void this.loadRun(initialRunBytes);
+    if (loaded.isComplete) void this.loadAgentRun(initialAgentRunLimitBytes);
   }
 
-  async loadRun(maxBytes: number): Promise<void> {
+  async loadAgentRun(maxBytes: number): Promise<void> {
     this.run.value = await this.reader.getAgentRun(maxBytes);
   }
 
@@ -368,17 +381,18 @@ export class TraceState {
   #revealSelection(): void {
     const trace = this.loaded.peek()?.trace;
     const expansion = this.#expansion.peek();
-    const selected = this.selectedSpan.peek();
+    const selectedSpan = this.selectedSpan.peek();
     if (
       trace === undefined ||
       expansion === null ||
-      selected === noIndex ||
+      selectedSpan === noIndex ||
       currentLocation.peek().parameters['group'] !== undefined
     )
       return;
-    if (expansion.visible?.[selected] === 0) return;
+    if (expansion.visible?.[selectedSpan] === 0) return;
     const rows = this.#allRows.peek();
-    const row = rows === null ? noIndex : findRowForSpan(rows, selected);
-    if (row === noIndex || (rows?.size[row] ?? 1) > 1) this.#expansion.value = expandToSpan(trace, expansion, selected);
+    const row = rows === null ? noIndex : findRowForSpan(rows, selectedSpan);
+    if (row === noIndex || (rows?.size[row] ?? 1) > 1)
+      this.#expansion.value = expandToSpan(trace, expansion, selectedSpan);
   }
 }

@@ -1,6 +1,6 @@
 /** The summary at the top of a trace: where its time went, and whether it is complete. */
 import { pluralize, formatDuration, formatTime, type TimeZone } from '../format.ts';
-import type { Gap } from './gaps.ts';
+import type { UntracedGap } from './gaps.ts';
 import type { TraceSource } from './worker-protocol.ts';
 import { findMainRoot, noIndex, formatSpanLabel, type Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
@@ -18,20 +18,20 @@ export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath
   const totalNs = root === noIndex ? 0 : (trace.durationNs[root] as number);
   if (totalNs === 0) return { text: 'This trace took no time that could be measured.', span: noIndex, callCount: 0 };
   const selfNsByOperation = new Float64Array(trace.operationCount);
-  const counts = new Uint32Array(trace.operationCount);
+  const callCounts = new Uint32Array(trace.operationCount);
   const firstSpans = new Int32Array(trace.operationCount).fill(noIndex);
   for (const span of trace.order) {
     const ns = selfNs[span] as number;
     if (ns === 0) continue;
     const operationId = trace.operation[span] as number;
     selfNsByOperation[operationId] = (selfNsByOperation[operationId] as number) + ns;
-    counts[operationId] = (counts[operationId] as number) + 1;
+    callCounts[operationId] = (callCounts[operationId] as number) + 1;
     if (firstSpans[operationId] === noIndex) firstSpans[operationId] = span;
   }
   const topOperation = selfNsByOperation.indexOf(Math.max(...selfNsByOperation));
   const [ns, callCount, span] = [
     selfNsByOperation[topOperation] as number,
-    counts[topOperation] as number,
+    callCounts[topOperation] as number,
     firstSpans[topOperation] as number,
   ];
   const basis = isRootMissing(trace) ? 'the longest part' : 'the time';
@@ -46,10 +46,10 @@ export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath
   return { text, span, callCount };
 }
 
-/** Spans that extend beyond the root by less than this fraction are not worth mentioning. */
+/** The extent of the whole trace is shown only if it exceeds the root's duration by more than this fraction. */
 const minOverhangFraction = 1 / 20;
 
-/** Without the root span, the duration of the request is unknown. */
+/** Whether the trace lacks its root span, in which case the duration of the request is unknown. */
 export function isRootMissing(trace: Trace): boolean {
   const root = findMainRoot(trace);
   return root === noIndex || trace.isOrphan[root] === 1;
@@ -57,18 +57,18 @@ export function isRootMissing(trace: Trace): boolean {
 
 /** Returns the duration shown in lists: that of the root span, or the extent of all spans if the root is missing. */
 export const getTraceDurationNs = (trace: Trace): number =>
-  isRootMissing(trace) ? trace.lengthNs : (trace.durationNs[findMainRoot(trace)] as number);
+  isRootMissing(trace) ? trace.extentNs : (trace.durationNs[findMainRoot(trace)] as number);
 
 /** Returns the duration, followed by the extent of all spans if that is noticeably longer. */
 export function formatTraceDurations(trace: Trace): string[] {
   const ns = getTraceDurationNs(trace);
   const duration = formatDuration(ns);
-  return trace.lengthNs <= (1 + minOverhangFraction) * ns || isRootMissing(trace)
+  return trace.extentNs <= (1 + minOverhangFraction) * ns || isRootMissing(trace)
     ? [duration]
-    : [duration, `${formatDuration(trace.lengthNs)} from the first span to the last`];
+    : [duration, `${formatDuration(trace.extentNs)} from the first span to the last`];
 }
 
-export const describeGap = ({ fromNs, untilNs }: Gap): string =>
+export const describeGap = ({ fromNs, untilNs }: UntracedGap): string =>
   `(${formatDuration(untilNs - fromNs)} in which nothing was traced)`;
 
 export interface CompletenessSummary {
@@ -85,29 +85,35 @@ export function summarizeCompleteness(
 ): CompletenessSummary {
   if (!isComplete)
     return { severity: 'warn', text: `${pluralize(trace.count, 'span')} so far. More are on their way.` };
-  const { node, isLinearizable, askedMs, unsettled, lacksArchive = false } = source;
-  const hasExpired = source.hasExpired || lacksArchive;
+  const {
+    node,
+    isLinearizable,
+    askedMs: requestedAtMs,
+    unsettled: undrainedMembers,
+    lacksArchive: isArchiveUnavailable = false,
+  } = source;
+  const hasExpired = source.hasExpired || isArchiveUnavailable;
   const { missingParentCount } = trace;
-  const time = formatTime(askedMs, zone, { fraction: false });
+  const time = formatTime(requestedAtMs, zone, { fraction: false });
   const isFullyComplete =
-    isLinearizable && !hasExpired && !lacksArchive && unsettled === '' && missingParentCount === 0;
+    isLinearizable && !hasExpired && !isArchiveUnavailable && undrainedMembers === '' && missingParentCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`What ${node} had at ${time}. Other nodes may have more.`);
-  else if (!hasExpired && !lacksArchive)
+  else if (!hasExpired && !isArchiveUnavailable)
     sentences.push(`${isFullyComplete ? 'Complete: all' : 'All'} spans that arrived before ${time} are here.`);
-  if (lacksArchive) sentences.push('Older parts are in the archive, which cannot be read now.');
+  if (isArchiveUnavailable) sentences.push('Older parts are in the archive, which cannot be read now.');
   else if (hasExpired) sentences.push('Older parts have expired.');
-  if (unsettled !== '') sentences.push(`${unsettled} may have spans that the others still lack.`);
+  if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that the others still lack.`);
   if (missingParentCount > 0) {
     const isSingular = missingParentCount === 1;
-    const parents = pluralize(missingParentCount, 'parent span');
+    const parentsLabel = pluralize(missingParentCount, 'parent span');
     const explanation = isSingular
       ? 'it was lost, or its sender still has it'
       : 'they were lost, or their senders still have them';
     sentences.push(
       isLinearizable && !hasExpired
-        ? `${parents} never arrived: ${explanation}.`
-        : `${parents} ${isSingular ? 'is' : 'are'} missing.`,
+        ? `${parentsLabel} never arrived: ${explanation}.`
+        : `${parentsLabel} ${isSingular ? 'is' : 'are'} missing.`,
     );
   }
   return { severity: isFullyComplete ? 'good' : 'warn', text: sentences.join(' ') };

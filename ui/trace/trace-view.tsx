@@ -10,9 +10,9 @@ import { TraceActions } from './trace-actions.tsx';
 import type { LiveFeatures } from './live-features.ts';
 import { buildLogLink } from './log-link.ts';
 import { TraceReader } from './trace-reader.ts';
-import { SpanSlowness } from './span-slowness.tsx';
+import { SpanLatencyRank } from './span-latency-rank.tsx';
 import { TraceState } from './trace-state.ts';
-import { TracePage } from './trace-page.tsx';
+import { TraceViewer } from './trace-page.tsx';
 
 const LiveConversation = lazy(async () => (await import('./agents/live-conversation.tsx')).LiveConversation);
 const liveFeatures: LiveFeatures = {
@@ -20,20 +20,20 @@ const liveFeatures: LiveFeatures = {
   buildLogLink,
   Logs: lazy(async () => (await import('./logs/span-logs.tsx')).SpanLogs),
   Links: lazy(async () => (await import('./links/span-links.tsx')).SpanLinks),
-  Slowness: SpanSlowness,
+  LatencyRank: SpanLatencyRank,
 };
 
 export function TraceView({ path }: ViewProps) {
-  const id = path['id'] ?? '';
+  const traceId = path['id'] ?? '';
   const [state, reader] = useMemo(() => {
-    const apiPath = buildRequestPath(`/api/v1/traces/${encodeURIComponent(id)}`);
+    const apiPath = buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`);
     const traceReader = new TraceReader(apiPath, {
       onTrace: (loaded) => traceState.setTrace(loaded),
       onError: (error) => (traceState.error.value = error),
     });
-    const traceState = new TraceState(id, traceReader);
+    const traceState = new TraceState(traceId, traceReader);
     return [traceState, traceReader] as const;
-  }, [id]);
+  }, [traceId]);
   useEffect(() => () => state.close(), [state]);
   useSearchBox({
     label: 'Find in this trace, or paste a trace id',
@@ -48,10 +48,10 @@ export function TraceView({ path }: ViewProps) {
   return (
     <>
       {errorMessage}
-      <TracePage
+      <TraceViewer
         state={state}
         loaded={loaded}
-        actions={<TraceActions id={id} loaded={loaded} reader={reader} />}
+        actions={<TraceActions id={traceId} loaded={loaded} reader={reader} />}
         conversation={LiveConversation}
         liveFeatures={liveFeatures}
         onLeave={() => navigate('/ui/')}

@@ -6,7 +6,7 @@
  * reachable from `firstRoot`, and siblings are in start order.
  */
 import { truncateMiddle } from '../format.ts';
-import { isConsumer, type SpanColumns } from './span-columns.ts';
+import { isConsumer, type SpanColumnTable } from './span-columns.ts';
 import { statusCode } from '../../src/otlp/constants.ts';
 
 /** Sentinel for a missing span or row index. */
@@ -16,7 +16,8 @@ export interface Trace {
   readonly count: number;
   /** The earliest start, in ns since the epoch. Span times are relative to it. */
   readonly originNs: bigint;
-  readonly lengthNs: number;
+  /** Time from the earliest span start to the latest span end. */
+  readonly extentNs: number;
   /** Names of services, operations and addresses, indexed by string ID. */
   readonly strings: readonly string[];
   readonly service: Uint32Array;
@@ -53,9 +54,9 @@ export interface Trace {
   readonly missingParentCount: number;
 }
 
-const twoTo32 = 2 ** 32;
+const twoPow32 = 2 ** 32;
 
-export function buildTrace(columns: SpanColumns): Trace {
+export function buildTrace(columns: SpanColumnTable): Trace {
   const { count } = columns;
   const copyColumn = (
     name: 'envelope' | 'name' | 'address' | 'kind' | 'status' | 'idHigh' | 'idLow',
@@ -112,7 +113,7 @@ export function shiftSpans(trace: Trace, shiftNs: Float64Array): Trace {
     ...times,
     ...buildTreeLinks(trace.parent, sortByStart(times)),
     originNs: trace.originNs + BigInt(firstNs),
-    lengthNs: startNs.reduce((max, _, span) => Math.max(max, getEndNs(times, span)), 0),
+    extentNs: startNs.reduce((max, _, span) => Math.max(max, getEndNs(times, span)), 0),
     adjustmentNs: trace.adjustmentNs.map((ns, span) => ns + (shiftNs[span] as number)),
   };
 }
@@ -152,18 +153,21 @@ function buildTreeLinks(parent: Int32Array, spans: Uint32Array): TreeLinks {
     position[span] = index;
     const parentSpan = parent[span] as number;
     depth[span] = parentSpan === noIndex ? 0 : (depth[parentSpan] as number) + 1;
-    let next = firstChild[span] as number;
-    for (let ancestor = span; next === noIndex && ancestor !== noIndex; ancestor = parent[ancestor] as number)
-      next = nextSibling[ancestor] as number;
-    span = next;
+    let nextSpan = firstChild[span] as number;
+    for (let ancestor = span; nextSpan === noIndex && ancestor !== noIndex; ancestor = parent[ancestor] as number)
+      nextSpan = nextSibling[ancestor] as number;
+    span = nextSpan;
   }
   return { firstChild, nextSibling, firstRoot, order, position, depth };
 }
 
-type TraceTimes = SpanTimes & Pick<Trace, 'originNs' | 'lengthNs'>;
+type TraceTimes = SpanTimes & Pick<Trace, 'originNs' | 'extentNs'>;
 
-/** Timestamps have 64 bits but numbers only 53, so the origin is subtracted in 32-bit halves before conversion. */
-function computeTimes(columns: SpanColumns): TraceTimes {
+/**
+ * Timestamps have 64 bits but JavaScript numbers have only 53 bits of precision, so the origin is subtracted in 32-bit
+ * halves before conversion.
+ */
+function computeTimes(columns: SpanColumnTable): TraceTimes {
   const { count } = columns;
   const { startHigh, startLow, endHigh, endLow } = columns.arrays;
   let originHigh = Infinity;
@@ -180,19 +184,19 @@ function computeTimes(columns: SpanColumns): TraceTimes {
   if (originHigh === Infinity) originHigh = 0;
   const startNs = new Float64Array(count);
   const durationNs = new Float64Array(count);
-  let lengthNs = 0;
+  let extentNs = 0;
   for (let span = 0; span < count; span += 1) {
-    const toRelativeNs = (high: number, low: number): number => (high - originHigh) * twoTo32 + (low - originLow);
+    const toRelativeNs = (high: number, low: number): number => (high - originHigh) * twoPow32 + (low - originLow);
     const start = Math.max(0, toRelativeNs(startHigh[span] as number, startLow[span] as number));
     const duration = Math.max(0, toRelativeNs(endHigh[span] as number, endLow[span] as number) - start);
     startNs[span] = start;
     durationNs[span] = duration;
-    lengthNs = Math.max(lengthNs, start + duration);
+    extentNs = Math.max(extentNs, start + duration);
   }
-  return { originNs: (BigInt(originHigh) << 32n) | BigInt(originLow), lengthNs, startNs, durationNs };
+  return { originNs: (BigInt(originHigh) << 32n) | BigInt(originLow), extentNs, startNs, durationNs };
 }
 
-function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'missingParentCount'> {
+function resolveParents(columns: SpanColumnTable): Pick<Trace, 'parent' | 'isOrphan' | 'missingParentCount'> {
   const { count } = columns;
   const { parentHigh, parentLow } = columns.arrays;
   const parent = new Int32Array(count).fill(noIndex);
@@ -202,7 +206,7 @@ function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan'
     const high = parentHigh[span] as number;
     const low = parentLow[span] as number;
     if (high === 0 && low === 0) continue;
-    const parentSpan = columns.find(high, low);
+    const parentSpan = columns.findById(high, low);
     if (parentSpan !== noIndex) parent[span] = parentSpan;
     else {
       isOrphan[span] = 1;
@@ -214,17 +218,17 @@ function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan'
 
 /** Breaks each cycle of parent links by making one of its spans a root. */
 function breakCycles(parent: Int32Array, spans: Uint32Array): void {
-  /** For each span, the number of the walk that visited it. */
-  const visited = new Uint32Array(parent.length);
+  /** For each span, the ID of the walk that visited it, or 0 if none has. */
+  const walkIdBySpan = new Uint32Array(parent.length);
   let walkId = 0;
-  for (const start of spans) {
+  for (const startSpan of spans) {
     walkId += 1;
-    for (let span = start; span !== noIndex && visited[span] === 0;) {
-      visited[span] = walkId;
+    for (let span = startSpan; span !== noIndex && walkIdBySpan[span] === 0;) {
+      walkIdBySpan[span] = walkId;
       const parentSpan = parent[span] as number;
-      if (parentSpan !== noIndex && visited[parentSpan] === walkId) {
+      if (parentSpan !== noIndex && walkIdBySpan[parentSpan] === walkId) {
         // If the walk began on the cycle, its starting span becomes the root.
-        parent[parentSpan === start ? start : span] = noIndex;
+        parent[parentSpan === startSpan ? startSpan : span] = noIndex;
         break;
       }
       span = parentSpan;
@@ -245,7 +249,7 @@ function assignOperationIds(
 function assignPairIds(a: Uint32Array, b: Uint32Array): Uint32Array {
   const ids = new Map<number, number>();
   return a.map((first, span) => {
-    const key = first * twoTo32 + (b[span] as number);
+    const key = first * twoPow32 + (b[span] as number);
     const id = ids.get(key) ?? ids.size;
     ids.set(key, id);
     return id;
@@ -276,7 +280,7 @@ export const getEndNs = ({ startNs, durationNs }: SpanTimes, span: number): numb
 export const getReportedStartNs = ({ originNs, startNs, adjustmentNs }: Trace, span: number): bigint =>
   originNs + BigInt(Math.round((startNs[span] as number) - (adjustmentNs[span] as number)));
 
-const toHex = (half: number): string => half.toString(16).padStart(8, '0');
+const toHex = (uint32: number): string => uint32.toString(16).padStart(8, '0');
 export const getSpanId = ({ idHigh, idLow }: Trace, span: number): string =>
   toHex(idHigh[span] as number) + toHex(idLow[span] as number);
 
@@ -299,10 +303,10 @@ export function* iterateChildren({ firstChild, nextSibling, firstRoot }: Trace, 
 
 /** Returns the span that represents the trace, as in lists: the first true root, or else the longest orphan. */
 export function findMainRoot(trace: Trace): number {
-  let longest = trace.firstRoot;
+  let longestOrphan = trace.firstRoot;
   for (const root of iterateChildren(trace, noIndex)) {
     if (trace.isOrphan[root] === 0) return root;
-    if ((trace.durationNs[root] as number) > (trace.durationNs[longest] as number)) longest = root;
+    if ((trace.durationNs[root] as number) > (trace.durationNs[longestOrphan] as number)) longestOrphan = root;
   }
-  return longest;
+  return longestOrphan;
 }

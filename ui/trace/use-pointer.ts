@@ -4,7 +4,7 @@ import { useEffect } from 'preact/hooks';
 import type { TraceState } from './trace-state.ts';
 import { noIndex } from './trace.ts';
 
-interface Surfaces {
+interface PointerTargets {
   readonly scroller: RefObject<HTMLElement | null>;
   /** Absent in the flame graph, which draws names inside the bars. */
   readonly names?: RefObject<HTMLElement | null>;
@@ -19,11 +19,11 @@ type Point = Pick<MouseEvent, 'clientX' | 'clientY'>;
 /** A shorter movement counts as a click. */
 const dragThresholdPx = 4;
 
-export function usePointer(surfaces: Surfaces, state: TraceState, findRow: (point: Point) => number): void {
+export function usePointer(targets: PointerTargets, state: TraceState, findRow: (point: Point) => number): void {
   useEffect(() => {
     const controller = new AbortController();
     const { signal } = controller;
-    const { names, bars, ruler, minimap, scroller } = surfaces;
+    const { names, bars, ruler, minimap, scroller } = targets;
 
     names?.current?.addEventListener(
       'click',

@@ -1,12 +1,12 @@
 /** A hook that loads a complete trace, for the comparison view and the list preview. */
 import { useEffect, useState } from 'preact/hooks';
 import { type ApiError, buildRequestPath } from '../api.ts';
-import type { LoadedTrace } from './worker-protocol.ts';
+import type { AnalyzedTrace } from './worker-protocol.ts';
 import { TraceReader } from './trace-reader.ts';
 
 export interface TraceLoadState {
   /** Null while loading. */
-  readonly loaded: LoadedTrace | null;
+  readonly loaded: AnalyzedTrace | null;
   /** Provides span details. Null while loading. */
   readonly reader: TraceReader | null;
   readonly error: ApiError | null;
@@ -14,7 +14,7 @@ export interface TraceLoadState {
 
 const initialState: TraceLoadState = { loaded: null, reader: null, error: null };
 
-/** `delayMs` debounces loading: it starts only after `traceId` has been stable for that long. */
+/** Loading is debounced: it starts only after `traceId` has been unchanged for `delayMs`. */
 export function useTrace(traceId: string, { delayMs = 0 } = {}): TraceLoadState {
   const [state, setState] = useState(initialState);
   useEffect(() => {

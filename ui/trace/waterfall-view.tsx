@@ -8,7 +8,7 @@ import { TimelineHeader } from './timeline-header.tsx';
 import { noIndex } from './trace.ts';
 import { useTraceShortcuts } from './use-trace-shortcuts.ts';
 import { useScene } from './use-scene.ts';
-import { type WaterfallElements, Waterfall } from './waterfall.ts';
+import { type WaterfallElements, WaterfallRenderer } from './waterfall.ts';
 import { ResizeHandle } from './resize-handle.tsx';
 
 export const noVisibleSpansMessage = 'No span is shown. Esc shows all again.';
@@ -26,12 +26,12 @@ export function WaterfallView({ state, onLeave }: VisualizationProps) {
   const bars = useRef<HTMLCanvasElement>(null);
   const ruler = useRef<HTMLCanvasElement>(null);
   const minimap = useRef<HTMLCanvasElement>(null);
-  const waterfall = useRef<Waterfall | null>(null);
+  const waterfall = useRef<WaterfallRenderer | null>(null);
 
   useEffect(() => {
     const refs = { scroller, spacer, names, bars, ruler, minimap };
     const elements = Object.fromEntries(Object.entries(refs).map(([name, { current }]) => [name, current]));
-    const instance = new Waterfall(elements as unknown as WaterfallElements);
+    const instance = new WaterfallRenderer(elements as unknown as WaterfallElements);
     waterfall.current = instance;
     scroller.current?.focus({ preventScroll: true });
     return () => instance.close();
@@ -43,7 +43,7 @@ export function WaterfallView({ state, onLeave }: VisualizationProps) {
     if (scene !== null) waterfall.current?.show(scene);
   });
   useEffect(() => {
-    if (cursor !== noIndex) waterfall.current?.reveal(cursor);
+    if (cursor !== noIndex) waterfall.current?.revealRow(cursor);
   }, [cursor, rows]);
 
   usePointer(

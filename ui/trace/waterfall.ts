@@ -5,13 +5,13 @@
  * This bypasses Preact: the page supplies a scene, which is drawn at most once per frame.
  */
 import { chartFont, prepareCanvas, createFrameScheduler } from '../charts/canvas.ts';
-import { rangeLength, computeTicks } from '../charts/range.ts';
+import { getRangeLength, computeTicks } from '../charts/range.ts';
 import type { Palette } from '../colors.ts';
 import { formatDuration, formatTick } from '../format.ts';
 import { Minimap } from './minimap.ts';
-import { RowElements } from './row-elements.ts';
-import type { Rows } from './rows.ts';
-import { rowHeight, type Scene } from './scene.ts';
+import { RowElementPool } from './row-elements.ts';
+import type { TraceRows } from './rows.ts';
+import { rowHeightPx, type Scene } from './scene.ts';
 import { getEndNs } from './trace.ts';
 
 export interface WaterfallElements {
@@ -26,14 +26,14 @@ export interface WaterfallElements {
 
 /** Browsers cap the height of an element at about 17 million px. */
 const maxScrollHeightPx = 15_000_000;
-const barTop = 6;
-const barHeight = 12;
+const barTopPx = 6;
+const barHeightPx = 12;
 /** Spacing of the dotted line that marks an untraced gap. */
 const dotSpacingPx = 6;
 
-export class Waterfall {
+export class WaterfallRenderer {
   readonly #dom: WaterfallElements;
-  readonly #rowElements: RowElements;
+  readonly #rowElements: RowElementPool;
   readonly #minimap: Minimap | null;
   readonly #frameScheduler = createFrameScheduler(() => this.#draw());
   readonly #resizeObserver = new ResizeObserver(() => this.#resize());
@@ -43,7 +43,7 @@ export class Waterfall {
 
   constructor(dom: WaterfallElements) {
     this.#dom = dom;
-    this.#rowElements = new RowElements(dom.names);
+    this.#rowElements = new RowElementPool(dom.names);
     this.#minimap = dom.minimap === null ? null : new Minimap(dom.minimap);
     dom.scroller.addEventListener('scroll', this.#frameScheduler.request, { passive: true });
     this.#resizeObserver.observe(dom.scroller);
@@ -56,46 +56,50 @@ export class Waterfall {
   }
 
   show(scene: Scene): void {
-    const previous = this.#scene;
+    const previousScene = this.#scene;
     const top = this.#getScrollTopPx();
     this.#scene = scene;
-    if (previous?.rows !== scene.rows) {
-      const height = Math.min(maxScrollHeightPx, scene.rows.count * rowHeight + 12);
+    if (previousScene?.rows !== scene.rows) {
+      const height = Math.min(maxScrollHeightPx, scene.rows.count * rowHeightPx + 12);
       this.#dom.spacer.style.height = `${height}px`;
-      if (previous !== null && top > 0) this.#scrollTo(anchorScrollTop(previous.rows, scene.rows, top));
+      if (previousScene !== null && top > 0)
+        this.#scrollTo(computeAnchoredScrollTop(previousScene.rows, scene.rows, top));
     }
     this.#frameScheduler.request();
   }
 
-  /** Keeps the selected row visible when the details panel covers it, which happens mostly on phones. */
+  /**
+   * Handles a resize. Keeps the selected row visible if the details panel would cover it, which happens mostly on
+   * phones.
+   */
   #resize(): void {
     const { cursor = -1 } = this.#scene ?? {};
     const wasVisible = cursor >= 0 && isRowVisible(cursor, this.#getScrollTopPx(), this.#height);
     this.#height = this.#dom.scroller.clientHeight;
-    if (wasVisible) this.reveal(cursor);
+    if (wasVisible) this.revealRow(cursor);
     this.#frameScheduler.request();
   }
 
   get rowsPerPage(): number {
-    return Math.max(1, Math.floor(this.#dom.scroller.clientHeight / rowHeight) - 1);
+    return Math.max(1, Math.floor(this.#dom.scroller.clientHeight / rowHeightPx) - 1);
   }
 
   /** Returns the row at a viewport y coordinate, or -1. */
   findRow(clientY: number): number {
     const { top } = this.#dom.scroller.getBoundingClientRect();
-    const row = Math.floor((clientY - top + this.#getScrollTopPx()) / rowHeight);
+    const row = Math.floor((clientY - top + this.#getScrollTopPx()) / rowHeightPx);
     return this.#scene !== null && row >= 0 && row < this.#scene.rows.count ? row : -1;
   }
 
   /** Scrolls the row into view, with some context around it if it was far away. */
-  reveal(row: number): void {
+  revealRow(row: number): void {
     const { scroller } = this.#dom;
     const height = scroller.clientHeight;
     const top = this.#getScrollTopPx();
     if (isRowVisible(row, top, height)) return;
-    const rowTop = row * rowHeight;
-    const isNear = rowTop > top - 2 * rowHeight && rowTop < top + height + 2 * rowHeight;
-    const targetTop = isNear ? (rowTop < top ? rowTop : rowTop + rowHeight - height) : rowTop - height / 3;
+    const rowTop = row * rowHeightPx;
+    const isNear = rowTop > top - 2 * rowHeightPx && rowTop < top + height + 2 * rowHeightPx;
+    const targetTop = isNear ? (rowTop < top ? rowTop : rowTop + rowHeightPx - height) : rowTop - height / 3;
     this.#scrollTo(targetTop);
   }
 
@@ -108,7 +112,7 @@ export class Waterfall {
    */
   #getScrollScale(): number {
     const { scroller, spacer } = this.#dom;
-    const height = (this.#scene?.rows.count ?? 0) * rowHeight + 12;
+    const height = (this.#scene?.rows.count ?? 0) * rowHeightPx + 12;
     const viewportHeight = scroller.clientHeight;
     return height <= maxScrollHeightPx || height <= viewportHeight
       ? 1
@@ -125,33 +129,33 @@ export class Waterfall {
     const { ruler, bars } = this.#dom;
     const top = this.#getScrollTopPx();
     const { rows } = scene;
-    const firstRow = Math.max(0, Math.floor(top / rowHeight));
-    const endRow = Math.min(rows.count, Math.ceil((top + this.#dom.scroller.clientHeight) / rowHeight) + 1);
+    const firstRow = Math.max(0, Math.floor(top / rowHeightPx));
+    const endRow = Math.min(rows.count, Math.ceil((top + this.#dom.scroller.clientHeight) / rowHeightPx) + 1);
     this.#rowElements.show(scene, firstRow, endRow, top);
     this.#minimap?.draw(scene.trace, scene.range, scene);
     drawRuler(ruler, scene);
     const { ctx, width, height } = prepareCanvas(bars);
-    const scale = width / rangeLength(scene.range);
+    const scale = width / getRangeLength(scene.range);
     drawGrid(ctx, { width, height }, scene);
     ctx.font = chartFont;
     ctx.textBaseline = 'middle';
     for (let row = firstRow; row < endRow; row += 1)
-      drawRow(ctx, scene, row, { top: row * rowHeight - top, width, scale });
+      drawRow(ctx, scene, row, { top: row * rowHeightPx - top, width, scale });
   }
 }
 
 const isRowVisible = (row: number, topPx: number, heightPx: number): boolean =>
-  row * rowHeight >= topPx && (row + 1) * rowHeight <= topPx + heightPx;
+  row * rowHeightPx >= topPx && (row + 1) * rowHeightPx <= topPx + heightPx;
 
 /**
  * Scroll anchoring: returns the offset that keeps the first surviving visible row in place after rows are added or
  * removed.
  */
-export function anchorScrollTop(previous: Rows, rows: Rows, topPx: number): number {
+export function computeAnchoredScrollTop(previousRows: TraceRows, rows: TraceRows, topPx: number): number {
   const rowByKey = new Map(rows.span.map((span, row) => [`${span} ${rows.size[row]}`, row]));
-  for (let row = Math.floor(topPx / rowHeight); row < previous.count; row += 1) {
-    const newRow = rowByKey.get(`${previous.span[row]} ${previous.size[row]}`);
-    if (newRow !== undefined) return topPx + (newRow - row) * rowHeight;
+  for (let row = Math.floor(topPx / rowHeightPx); row < previousRows.count; row += 1) {
+    const newRow = rowByKey.get(`${previousRows.span[row]} ${previousRows.size[row]}`);
+    if (newRow !== undefined) return topPx + (newRow - row) * rowHeightPx;
   }
   return 0;
 }
@@ -166,11 +170,11 @@ interface RowGeometry {
 function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top, width, scale }: RowGeometry): void {
   const { trace, rows, range, palette, colors, path } = scene;
   const { startNs, durationNs, isError, service } = trace;
-  const size = rows.size[row] as number;
+  const groupSize = rows.size[row] as number;
   const firstMember = rows.firstMember[row] as number;
   if (row === scene.cursor) {
     ctx.fillStyle = palette.chosen;
-    ctx.fillRect(0, top, width, rowHeight);
+    ctx.fillRect(0, top, width, rowHeightPx);
   }
   const gap = rows.gaps.get(row);
   if (gap !== undefined) {
@@ -178,7 +182,7 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     const [startX, endX] = [gap.fromNs, gap.untilNs].map((ns) => (ns - range.from) * scale) as [number, number];
     const firstDotX = startX + Math.max(0, Math.ceil(-startX / dotSpacingPx)) * dotSpacingPx;
     for (let position = firstDotX; position < Math.min(endX, width); position += dotSpacingPx)
-      ctx.fillRect(position, top + barTop + barHeight / 2, 2, 2);
+      ctx.fillRect(position, top + barTopPx + barHeightPx / 2, 2, 2);
     return;
   }
   const color = colors[service[rows.span[row] as number] as number] ?? palette.quiet;
@@ -186,51 +190,55 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
   let sumNs = 0;
   let errorCount = 0;
   /** The most recently painted interval of the row. */
-  let paintedFrom = 0;
-  let paintedTo = -1;
-  let rightmost = -Infinity;
-  let leftmost = Infinity;
+  let paintedStartX = 0;
+  let paintedEndX = -1;
+  let rightmostX = -Infinity;
+  let leftmostX = Infinity;
   ctx.fillStyle = color;
-  for (let position = firstMember; position < firstMember + size; position += 1) {
+  for (let position = firstMember; position < firstMember + groupSize; position += 1) {
     const span = rows.members[position] as number;
     sumNs += durationNs[span] as number;
     errorCount += isError[span] as number;
     const left = toX(startNs[span] as number);
     const right = Math.max(left + 2, toX(getEndNs(trace, span)));
-    leftmost = Math.min(leftmost, left);
-    rightmost = Math.max(rightmost, right);
+    leftmostX = Math.min(leftmostX, left);
+    rightmostX = Math.max(rightmostX, right);
     // In a large group, many calls fall on pixels that are already painted.
-    const isAdjacent = left >= paintedFrom && left <= paintedTo;
-    if ((isAdjacent && right <= paintedTo) || right < 0 || left > width) continue;
-    const start = Math.max(isAdjacent ? paintedTo : left, -2);
+    const isAdjacent = left >= paintedStartX && left <= paintedEndX;
+    if ((isAdjacent && right <= paintedEndX) || right < 0 || left > width) continue;
+    const start = Math.max(isAdjacent ? paintedEndX : left, -2);
     const end = Math.min(right, width + 2);
-    ctx.fillRect(start, top + barTop, end - start - (size > 1 && end - start > 3 ? 1 : 0), barHeight);
-    paintedFrom = isAdjacent ? paintedFrom : left;
-    paintedTo = end;
+    ctx.fillRect(start, top + barTopPx, end - start - (groupSize > 1 && end - start > 3 ? 1 : 0), barHeightPx);
+    paintedStartX = isAdjacent ? paintedStartX : left;
+    paintedEndX = end;
   }
-  for (let position = firstMember, lastMarkerX = -4; errorCount > 0 && position < firstMember + size; position += 1) {
+  for (
+    let position = firstMember, lastMarkerX = -4;
+    errorCount > 0 && position < firstMember + groupSize;
+    position += 1
+  ) {
     const span = rows.members[position] as number;
     const left = toX(startNs[span] as number);
     if (isError[span] === 0 || left < lastMarkerX + 3 || left > width) continue;
     ctx.fillStyle = palette.error;
-    ctx.fillRect(left, top + barTop - 2, 3, barHeight + 4);
+    ctx.fillRect(left, top + barTopPx - 2, 3, barHeightPx + 4);
     lastMarkerX = left;
   }
-  if (size === 1) {
+  if (groupSize === 1) {
     const span = rows.span[row] as number;
     const [startX, endX] = [toX(path.fromNs[span] as number), toX(path.untilNs[span] as number)];
     if (endX > startX && endX > 0 && startX < width) {
       ctx.fillStyle = palette.text;
       ctx.fillRect(
         Math.max(0, startX),
-        top + barTop + barHeight + 1,
+        top + barTopPx + barHeightPx + 1,
         Math.max(1, Math.min(width, endX) - Math.max(0, startX)),
         1,
       );
     }
   }
-  const text = `${formatDuration(sumNs)}${size > 1 ? ' in all' : ''}`;
-  drawLabel(ctx, text, { left: leftmost, right: rightmost, width, top, palette });
+  const text = `${formatDuration(sumNs)}${groupSize > 1 ? ' in all' : ''}`;
+  drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette });
 }
 
 /** Draws the duration next to the bar, because no text color is readable on every service color. */
@@ -239,25 +247,25 @@ function drawLabel(
   text: string,
   { left, right, width, top, palette }: { left: number; right: number; width: number; top: number; palette: Palette },
 ): void {
-  const middle = top + barTop + barHeight / 2 + 0.5;
+  const centerY = top + barTopPx + barHeightPx / 2 + 0.5;
   ctx.fillStyle = palette.quiet;
-  if (right < 0) ctx.fillText(`◂ ${text}`, 4, middle);
+  if (right < 0) ctx.fillText(`◂ ${text}`, 4, centerY);
   else if (left > width) {
     const labelWithArrow = `${text} ▸`;
-    ctx.fillText(labelWithArrow, width - 4 - ctx.measureText(labelWithArrow).width, middle);
+    ctx.fillText(labelWithArrow, width - 4 - ctx.measureText(labelWithArrow).width, centerY);
   } else {
     const textWidth = ctx.measureText(text).width;
-    if (right + 6 + textWidth < width) ctx.fillText(text, right + 6, middle);
-    else if (left - 6 - textWidth > 0) ctx.fillText(text, left - 6 - textWidth, middle);
+    if (right + 6 + textWidth < width) ctx.fillText(text, right + 6, centerY);
+    else if (left - 6 - textWidth > 0) ctx.fillText(text, left - 6 - textWidth, centerY);
     else {
       const x = Math.max(left, 0) + 4;
       ctx.fillStyle = palette.ground;
-      // Leave a border of the bar around the label, so that it does not appear split in two.
+      // Leave a border of the bar around the label, so that the bar does not appear split in two.
       ctx.beginPath();
-      ctx.roundRect(x, top + barTop + 1, textWidth + 8, barHeight - 2, 3);
+      ctx.roundRect(x, top + barTopPx + 1, textWidth + 8, barHeightPx - 2, 3);
       ctx.fill();
       ctx.fillStyle = palette.text;
-      ctx.fillText(text, x + 4, middle);
+      ctx.fillText(text, x + 4, centerY);
     }
   }
 }
@@ -273,7 +281,7 @@ function drawGrid(
 ): void {
   ctx.fillStyle = palette.line;
   for (const tick of computeTicks(range, getTickCount(size.width)).ticks)
-    ctx.fillRect(Math.round(((tick - range.from) / rangeLength(range)) * size.width), 0, 1, size.height);
+    ctx.fillRect(Math.round(((tick - range.from) / getRangeLength(range)) * size.width), 0, 1, size.height);
 }
 
 export function drawRuler(canvas: HTMLCanvasElement, { range, palette }: Scene): void {
@@ -283,7 +291,7 @@ export function drawRuler(canvas: HTMLCanvasElement, { range, palette }: Scene):
   const { step, ticks } = computeTicks(range, getTickCount(width));
   let lastLabelEnd = 0;
   for (const tick of ticks) {
-    const x = Math.round(((tick - range.from) / rangeLength(range)) * width);
+    const x = Math.round(((tick - range.from) / getRangeLength(range)) * width);
     ctx.fillStyle = palette.faint;
     ctx.fillRect(x, 0, 1, height);
     ctx.fillStyle = palette.quiet;

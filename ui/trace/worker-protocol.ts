@@ -26,7 +26,7 @@ export type WorkerRequest =
   | { readonly kind: 'agents'; readonly requestId: number; readonly maxBytes: number }
   | { readonly kind: 'bytes'; readonly requestId: number };
 
-export interface LoadedTrace {
+export interface AnalyzedTrace {
   readonly kind: 'trace';
   readonly trace: Trace;
   readonly path: CriticalPath;
@@ -38,7 +38,7 @@ export interface LoadedTrace {
 }
 
 export type WorkerResponse =
-  | LoadedTrace
+  | AnalyzedTrace
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }
   | { readonly kind: 'details'; readonly requestId: number; readonly details: SpanDetails }
   | { readonly kind: 'found'; readonly requestId: number; readonly matches: Uint8Array }

@@ -2,39 +2,42 @@
  * Web worker that loads a trace: fetches its pages, decodes them into columns, and keeps the bytes to serve requests
  * for individual spans. It posts a partial trace early, so that the first rows appear quickly.
  */
-import { request, setAuthToken } from '../api.ts';
+import { sendRequest, setAuthToken } from '../api.ts';
 import { buildAgentRun } from './agents/build-run.ts';
 import { decodeSpanDetails } from './span-details.ts';
 import { findSpans } from './find-spans.ts';
 import type { WorkerRequest, WorkerResponse, TraceSource } from './worker-protocol.ts';
-import { buildLoadedTrace } from './loaded-trace.ts';
-import { SpanColumns } from './span-columns.ts';
+import { analyzeTrace } from './analyze-trace.ts';
+import { SpanColumnTable } from './span-columns.ts';
 
-interface WorkerScope {
+interface WorkerGlobal {
   addEventListener(type: 'message', listener: (event: MessageEvent<WorkerRequest>) => void): void;
   postMessage(response: WorkerResponse, transfer: readonly Transferable[]): void;
 }
-const scope = globalThis as unknown as WorkerScope;
-const columns = new SpanColumns();
+const workerGlobal = globalThis as unknown as WorkerGlobal;
+const columns = new SpanColumnTable();
 /** The partial trace is posted once this many spans have been decoded. */
-const firstBatchSpans = 1_000;
+const firstBatchSpanCount = 1_000;
 /** Concatenated, the pages form one protobuf message with all spans. */
 const pages: Uint8Array<ArrayBuffer>[] = [];
 
-scope.addEventListener('message', ({ data }) => {
+workerGlobal.addEventListener('message', ({ data }) => {
   if (data.kind === 'open') {
     setAuthToken(data.token);
     void loadTrace(data.path);
   } else if (data.kind === 'details')
-    scope.postMessage(
+    workerGlobal.postMessage(
       { kind: 'details', requestId: data.requestId, details: decodeSpanDetails(columns, data.span) },
       [],
     );
   else if (data.kind === 'find')
-    scope.postMessage({ kind: 'found', requestId: data.requestId, matches: findSpans(columns, data.text) }, []);
+    workerGlobal.postMessage({ kind: 'found', requestId: data.requestId, matches: findSpans(columns, data.text) }, []);
   else if (data.kind === 'agents')
-    scope.postMessage({ kind: 'agents', requestId: data.requestId, run: buildAgentRun(columns, data.maxBytes) }, []);
-  else scope.postMessage({ kind: 'bytes', requestId: data.requestId, bytes: new Blob(pages) }, []);
+    workerGlobal.postMessage(
+      { kind: 'agents', requestId: data.requestId, run: buildAgentRun(columns, data.maxBytes) },
+      [],
+    );
+  else workerGlobal.postMessage({ kind: 'bytes', requestId: data.requestId, bytes: new Blob(pages) }, []);
 });
 
 async function loadTrace(firstPath: string): Promise<void> {
@@ -42,8 +45,8 @@ async function loadTrace(firstPath: string): Promise<void> {
   try {
     let previousSource: TraceSource | null = null;
     let hasSentFirstBatch = false;
-    for (let pendingPage: Promise<Page> | null = fetchPage(firstPath); pendingPage !== null;) {
-      const { headers, bytes, nextPath }: Page = await pendingPage;
+    for (let pendingPage: Promise<FetchedPage> | null = fetchPage(firstPath); pendingPage !== null;) {
+      const { headers, bytes, nextPath }: FetchedPage = await pendingPage;
       // Prefetch the next page while decoding this one.
       pendingPage = nextPath === null ? null : fetchPage(nextPath);
       pages.push(bytes);
@@ -55,7 +58,7 @@ async function loadTrace(firstPath: string): Promise<void> {
       previousSource = source;
       // Post once with the first rows, and once more when the trace is complete.
       for (const _ of columns.addIncrementally(bytes))
-        if (!hasSentFirstBatch && columns.count >= firstBatchSpans) {
+        if (!hasSentFirstBatch && columns.count >= firstBatchSpanCount) {
           hasSentFirstBatch = true;
           postTrace(source, false);
         }
@@ -63,19 +66,22 @@ async function loadTrace(firstPath: string): Promise<void> {
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unknown';
-    scope.postMessage({ kind: 'failed', code, message: error instanceof Error ? error.message : String(error) }, []);
+    workerGlobal.postMessage(
+      { kind: 'failed', code, message: error instanceof Error ? error.message : String(error) },
+      [],
+    );
   }
 }
 
-interface Page {
+interface FetchedPage {
   readonly headers: Headers;
   readonly bytes: Uint8Array<ArrayBuffer>;
   /** Null on the last page. */
   readonly nextPath: string | null;
 }
 
-async function fetchPage(pagePath: string): Promise<Page> {
-  const response = await request(pagePath, { headers: { accept: 'application/x-protobuf' } });
+async function fetchPage(pagePath: string): Promise<FetchedPage> {
+  const response = await sendRequest(pagePath, { headers: { accept: 'application/x-protobuf' } });
   const { headers } = response;
   const bytes = new Uint8Array(await response.arrayBuffer());
   return { headers, bytes, nextPath: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null };
@@ -94,8 +100,8 @@ function parseSourceHeaders(headers: Headers, requestedAtMs: number): TraceSourc
 }
 
 function postTrace(source: TraceSource, isComplete: boolean): void {
-  const loaded = buildLoadedTrace(columns, source, isComplete);
+  const loaded = analyzeTrace(columns, source, isComplete);
   const fields: unknown[] = Object.values({ ...loaded.trace, ...loaded.path });
   const buffers = fields.flatMap((value) => (ArrayBuffer.isView(value) ? [value.buffer as ArrayBuffer] : []));
-  scope.postMessage(loaded, buffers);
+  workerGlobal.postMessage(loaded, buffers);
 }

@@ -5,7 +5,7 @@ import type { AgentRun, LineContent } from '../../../ui/trace/agents/agent-run.t
 import { findStepForSpan, getEnclosingTools } from '../../../ui/trace/agents/step-lookup.ts';
 import { buildAgentRun } from '../../../ui/trace/agents/build-run.ts';
 import { summarizeRun } from '../../../ui/trace/agents/run-summary.ts';
-import { SpanColumns } from '../../../ui/trace/span-columns.ts';
+import { SpanColumnTable } from '../../../ui/trace/span-columns.ts';
 import { findSpanById, buildTrace } from '../../../ui/trace/trace.ts';
 import { type SdkFormatName, sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
@@ -15,14 +15,14 @@ import { createColumns } from './fixtures.ts';
 const startMs = 1_798_000_000_000;
 
 /** Returns the span columns of each of the four sample turns. */
-const createTurns = (form: SdkFormatName): SpanColumns[] =>
+const createTurns = (form: SdkFormatName): SpanColumnTable[] =>
   new ConversationGenerator(form, new SeededRandom(1), { startMs }).generateAllTurns().map(({ body }) => {
-    const columns = new SpanColumns();
-    columns.add(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
+    const columns = new SpanColumnTable();
+    columns.addPage(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
     return columns;
   });
 
-const requireRun = (columns: SpanColumns): AgentRun => {
+const requireRun = (columns: SpanColumnTable): AgentRun => {
   const run = buildAgentRun(columns, Infinity);
   if (run === null) throw new Error('no agent took part');
   return run;
@@ -135,12 +135,12 @@ test('returns null for a trace without agent spans', () => {
 });
 
 test('stops reading a large trace at the limit, and reports how many spans remain', () => {
-  const [columns] = createTurns('semconv') as [SpanColumns];
+  const [columns] = createTurns('semconv') as [SpanColumnTable];
   expect(buildAgentRun(columns, 1)).toMatchObject({ left: columns.count - 1 });
 });
 
 test('maps spans to their step, and a step to its enclosing tool call', () => {
-  const columns = createTurns('semconv')[1] as SpanColumns;
+  const columns = createTurns('semconv')[1] as SpanColumnTable;
   const [run, trace] = [requireRun(columns), buildTrace(columns)];
   const stepIndex = run.steps.findIndex(({ inside }) => inside !== -1);
   const step = findSpanById(trace, run.steps[stepIndex]?.spanId ?? '');

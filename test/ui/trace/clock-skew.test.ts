@@ -31,8 +31,8 @@ test("preserves the request's duration under large skew in both directions", () 
     { id: 5, parent: 3, from: 90_120, to: 90_200, service: 'ahead', kind: 2 },
   );
   const trace = adjustClockSkew(sent);
-  expect(sent.lengthNs).toBe(97_180e6);
-  expect(trace).toMatchObject({ lengthNs: 220e6, originNs: BigInt(originMs) * 1_000_000n });
+  expect(sent.extentNs).toBe(97_180e6);
+  expect(trace).toMatchObject({ extentNs: 220e6, originNs: BigInt(originMs) * 1_000_000n });
   expect(getStartsMs(trace)).toEqual([0, 10, 110, 20, 120]);
   // Log lookups need the original timestamps from the sender's clock.
   expect(getReportedStartNs(trace, 4)).toBe(BigInt(originMs + 90_120) * 1_000_000n);

@@ -1,5 +1,5 @@
 /** Builds traces from compact span specs, by encoding them as the OTLP pages that a node would return. */
-import { SpanColumns } from '../../../ui/trace/span-columns.ts';
+import { SpanColumnTable } from '../../../ui/trace/span-columns.ts';
 import { type Trace, buildTrace } from '../../../ui/trace/trace.ts';
 import {
   bytesField,
@@ -95,9 +95,9 @@ function encodePage(spans: readonly SpanSpec[]): Uint8Array {
   );
 }
 
-export function createColumns(...pages: readonly (readonly SpanSpec[])[]): SpanColumns {
-  const columns = new SpanColumns();
-  for (const page of pages) columns.add(encodePage(page));
+export function createColumns(...pages: readonly (readonly SpanSpec[])[]): SpanColumnTable {
+  const columns = new SpanColumnTable();
+  for (const page of pages) columns.addPage(encodePage(page));
   return columns;
 }
 

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { hitTest, getConnector } from '../../../ui/trace/flame/draw-flame.ts';
-import { boxHeight, computeFlameLayout } from '../../../ui/trace/flame/flame-layout.ts';
+import { boxHeightPx, computeFlameLayout } from '../../../ui/trace/flame/flame-layout.ts';
 import { type ExpansionState, buildRows } from '../../../ui/trace/rows.ts';
 import { getEndNs, getSpanName, noIndex, type Trace } from '../../../ui/trace/trace.ts';
 import { createTrace } from './fixtures.ts';
@@ -58,7 +58,7 @@ test('never overlaps boxes, for arbitrary spans', () => {
         for (const [otherRow, otherSpan] of rows.span.entries())
           if (
             otherRow !== row &&
-            Math.abs((top[row] ?? 0) - (top[otherRow] ?? 0)) < boxHeight &&
+            Math.abs((top[row] ?? 0) - (top[otherRow] ?? 0)) < boxHeightPx &&
             trace.startNs[otherSpan] !== trace.startNs[span]
           )
             expect(

@@ -5,7 +5,7 @@ import {
   type ExpansionState,
   expandToSpan,
   findRowForSpan,
-  type Rows,
+  type TraceRows,
   buildRows,
   withAncestors,
 } from '../../../ui/trace/rows.ts';
@@ -20,7 +20,7 @@ const repeatCall = (count: number, spec: Omit<SpanSpec, 'from' | 'to'>): SpanSpe
     from: 10 * index,
     to: 10 * index + 5,
   }));
-const formatRows = (trace: Trace, { count, span, depth, size }: Rows): string[] =>
+const formatRows = (trace: Trace, { count, span, depth, size }: TraceRows): string[] =>
   Array.from({ length: count }, (_, row) => {
     const countSuffix = size[row] === 1 ? '' : ` x${size[row]}`;
     return '  '.repeat(depth[row] ?? 0) + getSpanName(trace, span[row] ?? 0) + countSuffix;

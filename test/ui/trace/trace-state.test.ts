@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { navigate, currentLocation } from '../../../ui/router.ts';
 import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
 import { toastMessage } from '../../../ui/shell/clipboard.ts';
-import { buildLoadedTrace } from '../../../ui/trace/loaded-trace.ts';
+import { analyzeTrace } from '../../../ui/trace/analyze-trace.ts';
 import { TraceState } from '../../../ui/trace/trace-state.ts';
 import { formatCall } from '../../../ui/trace/trace.ts';
 import { createColumns, type SpanSpec } from './fixtures.ts';
@@ -30,7 +30,7 @@ function open(...spans: readonly SpanSpec[]): void {
     getAgentRun: async () => null,
     close: () => undefined,
   });
-  state.setTrace(buildLoadedTrace(createColumns(spans), source, true));
+  state.setTrace(analyzeTrace(createColumns(spans), source, true));
 }
 
 /** Returns the span rows, without gap rows. The selected row is prefixed with an asterisk. */
@@ -64,12 +64,12 @@ test('lets a filter hide the selected span, but reveals a span that is selected 
 
 test('jumps to the root cause first, and then through the other errors', () => {
   open(order, bank, debit, mail);
-  state.selectNextError(1);
+  state.nextError(1);
   expect(state.selectedSpan.value).toBe(2);
-  state.selectNextError(1);
+  state.nextError(1);
   expect(state.selectedSpan.value).toBe(1);
   state.select(3);
-  state.selectNextError(1);
+  state.nextError(1);
   expect(state.selectedSpan.value).toBe(2);
 });
 

@@ -29,7 +29,7 @@ test('nests spans under their parents, ordered by start time', () => {
   expect(trace).toMatchObject({
     count: 4,
     originNs: BigInt(originMs) * 1_000_000n,
-    lengthNs: 100e6,
+    extentNs: 100e6,
     missingParentCount: 0,
   });
   const root = findSpanById(trace, '0000000000000001');
@@ -83,7 +83,7 @@ test.each<[string, SpanSpec[], string[]]>([
 
 test("ignores missing timestamps when computing the trace's time range", () => {
   const trace = createTrace({ id: 1, from: 0, to: 10 }, { id: 2, parent: 1, from: -Infinity, to: -Infinity });
-  expect(trace).toMatchObject({ originNs: BigInt(originMs) * 1_000_000n, lengthNs: 10e6 });
+  expect(trace).toMatchObject({ originNs: BigInt(originMs) * 1_000_000n, extentNs: 10e6 });
 });
 
 test('handles 5,000 levels of nesting', () => {

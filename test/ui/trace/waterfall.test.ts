@@ -1,13 +1,13 @@
 /** Tests scroll anchoring in the waterfall when rows are added or removed. */
 import { expect, test } from 'vitest';
-import { type Rows, pickRows } from '../../../ui/trace/rows.ts';
-import { rowHeight } from '../../../ui/trace/scene.ts';
-import { anchorScrollTop } from '../../../ui/trace/waterfall.ts';
+import { type TraceRows, pickRows } from '../../../ui/trace/rows.ts';
+import { rowHeightPx } from '../../../ui/trace/scene.ts';
+import { computeAnchoredScrollTop } from '../../../ui/trace/waterfall.ts';
 
 test('keeps the topmost visible row in place', () => {
   const span = Array.from({ length: 100 }, (_, row) => row);
   const ones = span.map(() => 1);
-  const all: Rows = {
+  const all: TraceRows = {
     ...{ count: 100, span, depth: ones, parent: ones, firstMember: span, size: ones, members: span },
     ...{ isOpen: span.map(() => null), gaps: new Map() },
   };
@@ -15,10 +15,10 @@ test('keeps the topmost visible row in place', () => {
     all,
     span.filter((row) => row % 2 === 0),
   );
-  const half = rowHeight / 2;
-  expect(anchorScrollTop(all, even, 50 * rowHeight + half)).toBe(25 * rowHeight + half);
-  expect(anchorScrollTop(even, all, 25 * rowHeight + half)).toBe(50 * rowHeight + half);
+  const half = rowHeightPx / 2;
+  expect(computeAnchoredScrollTop(all, even, 50 * rowHeightPx + half)).toBe(25 * rowHeightPx + half);
+  expect(computeAnchoredScrollTop(even, all, 25 * rowHeightPx + half)).toBe(50 * rowHeightPx + half);
   // Row 51 was removed, so the view anchors on row 52, which was one row lower.
-  expect(anchorScrollTop(all, even, 51 * rowHeight)).toBe(25 * rowHeight);
-  expect(anchorScrollTop(all, pickRows(all, [0, 1]), 50 * rowHeight)).toBe(0);
+  expect(computeAnchoredScrollTop(all, even, 51 * rowHeightPx)).toBe(25 * rowHeightPx);
+  expect(computeAnchoredScrollTop(all, pickRows(all, [0, 1]), 50 * rowHeightPx)).toBe(0);
 });

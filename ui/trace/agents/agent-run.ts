@@ -1,6 +1,6 @@
 /**
  * The transcript of the AI agents in a trace, ready to display. It is built in the worker and embedded as JSON in saved
- * traces, which keeps their viewer small. The field names are part of that file format.
+ * traces, so that their viewer does not need the GenAI parser. The field names are part of that file format.
  */
 export interface AgentRun {
   /** A summary of the agent's calls and token usage. */

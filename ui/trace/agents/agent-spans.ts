@@ -4,8 +4,8 @@ import type { TurnSpan } from '../../../src/otlp/agents/turn.ts';
 import { anyValue, span as spanSchema } from '../../../src/otlp/schema.ts';
 import { makeTag, WireReader, wireTypes } from '../../../src/otlp/wire.ts';
 import { findLastField, scanFields } from '../protobuf-fields.ts';
-import { getMessages, type Message, readMessage, getString } from '../protobuf-message.ts';
-import type { Envelope, SpanColumns } from '../span-columns.ts';
+import { getMessages, type DecodedMessage, readMessage, getString } from '../protobuf-message.ts';
+import type { SpanEnvelope, SpanColumnTable } from '../span-columns.ts';
 import { bytesEqual } from '../string-table.ts';
 
 type AttributeValue = TurnSpan['attributes'][number][1];
@@ -24,8 +24,8 @@ interface CallMarker {
 const callMarkersByKeyLength = Map.groupBy(
   [
     ...callKindKeys.map(([key, kinds]): CallMarker => {
-      const calls = Object.entries(kinds).filter(([, kind]) => kind === 'model' || kind === 'tool');
-      return { key: encodeUtf8(key), values: new Set(calls.map(([name]) => name)) };
+      const callKinds = Object.entries(kinds).filter(([, kind]) => kind === 'model' || kind === 'tool');
+      return { key: encodeUtf8(key), values: new Set(callKinds.map(([name]) => name)) };
     }),
     ...genAiKeys.tool.map((key): CallMarker => ({ key: encodeUtf8(key), values: null })),
   ],
@@ -37,12 +37,12 @@ function encodeUtf8(text: string): Uint8Array {
 }
 
 /**
- * Whether the trace contains a model or tool call. This runs for every trace, so it decodes only values of matching
- * keys.
+ * Whether the trace contains a model or tool call. This runs for every trace, so it decodes an attribute's value only
+ * if its key is a call marker.
  */
-export function hasAgentCalls({ count, envelopes, arrays }: SpanColumns): boolean {
+export function hasAgentCalls({ count, envelopes, arrays }: SpanColumnTable): boolean {
   for (let span = 0; span < count; span += 1) {
-    const { page } = envelopes[arrays.envelope[span] as number] as Envelope;
+    const { page } = envelopes[arrays.envelope[span] as number] as SpanEnvelope;
     const reader = new WireReader(page, arrays.start[span], arrays.end[span]);
     for (const [start, end] of scanFields(reader, attributesTag)) if (isCallAttribute(page, start, end)) return true;
   }
@@ -70,8 +70,11 @@ export interface AgentSpans {
   readonly unreadCount: number;
 }
 
-/** Decodes spans in start order, up to `maxBytes`. The limit is needed because each model call repeats the history. */
-export function decodeAgentSpans(columns: SpanColumns, maxBytes: number): AgentSpans {
+/**
+ * Decodes spans in start order, up to `maxBytes`. The limit is needed because each model call repeats the whole message
+ * history, so agent traces can be very large.
+ */
+export function decodeAgentSpans(columns: SpanColumnTable, maxBytes: number): AgentSpans {
   const { count, arrays } = columns;
   const spansByStart = Array.from({ length: count }, (_, span) => span).sort(
     (a, b) =>
@@ -89,20 +92,20 @@ export function decodeAgentSpans(columns: SpanColumns, maxBytes: number): AgentS
   return { spans, unreadCount: count - spans.length };
 }
 
-function decodeSpan({ envelopes, arrays, strings }: SpanColumns, span: number): TurnSpan {
-  const { page, service } = envelopes[arrays.envelope[span] as number] as Envelope;
-  const decoded = readMessage(spanSchema, new WireReader(page, arrays.start[span], arrays.end[span]));
-  const status = (decoded['status'] as Message | undefined) ?? {};
+function decodeSpan({ envelopes, arrays, strings }: SpanColumnTable, span: number): TurnSpan {
+  const { page, service } = envelopes[arrays.envelope[span] as number] as SpanEnvelope;
+  const spanMessage = readMessage(spanSchema, new WireReader(page, arrays.start[span], arrays.end[span]));
+  const status = (spanMessage['status'] as DecodedMessage | undefined) ?? {};
   return {
-    spanId: getString(decoded, 'spanId'),
-    parentSpanId: getString(decoded, 'parentSpanId'),
-    name: getString(decoded, 'name'),
+    spanId: getString(spanMessage, 'spanId'),
+    parentSpanId: getString(spanMessage, 'parentSpanId'),
+    name: getString(spanMessage, 'name'),
     resource: { serviceName: strings.all[service] ?? '' },
-    startTimeUnixNano: (decoded['startTimeUnixNano'] as bigint | undefined) ?? 0n,
-    endTimeUnixNano: (decoded['endTimeUnixNano'] as bigint | undefined) ?? 0n,
-    attributes: decodeAttributes(decoded, 'attributes'),
-    droppedAttributesCount: Number(decoded['droppedAttributesCount'] ?? 0),
-    events: getMessages(decoded, 'events').map((event) => ({
+    startTimeUnixNano: (spanMessage['startTimeUnixNano'] as bigint | undefined) ?? 0n,
+    endTimeUnixNano: (spanMessage['endTimeUnixNano'] as bigint | undefined) ?? 0n,
+    attributes: decodeAttributes(spanMessage, 'attributes'),
+    droppedAttributesCount: Number(spanMessage['droppedAttributesCount'] ?? 0),
+    events: getMessages(spanMessage, 'events').map((event) => ({
       name: getString(event, 'name'),
       attributes: decodeAttributes(event, 'attributes'),
     })),
@@ -110,14 +113,16 @@ function decodeSpan({ envelopes, arrays, strings }: SpanColumns, span: number): 
   };
 }
 
-const decodeAttributes = (message: Message, fieldName: string): [string, AttributeValue][] =>
+const decodeAttributes = (message: DecodedMessage, fieldName: string): [string, AttributeValue][] =>
   getMessages(message, fieldName).map((attribute) => [
     getString(attribute, 'key'),
-    decodeValue(attribute['value'] as Message | undefined),
+    decodeValue(attribute['value'] as DecodedMessage | undefined),
   ]);
 
-function decodeValue(value: Message | undefined): AttributeValue {
+function decodeValue(value: DecodedMessage | undefined): AttributeValue {
   const [[kind, payload] = ['', null]] = Object.entries(value ?? {});
-  if (kind === 'arrayValue') return getMessages(payload as Message, 'values').map(decodeValue);
-  return kind === 'kvlistValue' ? new Map(decodeAttributes(payload as Message, 'values')) : (payload as AttributeValue);
+  if (kind === 'arrayValue') return getMessages(payload as DecodedMessage, 'values').map(decodeValue);
+  return kind === 'kvlistValue'
+    ? new Map(decodeAttributes(payload as DecodedMessage, 'values'))
+    : (payload as AttributeValue);
 }

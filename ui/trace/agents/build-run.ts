@@ -3,7 +3,7 @@ import { readCall } from '../../../src/otlp/agents/call.ts';
 import { Conversation, type Step, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
 import type { Message } from '../../../src/otlp/agents/messages.ts';
 import { serializeMessages, type TurnSpan, toTurnSteps } from '../../../src/otlp/agents/turn.ts';
-import type { SpanColumns } from '../span-columns.ts';
+import type { SpanColumnTable } from '../span-columns.ts';
 import { noIndex } from '../trace.ts';
 import type { AgentRun } from './agent-run.ts';
 import { decodeAgentSpans, hasAgentCalls } from './agent-spans.ts';
@@ -11,28 +11,30 @@ import { summarizeRun } from './run-summary.ts';
 import { buildStepLines } from './step-lines.ts';
 
 /** Returns null if the trace has no model or tool calls. */
-export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun | null {
+export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): AgentRun | null {
   if (!hasAgentCalls(columns)) return null;
   const { spans, unreadCount } = decodeAgentSpans(columns, maxBytes);
-  const parsed = runToCompletion(new Conversation().readSteps(spans));
-  const { steps, tokens, conversation } = parsed;
+  const traceSteps = runToCompletion(new Conversation().readSteps(spans));
+  const { steps, tokens, conversation } = traceSteps;
   if (steps.length === 0) return null;
   const spansById = new Map(spans.map((span) => [span.spanId, span]));
   const toolStepBySpanId = new Map(
     steps.flatMap(({ spanId, tool }, stepIndex) => (tool === null ? [] : [[spanId, stepIndex]])),
   );
   let activeAgent: string | undefined;
-  /** Returns the step's agent if it differs from the previous one, and otherwise null. */
+  /** Returns the step's agent if it differs from the previous step's agent, and otherwise null. */
   const detectHandoff = ({ agents }: Pick<Step, 'agents'>): string | null => {
-    const [previous, current] = [activeAgent, agents.at(-1)];
-    activeAgent = current ?? previous;
-    return previous === undefined || current === undefined || current === previous ? null : current;
+    const [previousAgent, currentAgent] = [activeAgent, agents.at(-1)];
+    activeAgent = currentAgent ?? previousAgent;
+    return previousAgent === undefined || currentAgent === undefined || currentAgent === previousAgent
+      ? null
+      : currentAgent;
   };
   const executedCallIds = new Set(steps.flatMap(({ tool }) => tool?.id ?? []));
   return {
     sentence: summarizeRun(steps, tokens),
     conversation,
-    notes: getWarnings(parsed),
+    notes: getWarnings(traceSteps),
     left: unreadCount,
     steps: Array.from(toTurnSteps(spans, steps), (step, index) => {
       const enclosingTool = findEnclosingTool(step.spanId, spansById, toolStepBySpanId);
@@ -80,15 +82,15 @@ function findEnclosingTool(
   toolStepBySpanId: ReadonlyMap<string, number>,
 ): number {
   // Malformed spans can be their own ancestors.
-  const seen = new Set([spanId]);
+  const visitedSpanIds = new Set([spanId]);
   for (
-    let id = spansById.get(spanId)?.parentSpanId;
-    id !== undefined && !seen.has(id);
-    id = spansById.get(id)?.parentSpanId
+    let ancestorId = spansById.get(spanId)?.parentSpanId;
+    ancestorId !== undefined && !visitedSpanIds.has(ancestorId);
+    ancestorId = spansById.get(ancestorId)?.parentSpanId
   ) {
-    const stepIndex = toolStepBySpanId.get(id);
+    const stepIndex = toolStepBySpanId.get(ancestorId);
     if (stepIndex !== undefined) return stepIndex;
-    seen.add(id);
+    visitedSpanIds.add(ancestorId);
   }
   return noIndex;
 }

@@ -1,6 +1,6 @@
 /** Renders one piece of a transcript line. */
 import { useMemo, useState } from 'preact/hooks';
-import { quote } from '../../search-box/query-syntax.ts';
+import { quoteQueryString } from '../../search-box/query-syntax.ts';
 import { JsonIndex } from '../values/json-index.ts';
 import { TextValue } from '../values/text-value.tsx';
 import { JsonTree } from '../values/json-tree.tsx';
@@ -17,8 +17,8 @@ export function ContentView(props: ContentViewProps) {
   const { content, pattern, select } = props;
   const { text } = content;
   // Null until the user expands or collapses the content.
-  const [userToggle, setUserToggle] = useState<boolean | null>(null);
-  const isOpen = userToggle ?? (content.kind === 'fold' && pattern?.test(JSON.stringify(content)) === true);
+  const [isOpenOverride, setIsOpenOverride] = useState<boolean | null>(null);
+  const isOpen = isOpenOverride ?? (content.kind === 'fold' && pattern?.test(JSON.stringify(content)) === true);
   switch (content.kind) {
     case 'value':
       return <JsonValue text={text} pattern={pattern} />;
@@ -34,14 +34,18 @@ export function ContentView(props: ContentViewProps) {
     case 'fold':
       return (
         <>
-          <button class="fold" aria-expanded={isOpen} onClick={() => setUserToggle(!isOpen)}>
+          <button class="fold" aria-expanded={isOpen} onClick={() => setIsOpenOverride(!isOpen)}>
             <span class="quiet">{content.title}</span> {isOpen ? null : <bdi>{text}</bdi>}
           </button>
           {isOpen ? content.said.map((child, index) => <ContentView key={index} {...props} content={child} />) : null}
         </>
       );
     case 'image':
-      return isOpen ? <img src={content.source} alt="" /> : <button onClick={() => setUserToggle(true)}>{text}</button>;
+      return isOpen ? (
+        <img src={content.source} alt="" />
+      ) : (
+        <button onClick={() => setIsOpenOverride(true)}>{text}</button>
+      );
     case 'span':
       return (
         <button class="bare" onClick={() => select(content.spanId)}>
@@ -67,7 +71,7 @@ function JsonValue({ text, pattern }: { readonly text: string; readonly pattern:
       json={json}
       pattern={pattern}
       buildQuery={(source, value) =>
-        `text:${quote(source.getText(source.getLeaves(value, 1)[0] ?? value, maxQueryChars))}`
+        `text:${quoteQueryString(source.getText(source.getLeaves(value, 1)[0] ?? value, maxQueryChars))}`
       }
     />
   );

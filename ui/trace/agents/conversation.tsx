@@ -12,18 +12,18 @@ import type { AgentRun } from './agent-run.ts';
 import { findStepForSpan, getEnclosingTools } from './step-lookup.ts';
 import { ContentView } from './content-view.tsx';
 
-export interface ConversationProps extends VisualizationProps {
-  /** Extra content that needs a node, and so is absent from saved traces. */
+export interface ConversationPanelProps extends VisualizationProps {
+  /** Extra content that is fetched from the server, and so is absent from saved traces. */
   readonly header?: ComponentChildren;
 }
 
-export function Conversation(props: ConversationProps) {
+export function ConversationPanel(props: ConversationPanelProps) {
   const { run, loaded } = props.state;
   const trace = loaded.value?.trace;
   return run.value == null || trace === undefined ? null : <StepList {...props} run={run.value} trace={trace} />;
 }
 
-interface StepListProps extends ConversationProps {
+interface StepListProps extends ConversationPanelProps {
   readonly run: AgentRun;
   readonly trace: Trace;
 }
@@ -66,10 +66,10 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
     return () => list?.removeEventListener('click', handleClick);
   }, [state, trace]);
 
-  const toggle = (stepIndex: number): void => {
-    const next = new Set(expandedSteps);
-    if (!next.delete(stepIndex)) next.add(stepIndex);
-    setExpandedSteps(next);
+  const toggleStep = (stepIndex: number): void => {
+    const nextExpandedSteps = new Set(expandedSteps);
+    if (!nextExpandedSteps.delete(stepIndex)) nextExpandedSteps.add(stepIndex);
+    setExpandedSteps(nextExpandedSteps);
   };
   const selectStep = (stepIndex = noIndex): void => selectSpanId(steps[stepIndex]?.spanId);
   const moveSelection = (delta: number): void => {
@@ -90,11 +90,11 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
     previousRow: () => moveSelection(-1),
     first: () => moveSelection(-Infinity),
     last: () => moveSelection(Infinity),
-    open: () => toggle(currentStep),
+    open: () => toggleStep(currentStep),
     nextMatch: () => selectNextMatch(1),
     previousMatch: () => selectNextMatch(-1),
-    selectNextError: () => state.selectNextError(1),
-    previousError: () => state.selectNextError(-1),
+    nextError: () => state.nextError(1),
+    previousError: () => state.nextError(-1),
     back: () => (selectedSpan === noIndex ? onLeave() : state.select(noIndex)),
   });
 
@@ -132,7 +132,7 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
                 <button
                   class="fold what"
                   aria-expanded={expandedSteps.has(stepIndex)}
-                  onClick={() => toggle(stepIndex)}
+                  onClick={() => toggleStep(stepIndex)}
                 >
                   {pluralize(childCount, 'step')} of another agent
                 </button>

@@ -22,11 +22,17 @@ interface TraceSelection {
   readonly to: string;
 }
 
-/** The node rejects longer queries. */
+/** Keeps each query within the node's length limit. */
 const maxTracesPerQuery = 80;
 
-/** Queries by trace ID, because many SDKs set the conversation ID on only one span of a trace. */
-export async function fetchUsage({ traceIds, from, to }: TraceSelection, signal: AbortSignal): Promise<TracesUsage> {
+/**
+ * Fetches the token usage of the traces. It queries by trace ID rather than by conversation ID, because many SDKs set
+ * the conversation ID on only one span of a trace.
+ */
+export async function fetchTracesUsage(
+  { traceIds, from, to }: TraceSelection,
+  signal: AbortSignal,
+): Promise<TracesUsage> {
   const requests: Promise<UsageResponse>[] = [];
   for (let offset = 0; offset < traceIds.length; offset += maxTracesPerQuery) {
     const conditions = traceIds.slice(offset, offset + maxTracesPerQuery).map((id) => `trace:${id}`);
@@ -39,8 +45,8 @@ export async function fetchUsage({ traceIds, from, to }: TraceSelection, signal:
   };
 }
 
-export function Cost(props: TraceSelection) {
-  const { value } = useRequest(props.traceIds.join(' '), (signal) => fetchUsage(props, signal));
+export function CostSummary(props: TraceSelection) {
+  const { value } = useRequest(props.traceIds.join(' '), (signal) => fetchTracesUsage(props, signal));
   return <>{value === null ? null : describeCost(value.usage, value.isPartial)}</>;
 }
 

@@ -1,8 +1,11 @@
-/** The conversation view, with the features that need a node: the cost, and loading the rest of a large trace. */
+/**
+ * The conversation view, extended with the features that saved traces lack: the cost, and loading the rest of a large
+ * trace.
+ */
 import { pluralize } from '../../format.ts';
 import type { VisualizationProps } from '../waterfall-view.tsx';
-import { Conversation } from './conversation.tsx';
-import { Cost } from './cost.tsx';
+import { ConversationPanel } from './conversation.tsx';
+import { CostSummary } from './cost.tsx';
 
 export function LiveConversation(props: VisualizationProps) {
   const { state } = props;
@@ -14,20 +17,20 @@ export function LiveConversation(props: VisualizationProps) {
         {state.run.value === null ? 'No agent called a model or a tool in this trace.' : 'Reading the conversation'}
       </p>
     );
-  const { originNs, lengthNs } = trace;
-  const timeRange = { from: `${originNs}`, to: `${originNs + BigInt(Math.ceil(lengthNs)) + 1n}` };
+  const { originNs, extentNs } = trace;
+  const timeRange = { from: `${originNs}`, to: `${originNs + BigInt(Math.ceil(extentNs)) + 1n}` };
   return (
-    <Conversation
+    <ConversationPanel
       {...props}
       header={
         <>
           <p class="quiet">
-            <Cost traceIds={[state.traceId]} {...timeRange} />
+            <CostSummary traceIds={[state.traceId]} {...timeRange} />
           </p>
           {unreadCount === 0 ? null : (
             <p class="warn">
               This trace is large: {pluralize(unreadCount, 'later span')} {unreadCount === 1 ? 'is' : 'are'} not read
-              yet. <button onClick={() => void state.loadRun(Infinity)}>read all</button>
+              yet. <button onClick={() => void state.loadAgentRun(Infinity)}>read all</button>
             </p>
           )}
         </>

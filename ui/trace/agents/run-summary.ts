@@ -34,14 +34,15 @@ function formatNames(allNames: readonly string[]): string {
   const names = [...new Set(allNames)];
   const listedNames = names.slice(0, maxNames).map((name) => truncateMiddle(name, maxNameLength));
   const omittedCount = names.length - listedNames.length;
-  const last = omittedCount > 0 ? `${formatCount(omittedCount)} more` : listedNames.pop();
-  return listedNames.length === 0 ? `${last}` : `${listedNames.join(', ')} and ${last}`;
+  const lastLabel = omittedCount > 0 ? `${formatCount(omittedCount)} more` : listedNames.pop();
+  return listedNames.length === 0 ? `${lastLabel}` : `${listedNames.join(', ')} and ${lastLabel}`;
 }
 
-/** Returns `only the first 3 of 17 messages came again`. */
-export function describeRewrite({ kept, of }: NonNullable<Step['rewritten']>): string {
-  const first = kept === 0 ? 'none' : kept === 1 ? 'only the first' : `only the first ${formatCount(kept)}`;
-  return `${first} of ${pluralize(of, 'message')} came again`;
+/** Describes how much of the message history survived a rewrite: `only the first 3 of 17 messages came again`. */
+export function describeRewrite({ kept: keptCount, of: totalCount }: NonNullable<Step['rewritten']>): string {
+  const keptLabel =
+    keptCount === 0 ? 'none' : keptCount === 1 ? 'only the first' : `only the first ${formatCount(keptCount)}`;
+  return `${keptLabel} of ${pluralize(totalCount, 'message')} came again`;
 }
 
 /** Returns an empty string if no tokens were reported. */
@@ -57,7 +58,7 @@ export function describeTokens(tokens: Tokens): string {
 }
 
 /** Returns `read 382 tokens, 85 % cached` and `wrote 32`, or an empty list if no tokens were reported. */
-export function formatTokenCounts(tokens: Tokens): string[] {
+export function formatTokenStats(tokens: Tokens): string[] {
   const { read, written } = tokens;
   if (read + written === 0) return [];
   const cachedPercent = formatCachedPercent(tokens);

@@ -5,7 +5,7 @@ import { formatBytes, pluralize, formatDuration } from '../../format.ts';
 import { JsonIndex, rootNode } from '../values/json-index.ts';
 import { formatJsonPreview } from '../values/preview.ts';
 import type { TranscriptLine, LineContent } from './agent-run.ts';
-import { describeRewrite, formatTokenCounts } from './run-summary.ts';
+import { describeRewrite, formatTokenStats } from './run-summary.ts';
 
 type StepMessage = TurnStep['said'][number];
 type MessagePart = StepMessage['parts'][number];
@@ -23,21 +23,21 @@ export const buildStepLines = (step: TurnStep, context: StepContext): Transcript
   step.tool === null ? buildModelLines(step, context) : [buildToolLine(step, step.tool)];
 
 function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }: StepContext): TranscriptLine[] {
-  const { said, rewritten, error, evaluations } = step;
+  const { said: messages, rewritten: historyRewrite, error, evaluations } = step;
   const model = step.model ?? '';
-  const responseStart = said.findLastIndex(({ role }) => role !== 'assistant') + 1;
-  const responseParts = said.slice(responseStart).flatMap(({ parts }) => parts);
+  const responseStartIndex = messages.findLastIndex(({ role }) => role !== 'assistant') + 1;
+  const responseParts = messages.slice(responseStartIndex).flatMap(({ parts }) => parts);
   const wasExecuted = (part: MessagePart): boolean =>
     part.kind === 'call' && part.id !== null && executedCallIds.has(part.id);
-  // These tools appear as separate steps directly below.
+  // These tool calls appear as separate steps directly below this one.
   const requestedTools = responseParts.flatMap((part) =>
     part.kind === 'call' && wasExecuted(part) ? [part.name] : [],
   );
   const remainingParts = responseParts.filter((part) => !wasExecuted(part));
   // Ignore reasoning parts, which only some SDKs send.
   const isOnlyToolCalls = requestedTools.length > 0 && remainingParts.every(({ kind }) => kind === 'thinking');
-  const inputLines = said
-    .slice(0, responseStart)
+  const inputLines = messages
+    .slice(0, responseStartIndex)
     .map(({ role, parts }): TranscriptLine =>
       role === 'system'
         ? createLine('', [createFold('instructions', parts.flatMap(toContent))])
@@ -54,13 +54,13 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
   return [
     ...(handoffTo === null ? [] : [createLine('', [createNote(`${handoffTo} goes on`)])]),
     ...(history.length === 0 ? [] : [createLine('', [createHistoryFold(history)])]),
-    ...(rewritten === null
+    ...(historyRewrite === null
       ? []
       : [
           createLine('', [
             {
               kind: 'warn' as const,
-              text: `! The history was rewritten: ${describeRewrite(rewritten)}. The provider’s cache ended there.`,
+              text: `! The history was rewritten: ${describeRewrite(historyRewrite)}. The provider’s cache ended there.`,
             },
           ]),
         ]),
@@ -171,16 +171,16 @@ function toValueContent(text: string | null): LineContent[] {
   ];
 }
 
-/** A longer source is assumed to be inline data. */
+/** A longer file source is assumed to be inline data rather than a URL. */
 const maxUrlLength = 2_000;
 
 /** Never loads external resources: a URL is shown as text. */
-function toFileContent(type: string, source: string | null): LineContent {
-  if (source === null) return createNote(`${type}, not sent`);
-  const image = toImageDataUrl(source);
-  const size = formatBytes(Math.round((source.length * 3) / 4));
-  if (image !== null) return { kind: 'image', text: `show the image (${size})`, source: image };
-  return source.length > maxUrlLength ? createNote(`${type}, ${size}`) : { kind: 'text', text: source };
+function toFileContent(mediaType: string, source: string | null): LineContent {
+  if (source === null) return createNote(`${mediaType}, not sent`);
+  const imageUrl = toImageDataUrl(source);
+  const sizeLabel = formatBytes(Math.round((source.length * 3) / 4));
+  if (imageUrl !== null) return { kind: 'image', text: `show the image (${sizeLabel})`, source: imageUrl };
+  return source.length > maxUrlLength ? createNote(`${mediaType}, ${sizeLabel}`) : { kind: 'text', text: source };
 }
 
 const formatEvaluation = ({ name, score, label, explanation }: Evaluation): string =>
@@ -188,7 +188,7 @@ const formatEvaluation = ({ name, score, label, explanation }: Evaluation): stri
 
 /** Returns `1.08 s · read 382 tokens, 85 % cached · wrote 32`. */
 const formatStepStats = ({ durationNs, tokens }: TurnStep): string =>
-  [formatDuration(Number(durationNs)), ...formatTokenCounts(tokens)].join(' · ');
+  [formatDuration(Number(durationNs)), ...formatTokenStats(tokens)].join(' · ');
 
 // Images embedded in messages. Only raster formats are shown, because they cannot contain scripts.
 

@@ -6,7 +6,7 @@ import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { navigate } from '../../router.ts';
-import { getJson, request } from '../../api.ts';
+import { getJson, sendRequest } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { showToast } from '../../shell/clipboard.ts';
@@ -46,12 +46,12 @@ function DeleteDialog({ id, spanCount, close }: DeleteProps & { readonly close: 
     try {
       const body = JSON.stringify({ traceId: id, ...(ticket.trim() === '' ? {} : { ticket }) });
       const headers = { 'content-type': 'application/json' };
-      const response = await request('/api/v1/deletions', { method: 'POST', headers, body });
+      const response = await sendRequest('/api/v1/deletions', { method: 'POST', headers, body });
       const { gaps = [] } = (await response.json()) as DeletionResult;
-      const messages = gaps.filter((gap) => gap.mayRemainReadable).map(({ message }) => message);
-      if (messages.length > 0) throw new Error(`The deletion was recorded, but is incomplete. ${messages.join(' ')}`);
-    } catch (reason) {
-      setError(reason);
+      const warnings = gaps.filter((gap) => gap.mayRemainReadable).map(({ message }) => message);
+      if (warnings.length > 0) throw new Error(`The deletion was recorded, but is incomplete. ${warnings.join(' ')}`);
+    } catch (deletionError) {
+      setError(deletionError);
       setIsSubmitting(false);
       return;
     }

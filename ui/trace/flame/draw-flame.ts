@@ -1,10 +1,10 @@
 /** Drawing and hit testing for the flame graph. */
 import { chartFont } from '../../charts/canvas.ts';
-import { rangeLength } from '../../charts/range.ts';
+import { getRangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
 import type { Scene } from '../scene.ts';
 import { getEndNs, noIndex, formatSpanLabel } from '../trace.ts';
-import { boxHeight, type FlameLayout } from './flame-layout.ts';
+import { boxHeightPx, type FlameLayout } from './flame-layout.ts';
 
 const minLabelWidthPx = 36;
 
@@ -21,8 +21,8 @@ interface VisibleArea {
 
 export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { width, height, top }: VisibleArea): void {
   const { trace, rows, range, layout, palette, colors, cursor, matches } = scene;
-  const scale = width / rangeLength(range);
-  const toX = (ns: number): number => (ns - range.from) * scale;
+  const pxPerNs = width / getRangeLength(range);
+  const toX = (ns: number): number => (ns - range.from) * pxPerNs;
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
   ctx.fillStyle = palette.faint;
@@ -34,14 +34,14 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
   }
   for (const [row, boxTop] of layout.top.entries()) {
     const y = boxTop - top;
-    if (boxTop === noIndex || y > height || y + boxHeight < 0) continue;
+    if (boxTop === noIndex || y > height || y + boxHeightPx < 0) continue;
     const firstMember = rows.firstMember[row] as number;
     for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number))) {
       const left = Math.max(-2, toX(trace.startNs[span] as number));
       const right = Math.min(width + 2, Math.max(left + 1, toX(getEndNs(trace, span))));
       if (right < 0 || left > width) continue;
       const color = colors[trace.service[span] as number] ?? palette.quiet;
-      const box = [left, y, Math.max(1, right - left - 1), boxHeight - 1] as const;
+      const box = [left, y, Math.max(1, right - left - 1), boxHeightPx - 1] as const;
       // An opaque background hides the connector lines behind the box.
       ctx.fillStyle = palette.ground;
       ctx.fillRect(...box);
@@ -53,7 +53,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
       ctx.fillRect(box[0], box[1], Math.min(2, box[2]), box[3]);
       if (trace.isError[span] === 1) {
         ctx.fillStyle = palette.error;
-        ctx.fillRect(box[0], y + boxHeight - 4, box[2], 3);
+        ctx.fillRect(box[0], y + boxHeightPx - 4, box[2], 3);
       }
       if (row === cursor || matches?.[span] === 1) {
         ctx.strokeStyle = row === cursor ? palette.accent : palette.text;
@@ -66,7 +66,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
       ctx.fillText(
         truncateToWidth(ctx, text, right - Math.max(0, left) - 12),
         Math.max(0, left) + 6,
-        y + boxHeight / 2,
+        y + boxHeightPx / 2,
       );
     }
   }
@@ -77,12 +77,12 @@ export function getConnector(
   { rows, layout }: Pick<FlameScene, 'rows' | 'layout'>,
   row: number,
 ): { readonly from: number; readonly to: number } | null {
-  const to = layout.top[row] as number;
+  const bottomPx = layout.top[row] as number;
   let caller = rows.parent[row] as number;
   while (caller !== noIndex && layout.top[caller] === noIndex) caller = rows.parent[caller] as number;
-  if (to === noIndex || caller === noIndex) return null;
-  const from = (layout.top[caller] as number) + boxHeight;
-  return from === to ? null : { from, to };
+  if (bottomPx === noIndex || caller === noIndex) return null;
+  const topPx = (layout.top[caller] as number) + boxHeightPx;
+  return topPx === bottomPx ? null : { from: topPx, to: bottomPx };
 }
 
 function truncateToWidth(ctx: CanvasRenderingContext2D, text: string, width: number): string {
@@ -98,7 +98,7 @@ export function hitTest(
   { y, ns, toleranceNs }: { readonly y: number; readonly ns: number; readonly toleranceNs: number },
 ): { readonly row: number; readonly span: number } | null {
   for (const [row, top] of layout.top.entries()) {
-    if (top === noIndex || y < top || y >= top + boxHeight) continue;
+    if (top === noIndex || y < top || y >= top + boxHeightPx) continue;
     const firstMember = rows.firstMember[row] as number;
     for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number)))
       if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= getEndNs(trace, span) + toleranceNs)

@@ -1,7 +1,7 @@
 /** Shows the rows of a trace as a full-width flame graph. */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { prepareCanvas, createFrameScheduler } from '../../charts/canvas.ts';
-import { rangeLength } from '../../charts/range.ts';
+import { getRangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
 import { Minimap } from '../minimap.ts';
 import { usePointer } from '../use-pointer.ts';
@@ -14,7 +14,7 @@ import { useTraceShortcuts } from '../use-trace-shortcuts.ts';
 import { useScene } from '../use-scene.ts';
 import { drawRuler } from '../waterfall.ts';
 import { hitTest, drawFlame, type FlameScene } from './draw-flame.ts';
-import { boxHeight, computeFlameLayout } from './flame-layout.ts';
+import { boxHeightPx, computeFlameLayout } from './flame-layout.ts';
 
 const hitTolerancePx = 2;
 const rowsPerPage = 15;
@@ -36,11 +36,11 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
   const frameScheduler = useMemo(() => {
     let minimapRenderer: Minimap | null = null;
     return createFrameScheduler(() => {
-      const [canvas, axis, minimapCanvas] = [bars.current, ruler.current, minimap.current];
-      if (scene.current === null || canvas === null || axis === null || minimapCanvas === null) return;
+      const [canvas, rulerCanvas, minimapCanvas] = [bars.current, ruler.current, minimap.current];
+      if (scene.current === null || canvas === null || rulerCanvas === null || minimapCanvas === null) return;
       minimapRenderer ??= new Minimap(minimapCanvas);
       minimapRenderer.draw(scene.current.trace, scene.current.range, scene.current);
-      drawRuler(axis, scene.current);
+      drawRuler(rulerCanvas, scene.current);
       const { ctx, width, height } = prepareCanvas(canvas);
       drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
     });
@@ -62,24 +62,27 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
     const element = scroller.current;
     if (element === null || selectedTop === noIndex) return;
     const [top, height] = [element.scrollTop, element.clientHeight];
-    if (selectedTop < top || selectedTop + boxHeight > top + height) element.scrollTop = selectedTop - height / 3;
+    if (selectedTop < top || selectedTop + boxHeightPx > top + height) element.scrollTop = selectedTop - height / 3;
   }, [selectedTop]);
 
-  const findBoxUnder = ({ clientX, clientY }: Pick<MouseEvent, 'clientX' | 'clientY'>): ReturnType<typeof hitTest> => {
+  const findBoxUnderPointer = ({
+    clientX,
+    clientY,
+  }: Pick<MouseEvent, 'clientX' | 'clientY'>): ReturnType<typeof hitTest> => {
     const area = bars.current?.getBoundingClientRect();
     if (scene.current === null || area === undefined) return null;
     const { range } = scene.current;
-    const nsPerPx = rangeLength(range) / area.width;
+    const nsPerPx = getRangeLength(range) / area.width;
     return hitTest(scene.current, {
       y: clientY - area.top + (scroller.current?.scrollTop ?? 0),
       ns: range.from + (clientX - area.left) * nsPerPx,
       toleranceNs: hitTolerancePx * nsPerPx,
     });
   };
-  usePointer({ scroller, bars, ruler, minimap }, state, (point) => findBoxUnder(point)?.row ?? noIndex);
+  usePointer({ scroller, bars, ruler, minimap }, state, (point) => findBoxUnderPointer(point)?.row ?? noIndex);
   useTraceShortcuts(state, { onLeave, getRowsPerPage: () => rowsPerPage });
   const updateTooltip = (event: PointerEvent): void => {
-    const hit = findBoxUnder(event);
+    const hit = findBoxUnderPointer(event);
     if (!(event.currentTarget instanceof HTMLElement) || trace === undefined) return;
     event.currentTarget.title =
       hit === null ? '' : `${formatSpanLabel(trace, hit.span)}\n${formatDuration(trace.durationNs[hit.span] ?? 0)}`;

@@ -4,8 +4,8 @@
  *
  * Invariant: two boxes at the same height never overlap in time.
  */
-import type { Range } from '../../charts/range.ts';
-import type { Rows } from '../rows.ts';
+import type { AxisRange } from '../../charts/range.ts';
+import type { TraceRows } from '../rows.ts';
 import { getEndNs, noIndex, type Trace } from '../trace.ts';
 
 export interface FlameLayout {
@@ -19,42 +19,41 @@ export interface FlameLayout {
 const stepPx = 7;
 const boxSteps = 3;
 const gapSteps = 1;
-/** In px. */
-export const boxHeight = boxSteps * stepPx;
+export const boxHeightPx = boxSteps * stepPx;
 
 /** The bounding box of a row and its visible subtree. */
-interface SubtreeBox extends Range {
+interface SubtreeBox extends AxisRange {
   readonly row: number;
-  /** In steps. */
+  /** Height in layout steps. */
   readonly height: number;
 }
 
-export function computeFlameLayout(trace: Trace, rows: Rows): FlameLayout {
+export function computeFlameLayout(trace: Trace, rows: TraceRows): FlameLayout {
   /** Indexed by parent row. The extra last entry holds the roots. */
   const childBoxes: SubtreeBox[][] = Array.from({ length: rows.count + 1 }, () => []);
   /** Each row's distance from the top of its parent row, in steps. */
-  const offset = new Int32Array(rows.count);
+  const offsetSteps = new Int32Array(rows.count);
   const isDrawn = (row: number): boolean => (rows.size[row] === 1 ? true : rows.isOpen[row] === false);
   // Children follow their parent, so a reverse scan lays out each subtree before its parent.
   for (let row = rows.count - 1; row >= 0; row -= 1) {
     if (rows.size[row] === 0) continue;
     const ownSteps = isDrawn(row) ? boxSteps : 0;
     const boxes = childBoxes[row] ?? [];
-    const height = ownSteps + stackBoxes(boxes, ownSteps, offset);
+    const height = ownSteps + stackBoxes(boxes, ownSteps, offsetSteps);
     const extents = [...getRowIntervals(trace, rows, row), ...boxes];
-    const from = extents.reduce((min, extent) => Math.min(min, extent.from), Infinity);
-    const to = extents.reduce((max, extent) => Math.max(max, extent.to), 0);
+    const startNs = extents.reduce((min, extent) => Math.min(min, extent.from), Infinity);
+    const endNs = extents.reduce((max, extent) => Math.max(max, extent.to), 0);
     const parent = rows.parent[row] ?? noIndex;
-    childBoxes[parent === noIndex ? rows.count : parent]?.push({ row, from, to, height });
+    childBoxes[parent === noIndex ? rows.count : parent]?.push({ row, from: startNs, to: endNs, height });
   }
-  const height = stackBoxes(childBoxes[rows.count] ?? [], 0, offset) * stepPx;
+  const height = stackBoxes(childBoxes[rows.count] ?? [], 0, offsetSteps) * stepPx;
   const absoluteTop = new Int32Array(rows.count);
   for (let row = 0; row < rows.count; row += 1)
-    absoluteTop[row] = (offset[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? noIndex] ?? 0);
+    absoluteTop[row] = (offsetSteps[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? noIndex] ?? 0);
   return { top: absoluteTop.map((px, row) => (rows.size[row] !== 0 && isDrawn(row) ? px : noIndex)), height };
 }
 
-const getRowIntervals = (trace: Trace, rows: Rows, row: number): Range[] => {
+const getRowIntervals = (trace: Trace, rows: TraceRows, row: number): AxisRange[] => {
   const firstMember = rows.firstMember[row] as number;
   return rows.members
     .slice(firstMember, firstMember + (rows.size[row] as number))
@@ -65,16 +64,16 @@ const getRowIntervals = (trace: Trace, rows: Rows, row: number): Range[] => {
  * First-fit packing: places each box at the highest free position from `firstStep` on. Returns the number of steps
  * used.
  */
-function stackBoxes(boxes: SubtreeBox[], firstStep: number, offset: Int32Array): number {
+function stackBoxes(boxes: SubtreeBox[], firstStep: number, offsetSteps: Int32Array): number {
   /** For each step, the time until which it is occupied. */
-  const busyUntil: number[] = [];
+  const busyUntilNs: number[] = [];
   for (const { row, from, to, height } of boxes.toSorted((a, b) => a.from - b.from || a.row - b.row)) {
     const requiredSteps = height + gapSteps;
     let position = 0;
-    for (let step = 0; step < position + requiredSteps && step < busyUntil.length; step += 1)
-      if ((busyUntil[step] as number) > from) position = step + 1;
-    offset[row] = firstStep + position;
-    for (let step = position; step < position + requiredSteps; step += 1) busyUntil[step] = to;
+    for (let step = 0; step < position + requiredSteps && step < busyUntilNs.length; step += 1)
+      if ((busyUntilNs[step] as number) > from) position = step + 1;
+    offsetSteps[row] = firstStep + position;
+    for (let step = position; step < position + requiredSteps; step += 1) busyUntilNs[step] = to;
   }
-  return Math.max(0, busyUntil.length - gapSteps);
+  return Math.max(0, busyUntilNs.length - gapSteps);
 }

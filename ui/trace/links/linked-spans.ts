@@ -67,7 +67,7 @@ export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal):
     .toSorted((a, b) => a.startMs - b.startMs);
 }
 
-/** Labels a linked span with the root of its trace. */
+/** Looks up the root operation and start time of a linked span's trace, which serve as the link's label. */
 export async function resolveLink(
   link: Pick<LinkedSpan, 'traceId' | 'spanId'>,
   signal: AbortSignal,

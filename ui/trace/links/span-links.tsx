@@ -27,7 +27,7 @@ const debounceMs = 200;
 /** Most messages are consumed quickly, and a longer range is slower to search. */
 const shortSearchMs = 10 * minuteMs;
 const longSearchMs = 24 * 60 * minuteMs;
-/** A batch can have many links. The panel lists the rest below, unresolved. */
+/** A span that processes a batch can have many links. The details panel lists the remaining links by ID only. */
 const maxResolvedLinks = 5;
 
 export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinksProps) {
@@ -35,11 +35,11 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
   // Any span can be a link target, but searching is slow, so it is automatic only for producers.
   const [shouldSearch, setShouldSearch] = useState(isProducer(kind, details));
   const [searchRangeMs, setSearchRangeMs] = useState(shortSearchMs);
-  const outgoing = useRequest(`${traceId} ${spanId}`, async (signal) => {
+  const outgoingRequest = useRequest(`${traceId} ${spanId}`, async (signal) => {
     await debounce(signal);
     return Promise.all(links.slice(0, maxResolvedLinks).map((link) => resolveLink(link, signal)));
   });
-  const incoming = useRequest(`${traceId} ${spanId} ${searchRangeMs} ${shouldSearch}`, async (signal) => {
+  const incomingRequest = useRequest(`${traceId} ${spanId} ${searchRangeMs} ${shouldSearch}`, async (signal) => {
     if (!shouldSearch) return null;
     await debounce(signal);
     // Start a minute early to allow for clock skew.
@@ -47,11 +47,11 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
   });
   return (
     <>
-      {outgoing.value === null || outgoing.value.length === 0 ? null : (
+      {outgoingRequest.value === null || outgoingRequest.value.length === 0 ? null : (
         <>
           <dt>Links to</dt>
           <dd>
-            <LinkedSpanList spans={outgoing.value} />
+            <LinkedSpanList spans={outgoingRequest.value} />
           </dd>
         </>
       )}
@@ -61,12 +61,12 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
           <button class="bare" onClick={() => setShouldSearch(true)}>
             Find such spans
           </button>
-        ) : incoming.error !== null ? (
-          <ErrorMessage error={incoming.error} retry={incoming.retry} />
-        ) : incoming.value === null || incoming.isLoading ? (
+        ) : incomingRequest.error !== null ? (
+          <ErrorMessage error={incomingRequest.error} retry={incomingRequest.retry} />
+        ) : incomingRequest.value === null || incomingRequest.isLoading ? (
           <span class="quiet">looking for spans that link to it</span>
-        ) : incoming.value.length > 0 ? (
-          <LinkedSpanList spans={incoming.value} />
+        ) : incomingRequest.value.length > 0 ? (
+          <LinkedSpanList spans={incomingRequest.value} />
         ) : (
           <>
             no span {searchRangeMs === shortSearchMs ? 'in the ten minutes' : 'in the day'} after it{' '}

@@ -8,8 +8,7 @@ export type LogResult =
 
 const timeoutMs = 10_000;
 
-/** `origin` is the origin of the page. */
-export async function fetchLogs(url: string, origin: string): Promise<LogResult> {
+export async function fetchLogs(url: string, pageOrigin: string): Promise<LogResult> {
   const { host, protocol } = new URL(url);
   let body: string;
   try {
@@ -21,9 +20,9 @@ export async function fetchLogs(url: string, origin: string): Promise<LogResult>
     body = await response.text();
   } catch {
     // Browsers do not distinguish network, CORS and mixed-content errors.
-    if (protocol === 'http:' && origin.startsWith('https:'))
+    if (protocol === 'http:' && pageOrigin.startsWith('https:'))
       return { reason: `This page came over https, so browsers read no logs over http from ${host}.` };
-    return { reason: `${host} does not answer, or does not let pages of ${origin} read its answers (CORS).` };
+    return { reason: `${host} does not answer, or does not let pages of ${pageOrigin} read its answers (CORS).` };
   }
   const lines = parseLogLines(body);
   return lines === null ? { reason: `${host} did not answer with logs in JSON.` } : { lines };

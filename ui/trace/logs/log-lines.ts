@@ -7,7 +7,7 @@ export interface LogLine {
   readonly text: string;
 }
 
-type Entry = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 
 const timeFields = ['_time', '@timestamp', 'timestamp', 'time', 'ts', 'date'];
 const messageFields = ['_msg', 'message', 'msg', 'line', 'body', 'log', 'text'];
@@ -42,31 +42,33 @@ function parseLokiLines(value: unknown): LogLine[] | null {
 }
 
 /** Returns the first array of objects, depth first. An empty array is a valid result. */
-function findEntryList(value: unknown, depth: number): readonly Entry[] | null {
-  if (Array.isArray(value)) return value.every(isEntry) ? value : null;
-  if (!isEntry(value) || depth === 0) return null;
+function findEntryList(value: unknown, remainingDepth: number): readonly JsonObject[] | null {
+  if (Array.isArray(value)) return value.every(isJsonObject) ? value : null;
+  if (!isJsonObject(value) || remainingDepth === 0) return null;
   for (const child of Object.values(value)) {
-    const entries = findEntryList(child, depth - 1);
+    const entries = findEntryList(child, remainingDepth - 1);
     if (entries !== null) return entries;
   }
   return null;
 }
 
 /** Newline-delimited JSON with a single line parses as one object. */
-const asSingleEntry = (value: unknown): readonly Entry[] | null =>
-  isEntry(value) && [timeFields, messageFields].every((names) => names.some((name) => name in value)) ? [value] : null;
+const asSingleEntry = (value: unknown): readonly JsonObject[] | null =>
+  isJsonObject(value) && [timeFields, messageFields].every((names) => names.some((name) => name in value))
+    ? [value]
+    : null;
 
-function toLogLine(entry: Entry): LogLine {
+function toLogLine(entry: JsonObject): LogLine {
   const source = getField(entry, '_source');
-  const fields = isEntry(source) ? source : entry;
+  const fields = isJsonObject(source) ? source : entry;
   const getFirstField = (names: readonly string[]): unknown =>
     names.map((name) => fields[name]).find((candidate) => candidate != null);
   return { timeNs: parseTime(getFirstField(timeFields)), text: toPlainText(getFirstField(messageFields) ?? fields) };
 }
 
-const isEntry = (value: unknown): value is Entry =>
+const isJsonObject = (value: unknown): value is JsonObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
-const getField = (value: unknown, name: string): unknown => (isEntry(value) ? value[name] : undefined);
+const getField = (value: unknown, name: string): unknown => (isJsonObject(value) ? value[name] : undefined);
 
 function parseTime(value: unknown): bigint | null {
   const ns = parseTimestampNs(

@@ -4,13 +4,13 @@
  */
 import { type LogResult, fetchLogs } from './fetch-logs.ts';
 
-interface WorkerScope {
+interface WorkerGlobal {
   readonly location: Location;
   addEventListener(type: 'message', listener: (event: MessageEvent<string>) => void): void;
   postMessage(result: LogResult): void;
 }
-const scope = globalThis as unknown as WorkerScope;
+const workerGlobal = globalThis as unknown as WorkerGlobal;
 
-scope.addEventListener('message', ({ data: url }) => {
-  void fetchLogs(url, scope.location.origin).then((result) => scope.postMessage(result));
+workerGlobal.addEventListener('message', ({ data: url }) => {
+  void fetchLogs(url, workerGlobal.location.origin).then((result) => workerGlobal.postMessage(result));
 });

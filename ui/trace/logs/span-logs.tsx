@@ -51,10 +51,13 @@ export function SpanLogs({ url }: SpanLogsProps) {
 }
 
 function fetchLogsInWorker(url: string, signal: AbortSignal): Promise<LogResult> {
-  const server = encodeURIComponent(new URL(url).origin);
-  const worker = new Worker(toTrustedScriptUrl(`${script}${script.includes('?') ? '&' : '?'}connect=${server}`), {
-    type: 'module',
-  });
+  const encodedOrigin = encodeURIComponent(new URL(url).origin);
+  const worker = new Worker(
+    toTrustedScriptUrl(`${script}${script.includes('?') ? '&' : '?'}connect=${encodedOrigin}`),
+    {
+      type: 'module',
+    },
+  );
   const result = new Promise<LogResult>((resolve, reject) => {
     worker.addEventListener('message', ({ data }: MessageEvent<LogResult>) => resolve(data));
     worker.addEventListener('error', ({ message }) => reject(new Error(message)));

@@ -3,7 +3,7 @@ import './values.css';
 import { useMemo, useState } from 'preact/hooks';
 import { replaceParameters, formatUrl } from '../../router.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
-import type { Attribute } from '../span-details.ts';
+import type { DisplayAttribute } from '../span-details.ts';
 import { JsonIndex, rootNode } from './json-index.ts';
 import { TextValue } from './text-value.tsx';
 import { ShowMore } from './show-more.tsx';
@@ -11,9 +11,9 @@ import { formatJsonPreview } from './preview.ts';
 import { JsonTree } from './json-tree.tsx';
 import { buildJsonNodeQuery, buildValueQuery } from './value-query.ts';
 
-interface AttributesProps {
+interface AttributeListProps {
   readonly title: string;
-  readonly attributes: readonly Attribute[];
+  readonly attributes: readonly DisplayAttribute[];
   /** The search filter. Attributes that do not match are hidden. */
   readonly pattern: RegExp | null;
   /** Returns a link to similar spans, grouped by the given attribute. */
@@ -22,7 +22,13 @@ interface AttributesProps {
   readonly isShownWhenEmpty?: boolean;
 }
 
-export function Attributes({ title, attributes, pattern, buildGroupLink, isShownWhenEmpty = false }: AttributesProps) {
+export function AttributeList({
+  title,
+  attributes,
+  pattern,
+  buildGroupLink,
+  isShownWhenEmpty = false,
+}: AttributeListProps) {
   const matchingAttributes = useMemo(() => filterAndSort(attributes, pattern), [attributes, pattern]);
   const [visibleCount, setVisibleCount] = useState(initialAttributeCount);
   if (matchingAttributes.length === 0 && !isShownWhenEmpty) return null;
@@ -44,19 +50,19 @@ export function Attributes({ title, attributes, pattern, buildGroupLink, isShown
   );
 }
 
-/** Nearly all spans have fewer attributes, but agent spans can have 10,000. */
+/** Number of attributes shown initially. Nearly all spans have fewer, but agent spans can have 10,000. */
 const initialAttributeCount = 200;
 
 /** Sorts by key, with stack traces first because they matter most in a failed span. */
-function filterAndSort(attributes: readonly Attribute[], pattern: RegExp | null): Attribute[] {
-  const rank = ({ key }: Attribute): string => `${/stack_?trace$/i.test(key) ? 0 : 1}${key}`;
+function filterAndSort(attributes: readonly DisplayAttribute[], pattern: RegExp | null): DisplayAttribute[] {
+  const getSortKey = ({ key }: DisplayAttribute): string => `${/stack_?trace$/i.test(key) ? 0 : 1}${key}`;
   return attributes
     .filter(({ key, value }) => pattern === null || pattern.test(`${key} ${value}`))
-    .toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
+    .toSorted((a, b) => (getSortKey(a) < getSortKey(b) ? -1 : 1));
 }
 
 interface AttributeRowProps {
-  readonly attribute: Attribute;
+  readonly attribute: DisplayAttribute;
   readonly pattern: RegExp | null;
   readonly groupHref: string;
 }

@@ -19,7 +19,7 @@ export const needsMultipleRows = (text: string): boolean =>
  */
 export function getAutoExpandedNodes(json: JsonIndex, node: number): number[] {
   const firstLevel = expandNode(json, node);
-  const open = [...firstLevel.open];
+  const openNodes = [...firstLevel.open];
   let { children } = firstLevel;
   let rowCount = children.length;
   for (const isLastLevel of [false, true]) {
@@ -30,10 +30,10 @@ export function getAutoExpandedNodes(json: JsonIndex, node: number): number[] {
     });
     rowCount += expansions.reduce((sum, expansion) => sum + expansion.rowCount, 0);
     if (rowCount > maxExpandedRows) break;
-    open.push(...expansions.flatMap((expansion) => expansion.open));
+    openNodes.push(...expansions.flatMap((expansion) => expansion.open));
     children = expansions.flatMap((expansion) => expansion.children);
   }
-  return open;
+  return openNodes;
 }
 
 interface Expansion {
@@ -46,18 +46,18 @@ const noExpansion: Expansion = { open: [], children: [], rowCount: 0 };
 
 /** A single-element array does not count as a level. */
 function expandNode(json: JsonIndex, node: number): Expansion {
-  const open = [node];
+  const openNodes = [node];
   let children = json.getChildren(node);
-  while (children.length === 1 && open.length < maxChainDepth) {
+  while (children.length === 1 && openNodes.length < maxChainDepth) {
     const [onlyChild] = children as [number];
     if (json.getKey(onlyChild) !== null || !json.hasChildren(onlyChild)) break;
-    open.push(onlyChild);
+    openNodes.push(onlyChild);
     children = json.getChildren(onlyChild);
   }
   return {
-    open,
+    open: openNodes,
     children: children.slice(0, itemsPerPage),
-    rowCount: Math.min(children.length, itemsPerPage) + open.length - 1,
+    rowCount: Math.min(children.length, itemsPerPage) + openNodes.length - 1,
   };
 }
 

@@ -34,16 +34,16 @@ const maxExpandedMatches = 50;
 
 /** Returns null if nothing matches. */
 export function findJsonMatches(json: JsonIndex, pattern: RegExp): JsonMatches | null {
-  const visible = new Set<number>();
-  const open = new Set<number>();
-  let count = 0;
+  const visibleNodes = new Set<number>();
+  const openNodes = new Set<number>();
+  let matchCount = 0;
   for (const match of json.findMatches(pattern)) {
-    count += 1;
-    if (!json.hasChildren(match) && count <= maxExpandedMatches) open.add(match);
-    for (let node = match; node !== -1 && !visible.has(node); node = json.getParent(node)) {
-      visible.add(node);
-      if (node !== match && count <= maxExpandedMatches) open.add(node);
+    matchCount += 1;
+    if (!json.hasChildren(match) && matchCount <= maxExpandedMatches) openNodes.add(match);
+    for (let node = match; node !== -1 && !visibleNodes.has(node); node = json.getParent(node)) {
+      visibleNodes.add(node);
+      if (node !== match && matchCount <= maxExpandedMatches) openNodes.add(node);
     }
   }
-  return count === 0 ? null : { visible, open };
+  return matchCount === 0 ? null : { visible: visibleNodes, open: openNodes };
 }

@@ -1,7 +1,7 @@
 /**
- * An index of the value positions in a JSON string. Only displayed values are decoded, so a MiB takes a few
- * milliseconds, and large numbers keep all their digits. `JSON.parse` would round them, and with a reviver it takes
- * seconds on a long array.
+ * An index of the value positions in a JSON string. Only displayed values are decoded, so indexing a MiB takes a few
+ * milliseconds, and large numbers keep all their digits. `JSON.parse` would round those numbers, and with a reviver it
+ * takes seconds on a long array.
  */
 
 /** Values are called nodes, and are numbered in document order. */
@@ -108,8 +108,8 @@ export class JsonIndex {
       const start = this.#start[node] as number;
       const end = this.hasChildren(node) ? start : (this.#end[node] as number);
       // Reject a match that extends into the JSON punctuation between tokens.
-      const isInside = index + match.length <= (index < start ? start : end);
-      if (node === lastMatchedNode || !isInside) continue;
+      const isWithinToken = index + match.length <= (index < start ? start : end);
+      if (node === lastMatchedNode || !isWithinToken) continue;
       lastMatchedNode = node;
       yield node;
     }
@@ -120,9 +120,14 @@ export class JsonIndex {
     return key === -1 ? (this.#start[node] as number) : key;
   }
 
-  /** Decodes the string whose opening quote is at `from`, up to `to`, which may cut it short. */
-  #decodeString(from: number, to: number): string {
-    const content = this.text.slice(from + 1, to - 1).replace(/(?<!\\)((?:\\\\)*)\\(?:u[\da-fA-F]{0,3})?$/, '$1');
+  /**
+   * Decodes the string whose opening quote is at `startOffset`. The string is truncated if `endOffset` precedes its
+   * end.
+   */
+  #decodeString(startOffset: number, endOffset: number): string {
+    const content = this.text
+      .slice(startOffset + 1, endOffset - 1)
+      .replace(/(?<!\\)((?:\\\\)*)\\(?:u[\da-fA-F]{0,3})?$/, '$1');
     if (!content.includes('\\')) return content;
     try {
       return JSON.parse(`"${content.replaceAll(/[\0-\x1f]/g, escapeCharacter)}"`) as string;
@@ -149,7 +154,7 @@ function tokenize(text: string): NodeTable | null {
   let container = -1;
   let isObject = false;
   /** Offset of the next value's key, or -1 if it has none or the key has not been read yet. */
-  let nextKey = -1;
+  let nextKeyOffset = -1;
   /**
    * The expected token, other than a closing bracket: the first entry of a container, a later entry or value, or a
    * comma.
@@ -175,19 +180,19 @@ function tokenize(text: string): NodeTable | null {
       if (character !== ',') return null;
       expectedToken = 'entry';
       offset += 1;
-    } else if (isObject && nextKey === -1) {
+    } else if (isObject && nextKeyOffset === -1) {
       if (character !== '"') return null;
-      const colon = skipWhitespace(text, findStringEnd(text, offset));
-      if (colon >= text.length) break;
-      if (text[colon] !== ':') return null;
-      nextKey = offset;
+      const colonOffset = skipWhitespace(text, findStringEnd(text, offset));
+      if (colonOffset >= text.length) break;
+      if (text[colonOffset] !== ':') return null;
+      nextKeyOffset = offset;
       expectedToken = 'entry';
-      offset = colon + 1;
+      offset = colonOffset + 1;
     } else {
       const node = start.push(offset) - 1;
       parent.push(container);
-      key.push(nextKey);
-      nextKey = -1;
+      key.push(nextKeyOffset);
+      nextKeyOffset = -1;
       if (character === '{' || character === '[') {
         container = node;
         isObject = character === '{';
@@ -215,24 +220,28 @@ function tokenize(text: string): NodeTable | null {
   return table;
 }
 
-function skipWhitespace(text: string, from: number): number {
-  let offset = from;
+function skipWhitespace(text: string, startOffset: number): number {
+  let offset = startOffset;
   while (text.charCodeAt(offset) <= 0x20) offset += 1;
   return offset;
 }
 
-/** Returns the end of the sticky pattern's match at `from`, or `from` if it does not match. */
-function findMatchEnd(pattern: RegExp, text: string, from: number): number {
-  pattern.lastIndex = from;
-  return pattern.test(text) ? pattern.lastIndex : from;
+/** Returns the end of the sticky pattern's match at `startOffset`, or `startOffset` if the pattern does not match. */
+function findMatchEnd(pattern: RegExp, text: string, startOffset: number): number {
+  pattern.lastIndex = startOffset;
+  return pattern.test(text) ? pattern.lastIndex : startOffset;
 }
 
 /** Returns the offset after the closing quote. A truncated string is treated as if a quote followed the text. */
-function findStringEnd(text: string, from: number): number {
-  for (let quote = text.indexOf('"', from + 1); quote !== -1; quote = text.indexOf('"', quote + 1)) {
-    let backslashStart = quote;
+function findStringEnd(text: string, startOffset: number): number {
+  for (
+    let quoteOffset = text.indexOf('"', startOffset + 1);
+    quoteOffset !== -1;
+    quoteOffset = text.indexOf('"', quoteOffset + 1)
+  ) {
+    let backslashStart = quoteOffset;
     while (text[backslashStart - 1] === '\\') backslashStart -= 1;
-    if ((quote - backslashStart) % 2 === 0) return quote + 1;
+    if ((quoteOffset - backslashStart) % 2 === 0) return quoteOffset + 1;
   }
   return text.length + 1;
 }

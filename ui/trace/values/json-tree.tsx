@@ -11,7 +11,10 @@ import { needsMultipleRows, getAutoExpandedNodes, itemsPerPage } from './auto-ex
 
 interface JsonTreeProps {
   readonly json: JsonIndex;
-  /** The search filter, which expands matches and hides the rest. The element's `key` must change with it. */
+  /**
+   * The search filter, which expands matching nodes and hides the rest. Callers must change the element's `key` when
+   * the pattern changes, to reset the expansion state.
+   */
   readonly pattern: RegExp | null;
   /**
    * Returns a query for spans with the same value. `depth` is the number of JSON strings that this JSON is nested in.
@@ -33,9 +36,10 @@ export function JsonTree({ json, pattern, buildQuery, depth = 0 }: JsonTreeProps
     () => matches?.open ?? new Set(getAutoExpandedNodes(json, rootNode)),
   );
   const toggle = (node: number): void => {
-    const next = new Set(open);
-    if (!next.delete(node)) for (const descendant of getAutoExpandedNodes(json, node)) next.add(descendant);
-    setOpen(next);
+    const nextOpenNodes = new Set(open);
+    if (!nextOpenNodes.delete(node))
+      for (const descendant of getAutoExpandedNodes(json, node)) nextOpenNodes.add(descendant);
+    setOpen(nextOpenNodes);
   };
   return (
     <>

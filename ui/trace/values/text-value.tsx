@@ -68,9 +68,9 @@ function LongText({ name, text, pattern }: TextValueProps) {
 
 /** Returns the first twelve lines, or the twelve that start near the first match. */
 export function getExcerpt(text: string, pattern: RegExp | null): string {
-  const sliceLines = (from: number): string =>
+  const sliceLines = (startOffset: number): string =>
     text
-      .slice(from, from + maxExcerptChars)
+      .slice(startOffset, startOffset + maxExcerptChars)
       .split('\n', maxCollapsedLines)
       .join('\n');
   const matchOffset = pattern === null ? 0 : text.search(pattern);

@@ -1,8 +1,8 @@
 /**
  * Builds queries for spans with the same attribute value. Queries have a length limit, so long values match by prefix.
  */
-import { formatAttributeCondition, formatQueryKey, quote } from '../../search-box/query-syntax.ts';
-import type { Attribute } from '../span-details.ts';
+import { formatAttributeCondition, formatQueryKey, quoteQueryString } from '../../search-box/query-syntax.ts';
+import type { DisplayAttribute } from '../span-details.ts';
 import type { JsonIndex } from './json-index.ts';
 
 const maxValueChars = 400;
@@ -13,14 +13,19 @@ const maxConditions = 4;
 
 export function buildValueQuery(key: string, text: string, isString: boolean): string {
   if (text.length <= maxValueChars) return formatAttributeCondition(key, text, isString);
-  return `${formatQueryKey(key)}=${quote(text.slice(0, maxValueChars).replace(/[\uD800-\uDBFF]$/, ''))}*`;
+  return `${formatQueryKey(key)}=${quoteQueryString(text.slice(0, maxValueChars).replace(/[\uD800-\uDBFF]$/, ''))}*`;
 }
 
 /**
  * Builds a query for a node within an attribute. Search matches the elements of maps and arrays directly, but treats
  * JSON in a string as plain text, which needs a regular expression. `depth` is the number of enclosing JSON strings.
  */
-export function buildJsonNodeQuery({ key, isString }: Attribute, json: JsonIndex, node: number, depth: number): string {
+export function buildJsonNodeQuery(
+  { key, isString }: DisplayAttribute,
+  json: JsonIndex,
+  node: number,
+  depth: number,
+): string {
   if (!isString && depth === 0)
     return json
       .getLeaves(node, maxConditions)

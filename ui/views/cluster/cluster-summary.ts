@@ -1,5 +1,5 @@
 /** The headline of the cluster view, and the status text of each member. */
-import type { Cluster, Member } from '../../cluster-status.ts';
+import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { formatBytes, formatCount } from '../../format.ts';
 import { formatMs } from './cluster-history.ts';
 import { joinNames, getQuorumSize, evaluateQuorum, describeFaultTolerance } from './failure-impact.ts';
@@ -8,10 +8,11 @@ import { joinNames, getQuorumSize, evaluateQuorum, describeFaultTolerance } from
  * Whether the configuration lists the node as a voter. A node that lost its disk stays listed, but cannot vote until it
  * has recovered its data.
  */
-const isInVoterSet = ({ voterSets }: Cluster, { id }: Member): boolean => voterSets.some((set) => set.includes(id));
+const isInVoterSet = ({ voterSets }: ClusterInfo, { id }: ClusterMember): boolean =>
+  voterSets.some((set) => set.includes(id));
 
 /** Returns the nodes that are unreachable from this one, and the configured voters that currently cannot vote. */
-export const getUnavailableNodes = (cluster: Cluster): ReadonlySet<string> =>
+export const getUnavailableNodes = (cluster: ClusterInfo): ReadonlySet<string> =>
   new Set([...cluster.members.filter(({ connected }) => !connected).map(({ id }) => id), ...getWipedVoters(cluster)]);
 
 /** In AP mode, spans that stay unreplicated for this long are reported. */
@@ -28,7 +29,7 @@ export interface ClusterSummary {
  * Describes the leader, the meaning and latency of an acknowledgement, and the fault tolerance. `leaderSince` is the
  * formatted time of the last election.
  */
-export function describeCluster(cluster: Cluster, leaderSince: string | null): ClusterSummary {
+export function describeCluster(cluster: ClusterInfo, leaderSince: string | null): ClusterSummary {
   const { mode, id, acks, voterSets, members } = cluster;
   const downNodes = getUnavailableNodes(cluster);
   const leader = cluster.leader !== null && !downNodes.has(cluster.leader) ? cluster.leader : null;
@@ -80,7 +81,7 @@ export function describeCluster(cluster: Cluster, leaderSince: string | null): C
 }
 
 /** Returns the reason that leadership cannot be transferred to the member, or null if it can. */
-export function getTransferBlocker({ leader }: Cluster, { id, voter, connected }: Member): string | null {
+export function getTransferBlocker({ leader }: ClusterInfo, { id, voter, connected }: ClusterMember): string | null {
   if (leader === id) return `${id} leads already`;
   if (!connected) return `${id} is gone`;
   if (!voter) return `${id} has no vote`;
@@ -88,10 +89,10 @@ export function getTransferBlocker({ leader }: Cluster, { id, voter, connected }
 }
 
 /** A removed node keeps running until an operator stops it. */
-const isRemoved = (cluster: Cluster, member: Member): boolean =>
+const isRemoved = (cluster: ClusterInfo, member: ClusterMember): boolean =>
   cluster.voterSets.length > 0 && !member.learner && !isInVoterSet(cluster, member);
 
-export const excludeRemovedMembers = (cluster: Cluster): Cluster => ({
+export const excludeRemovedMembers = (cluster: ClusterInfo): ClusterInfo => ({
   ...cluster,
   members: cluster.members.filter((member) => !isRemoved(cluster, member)),
 });
@@ -99,7 +100,7 @@ export const excludeRemovedMembers = (cluster: Cluster): Cluster => ({
 const electionGraceMs = 3_000;
 
 /** Returns warnings and required actions for the operator, with commands in backticks. */
-export function getClusterNotes(cluster: Cluster): string[] {
+export function getClusterNotes(cluster: ClusterInfo): string[] {
   const { voterSets, ready, waiting, leader, stalledMs, applicants, unsettled, clockAlarm, members } = cluster;
   // Most elections finish before a note could be read.
   const isBriefElection = leader === null && (stalledMs ?? 0) < electionGraceMs;
@@ -120,7 +121,7 @@ export function getClusterNotes(cluster: Cluster): string[] {
 }
 
 /** Returns the configured voters that are connected but cannot vote, because they lost their data. */
-export const getWipedVoters = (cluster: Cluster): ReadonlySet<string> =>
+export const getWipedVoters = (cluster: ClusterInfo): ReadonlySet<string> =>
   new Set(
     cluster.members
       .filter((member) => member.connected && !member.voter && isInVoterSet(cluster, member))
@@ -128,7 +129,7 @@ export const getWipedVoters = (cluster: Cluster): ReadonlySet<string> =>
   );
 
 /** Returns a short status such as `leads`, `follows` or `gone`. */
-export function describeRole(member: Member, cluster: Cluster): string {
+export function describeRole(member: ClusterMember, cluster: ClusterInfo): string {
   const { id, connected, role, voter, learner, replaces, recovering, ready } = member;
   if (!connected) return 'gone';
   if (role === 'leader') return 'leads';
@@ -139,7 +140,7 @@ export function describeRole(member: Member, cluster: Cluster): string {
   return ready ? 'follows' : 'is not ready';
 }
 
-export function describeLag(member: Member, commitIndex: number): string {
+export function describeLag(member: ClusterMember, commitIndex: number): string {
   const missingCount = countMissingEntries(member, commitIndex);
   if (missingCount === null) return '';
   if (missingCount === 0) return member.connected ? 'up to date' : '';
@@ -148,5 +149,7 @@ export function describeLag(member: Member, commitIndex: number): string {
 }
 
 /** For a connected member, uses the reported lag, because its `lastIndex` is slightly staler than `commitIndex`. */
-export const countMissingEntries = ({ connected, behind, lastIndex }: Member, commitIndex: number): number | null =>
-  connected || lastIndex === null ? behind : Math.max(0, commitIndex - lastIndex);
+export const countMissingEntries = (
+  { connected, behind, lastIndex }: ClusterMember,
+  commitIndex: number,
+): number | null => (connected || lastIndex === null ? behind : Math.max(0, commitIndex - lastIndex));

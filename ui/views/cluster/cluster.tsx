@@ -5,7 +5,7 @@ import './cluster.css';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { type Cluster, cluster, clusterError, startFastPolling } from '../../cluster-status.ts';
+import { type ClusterInfo, clusterStatus, clusterError, startFastPolling } from '../../cluster-status.ts';
 import { formatTime } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
@@ -34,14 +34,14 @@ const fastPollIntervalMs = 500;
 const initialEventCount = 12;
 
 interface ClusterSnapshot {
-  readonly status: Cluster;
+  readonly status: ClusterInfo;
   readonly history: ClusterHistory | null;
   readonly atMs: number;
 }
 
 export function ClusterView() {
   useEffect(() => startFastPolling(fastPollIntervalMs), []);
-  const latestStatus = cluster.value === null ? null : excludeRemovedMembers(cluster.value);
+  const latestStatus = clusterStatus.value === null ? null : excludeRemovedMembers(clusterStatus.value);
   const leaderKey =
     latestStatus === null ? '' : `${latestStatus.leader} ${latestStatus.term} ${latestStatus.stalledMs === null}`;
   const history = useRequest(leaderKey, (signal) => getJson<ClusterHistory>('/api/v1/cluster/history', {}, signal), {
@@ -96,7 +96,7 @@ export function ClusterView() {
   const { status } = snapshot;
   const { zone } = settings.value;
   const formatTimestamp = (ms: number): string => formatTime(ms, zone, { fraction: false });
-  const notes = cluster.value === null ? [] : getClusterNotes(cluster.value);
+  const notes = clusterStatus.value === null ? [] : getClusterNotes(clusterStatus.value);
   const summary = describeCluster(status, status.leaderSinceMs === null ? null : formatTimestamp(status.leaderSinceMs));
   return (
     <div class="page cluster">
@@ -157,7 +157,7 @@ function EventList({
   formatTimestamp,
 }: {
   readonly history: ClusterHistory;
-  readonly status: Cluster;
+  readonly status: ClusterInfo;
   readonly formatTimestamp: (ms: number) => string;
 }) {
   const [isExpanded, setIsExpanded] = useState(false);
@@ -189,7 +189,7 @@ function EventList({
 }
 
 /** Shows the time since the last acknowledgement while writes are stalled. */
-function StallTimer({ status, isPaused }: { readonly status: Cluster; readonly isPaused: boolean }) {
+function StallTimer({ status, isPaused }: { readonly status: ClusterInfo; readonly isPaused: boolean }) {
   const textRef = useRef<HTMLSpanElement>(null);
   const sinceMs = useRef(Infinity);
   const { stalledMs, mode } = status;
@@ -217,7 +217,7 @@ function StallTimer({ status, isPaused }: { readonly status: Cluster; readonly i
 }
 
 interface FailureSimulatorProps {
-  readonly status: Cluster;
+  readonly status: ClusterInfo;
   readonly simulatedDown: ReadonlySet<string>;
   readonly onToggle: (id: string) => void;
 }

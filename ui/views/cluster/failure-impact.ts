@@ -1,5 +1,5 @@
 /** Predicts the effect of node failures from quorum arithmetic. It has no effect on the cluster. */
-import type { Cluster } from '../../cluster-status.ts';
+import type { ClusterInfo } from '../../cluster-status.ts';
 
 export interface QuorumState {
   /** Whether the remaining nodes can elect a leader and commit. */
@@ -16,7 +16,7 @@ export interface QuorumState {
 export const getQuorumSize = (voterCount: number): number => Math.floor(voterCount / 2) + 1;
 
 /** During a membership change there are two voter sets, and a quorum needs a majority of each (joint consensus). */
-export function evaluateQuorum(voterSets: Cluster['voterSets'], downNodes: ReadonlySet<string>): QuorumState {
+export function evaluateQuorum(voterSets: ClusterInfo['voterSets'], downNodes: ReadonlySet<string>): QuorumState {
   const surpluses = voterSets.map((set) => set.filter((id) => !downNodes.has(id)).length - getQuorumSize(set.length));
   const minSurplus = Math.min(...surpluses);
   const voters = [...new Set(voterSets.flat())];
@@ -49,7 +49,7 @@ export interface FailureImpact {
 }
 
 export function describeFailureImpact(
-  { voterSets, mode, leader }: Pick<Cluster, 'voterSets' | 'mode' | 'leader'>,
+  { voterSets, mode, leader }: Pick<ClusterInfo, 'voterSets' | 'mode' | 'leader'>,
   downNodes: ReadonlySet<string>,
   /** Nodes that are running but have lost their data. */
   wipedNodes: ReadonlySet<string> = new Set(),

@@ -1,5 +1,5 @@
 /** Timeline of the last ten minutes: leadership, connectivity, and acknowledged spans per second. */
-import type { Cluster } from '../../cluster-status.ts';
+import type { ClusterInfo } from '../../cluster-status.ts';
 import { computeTimeTicks } from '../../charts/time-ticks.ts';
 import { formatCount } from '../../format.ts';
 import { settings } from '../../settings.ts';
@@ -20,7 +20,7 @@ const labelWidthPercent = 7;
 /** A node that started recently shows a shorter window. */
 const windowMinutes = [1, 2, 5, 10] as const;
 
-export function HistoryChart({ history, status }: { readonly history: ClusterHistory; readonly status: Cluster }) {
+export function HistoryChart({ history, status }: { readonly history: ClusterHistory; readonly status: ClusterInfo }) {
   const { stepMs, toMs, sinceMs } = history;
   const minutes = windowMinutes.find((count) => count * 60_000 >= toMs - sinceMs) ?? 10;
   const lengthMs = minutes * 60_000;

@@ -1,14 +1,14 @@
 /** One row per member, with its log, replication lag and disk. Leadership can be transferred to the selected member. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { request } from '../../api.ts';
-import type { Cluster, Member } from '../../cluster-status.ts';
+import { sendRequest } from '../../api.ts';
+import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { formatBytes, formatCount } from '../../format.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { formatMs } from './cluster-history.ts';
 import { describeLag, countMissingEntries, describeRole, getTransferBlocker } from './cluster-summary.ts';
 
 export interface MemberListProps {
-  readonly status: Cluster;
+  readonly status: ClusterInfo;
   /** Nodes marked as failed in the what-if tool. */
   readonly simulatedDown: ReadonlySet<string>;
   readonly selectedRow: number;
@@ -92,7 +92,7 @@ export function MemberList({
   );
 }
 
-function LastWriteCaption({ status: { lastWrite } }: { readonly status: Cluster }) {
+function LastWriteCaption({ status: { lastWrite } }: { readonly status: ClusterInfo }) {
   if (lastWrite === null) return null;
   return (
     <>
@@ -104,7 +104,13 @@ function LastWriteCaption({ status: { lastWrite } }: { readonly status: Cluster 
 /**
  * Shows how long the last write took to reach this member's disk. The marker, aligned across rows, is the commit time.
  */
-function LastWrite({ status: { lastWrite }, member }: { readonly status: Cluster; readonly member: Member }) {
+function LastWrite({
+  status: { lastWrite },
+  member,
+}: {
+  readonly status: ClusterInfo;
+  readonly member: ClusterMember;
+}) {
   if (lastWrite === null) return <span />;
   const { committedMicros, onDiskMicros } = lastWrite;
   const micros = onDiskMicros[member.id];
@@ -130,8 +136,8 @@ function LocalLogBacklog({
   status: { members },
   member: { uncopied },
 }: {
-  readonly status: Cluster;
-  readonly member: Member;
+  readonly status: ClusterInfo;
+  readonly member: ClusterMember;
 }) {
   const { bytes = 0, ageMs = 0 } = uncopied ?? {};
   const scaleBytes = Math.max(1_000_000, ...members.map((peer) => peer.uncopied?.bytes ?? 0));
@@ -151,7 +157,7 @@ function LogBar({
   oldestIndex,
   missingCount,
 }: {
-  readonly member: Member;
+  readonly member: ClusterMember;
   readonly oldestIndex: number;
   readonly missingCount: number | null;
 }) {
@@ -171,8 +177,8 @@ function LogBar({
 }
 
 interface TransferLeadershipProps {
-  readonly status: Cluster;
-  readonly member: Member;
+  readonly status: ClusterInfo;
+  readonly member: ClusterMember;
   readonly isSelected: boolean;
   readonly isConfirming: boolean;
   readonly onConfirmingChange: (isConfirming: boolean) => void;
@@ -202,7 +208,7 @@ function TransferLeadershipButton({
     onConfirmingChange(false);
     const headers = { 'content-type': 'application/json' };
     const body = JSON.stringify({ to: id });
-    await request('/api/v1/cluster/leader', { method: 'POST', headers, body }).then(
+    await sendRequest('/api/v1/cluster/leader', { method: 'POST', headers, body }).then(
       () => showToast(`${id} leads now`),
       (error: unknown) => showToast(error instanceof Error ? error.message : String(error)),
     );

@@ -1,10 +1,10 @@
 /** Shown when the node that served this page is unreachable. Links to the same page on other nodes. */
 import { currentLocation } from '../../router.ts';
-import type { Cluster } from '../../cluster-status.ts';
+import type { ClusterInfo } from '../../cluster-status.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { getPeerLinks, PeerLinks } from '../../shared/peer-links.tsx';
 
-export function NodeDownBanner({ status }: { readonly status: Cluster }) {
+export function NodeDownBanner({ status }: { readonly status: ClusterInfo }) {
   const links = getPeerLinks(status, currentLocation.value);
   const [first] = links;
   useShortcuts(first === undefined ? {} : { open: () => location.assign(first.url) });

@@ -3,9 +3,9 @@ import '../../trace/trace.css';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { navigate, formatUrl } from '../../router.ts';
 import { palette } from '../../colors.ts';
-import { assignServiceColors, rowHeight } from '../../trace/scene.ts';
+import { assignServiceColors, rowHeightPx } from '../../trace/scene.ts';
 import { noIndex, getSpanId } from '../../trace/trace.ts';
-import { Waterfall } from '../../trace/waterfall.ts';
+import { WaterfallRenderer } from '../../trace/waterfall.ts';
 import type { BreakdownLine, ComparedTrace } from './latency-breakdown.ts';
 import { computeCommonLengthNs, type CallContext, buildCallContext } from './call-context.ts';
 
@@ -44,7 +44,7 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
   const names = useRef<HTMLDivElement>(null);
   const bars = useRef<HTMLCanvasElement>(null);
   const ruler = useRef<HTMLCanvasElement>(null);
-  const waterfall = useRef<Waterfall | null>(null);
+  const waterfall = useRef<WaterfallRenderer | null>(null);
   useEffect(() => {
     const elements = [scroller.current, spacer.current, names.current, bars.current, ruler.current] as const;
     const [scrollerElement, spacerElement, namesElement, barsElement, rulerElement] = elements;
@@ -56,7 +56,7 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
       rulerElement === null
     )
       return undefined;
-    const instance = new Waterfall({
+    const instance = new WaterfallRenderer({
       scroller: scrollerElement,
       spacer: spacerElement,
       names: namesElement,
@@ -83,7 +83,7 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
       colors: assignServiceColors(trace),
       palette: themePalette,
     });
-    if (cursor !== noIndex) waterfall.current?.reveal(cursor);
+    if (cursor !== noIndex) waterfall.current?.revealRow(cursor);
   }, [context, lengthNs, themePalette]);
   // Keyboard users have the link above instead.
   useEffect(() => {
@@ -110,7 +110,7 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
         role="tree"
         aria-label={`The place in ${letter}`}
         tabIndex={0}
-        style={{ height: `${Math.min(maxVisibleRows, rows.count) * rowHeight + 12}px` }}
+        style={{ height: `${Math.min(maxVisibleRows, rows.count) * rowHeightPx + 12}px` }}
       >
         <div ref={spacer} class="tall">
           <div class="screen">

@@ -1,10 +1,10 @@
 /** The part of a trace around one call, for display next to the same part of another trace. */
-import { findRowForSpan, type Rows, buildRows, pickRows } from '../../trace/rows.ts';
+import { findRowForSpan, type TraceRows, buildRows, pickRows } from '../../trace/rows.ts';
 import { iterateChildren, getEndNs, noIndex } from '../../trace/trace.ts';
 import type { CallStats, ComparedTrace } from './latency-breakdown.ts';
 
 export interface CallContext extends ComparedTrace {
-  readonly rows: Rows;
+  readonly rows: TraceRows;
   /** The row of the call, or `noIndex` if this trace does not have it. */
   readonly cursor: number;
   /** The length of the time range that the rows cover. */
@@ -47,7 +47,7 @@ export function computeCommonLengthNs(contexts: readonly Pick<CallContext, 'curs
 }
 
 /** Removes the chain of ancestors at the top, and reduces the depth of the other rows to match. */
-function dropLeadingRows(rows: Rows, count: number): Rows {
+function dropLeadingRows(rows: TraceRows, count: number): TraceRows {
   const remainingRows = pickRows(rows, rows.span.map((_, row) => row).slice(count));
   return { ...remainingRows, depth: remainingRows.depth.map((depth) => depth - count) };
 }

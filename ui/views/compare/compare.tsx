@@ -8,7 +8,7 @@ import { formatCount, formatDuration, formatTime } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { settings } from '../../settings.ts';
-import type { LoadedTrace } from '../../trace/worker-protocol.ts';
+import type { AnalyzedTrace } from '../../trace/worker-protocol.ts';
 import { getSpanName, getServiceName } from '../../trace/trace.ts';
 import { useTrace } from '../../trace/use-trace.ts';
 import { isRootMissing, getTraceDurationNs, summarizeCompleteness } from '../../trace/trace-summary.ts';
@@ -47,8 +47,8 @@ export function CompareView({ path }: ViewProps) {
 
 interface ComparisonProps {
   readonly ids: readonly [a: string, b: string];
-  readonly a: LoadedTrace;
-  readonly b: LoadedTrace;
+  readonly a: AnalyzedTrace;
+  readonly b: AnalyzedTrace;
   /** The explanation of the difference. */
   readonly children: ComponentChildren;
 }
@@ -159,7 +159,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
 interface TraceHeadingProps {
   readonly letter: string;
   readonly id: string;
-  readonly side: LoadedTrace;
+  readonly side: AnalyzedTrace;
 }
 
 function TraceHeading({ letter, id, side: { trace, path, source, isComplete } }: TraceHeadingProps) {

@@ -1,7 +1,7 @@
 /** The headline of a trace comparison. */
 import { formatCount, formatDuration } from '../../format.ts';
-import type { LoadedTrace } from '../../trace/worker-protocol.ts';
-import { describeFailure } from '../../trace/failure-cause.ts';
+import type { AnalyzedTrace } from '../../trace/worker-protocol.ts';
+import { describeFailureCause } from '../../trace/failure-cause.ts';
 import { getTraceDurationNs } from '../../trace/trace-summary.ts';
 import type { ComparedTrace } from './latency-breakdown.ts';
 
@@ -21,13 +21,15 @@ export function describeDifference(a: ComparedTrace, b: ComparedTrace, medianSam
   return `A took ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${labelB}.`;
 }
 
-type TraceOutcome = Pick<LoadedTrace, 'trace' | 'failure'>;
+type TraceOutcome = Pick<AnalyzedTrace, 'trace' | 'failure'>;
 
 /**
  * Describes the failures in each trace. This precedes the time difference, because a trace that fails early is shorter.
  */
 export function describeFailures(a: TraceOutcome, b: TraceOutcome): string {
-  const descriptions = [a, b].map(({ trace, failure }) => (failure === null ? '' : describeFailure(trace, failure)));
+  const descriptions = [a, b].map(({ trace, failure }) =>
+    failure === null ? '' : describeFailureCause(trace, failure),
+  );
   if (descriptions[0] === descriptions[1] && a.failure?.isRootFailure === b.failure?.isRootFailure)
     return descriptions[0] === ''
       ? ''

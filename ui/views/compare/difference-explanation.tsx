@@ -6,7 +6,7 @@ import { formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
-import type { LoadedTrace } from '../../trace/worker-protocol.ts';
+import type { AnalyzedTrace } from '../../trace/worker-protocol.ts';
 import type { SpanDataSource } from '../../trace/trace-state.ts';
 import { getSurroundingHourParameters, getRootOperation } from '../../trace/same-operation.ts';
 import { getServiceName } from '../../trace/trace.ts';
@@ -16,7 +16,7 @@ import { type AttributeDiff, diffAttributes, type Reason, findReasons } from './
 
 /** A loaded trace, with access to its span data. */
 interface TraceHandle {
-  readonly loaded: LoadedTrace;
+  readonly loaded: AnalyzedTrace;
   readonly reader: Pick<SpanDataSource, 'getDetails' | 'find'>;
 }
 

@@ -11,7 +11,7 @@ import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, type Period, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { copyPeriodLink, type ViewPeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
@@ -62,7 +62,7 @@ export function ExceptionsView() {
       if (find !== '') replaceParameters({ find: null });
       else navigate(service === null ? buildServicesLink() : buildServiceLink(service));
     },
-    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
+    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
   });
   const renderHeader = (column: SortOrder, label: string) => (
     <th class={column} aria-sort={column === order ? 'descending' : 'none'}>
@@ -165,7 +165,7 @@ function Headline({
 }: {
   readonly groups: readonly ExceptionGroup[];
   readonly service: string | null;
-  readonly period: Period;
+  readonly period: ViewPeriod;
 }) {
   const [mostFrequent] = groups;
   const serviceSuffix =

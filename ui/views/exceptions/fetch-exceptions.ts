@@ -4,7 +4,7 @@
  */
 import { getJson, type QueryParameters } from '../../api.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
-import type { Period } from '../../shared/period.ts';
+import type { ViewPeriod } from '../../shared/period.ts';
 
 /** A series in the response of `GET /tempo/api/metrics/query` or `query_range`. */
 interface MetricSeries {
@@ -56,13 +56,13 @@ const minStepMs = 15_000;
 
 export async function fetchExceptions(
   service: string | null,
-  period: Period,
+  period: ViewPeriod,
   signal: AbortSignal,
 ): Promise<ExceptionReport> {
   const queries = buildMetricsQueries(service);
   const { from, to } = period.getParameters();
   const timeRange: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
-  const stepMs = Math.max(minStepMs, Math.ceil(period.lengthMs / stepCount / 1_000) * 1_000);
+  const stepMs = Math.max(minStepMs, Math.ceil(period.durationMs / stepCount / 1_000) * 1_000);
   const [counts, messages] = await Promise.all([
     getJson<MetricsResponse>(
       '/tempo/api/metrics/query_range',

@@ -1,7 +1,7 @@
 /** Builds links to the groups view. */
 import { formatUrl } from '../../router.ts';
 import { parseTimestampNs, toMs, toNs } from '../../format.ts';
-import { periodPresets, parseLengthMs, defaultPreset } from '../../shared/period.ts';
+import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
 import type { SearchCriteria } from '../traces/search.ts';
 
@@ -28,7 +28,7 @@ function toPeriodParameters(
   const last = parseLastCondition(q);
   if (from === null && to === null && (last === null || Object.hasOwn(periodPresets, last)))
     return last === null ? {} : { last };
-  const lengthMs = parseLengthMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms;
+  const lengthMs = parseDurationMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms;
   const end = parseTimestampNs(to ?? '') ?? toNs(nowMs);
   return { from: parseTimestampNs(from ?? '') ?? toNs(toMs(end) - lengthMs), to: end };
 }

@@ -13,7 +13,7 @@ import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, type Period, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { copyPeriodLink, type ViewPeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
@@ -199,7 +199,7 @@ function GroupRow({
 }
 
 /** Describes the period that was counted, which is shorter than requested if older spans are not summarized yet. */
-const describePeriod = ({ summarisedFrom }: GroupsResponse, { label }: Period): string =>
+const describePeriod = ({ summarisedFrom }: GroupsResponse, { label }: ViewPeriod): string =>
   summarisedFrom === null ? label : `since ${formatClock(summarisedFrom, settings.value.zone)}`;
 
 /** Adjacent conditions apply to the same span. In a query with several groups, the first selects the counted spans. */

@@ -128,7 +128,7 @@ export function MapView() {
     },
   });
   useShortcuts({
-    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
+    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
     table: () => replaceParameters({ as: isTable ? null : 'table' }),
     ...(subgraph === null || isTable
       ? {}
@@ -155,7 +155,7 @@ export function MapView() {
         }),
   });
   const effectivePeriod = getEffectivePeriod(period, value?.firstMs ?? null);
-  const seconds = effectivePeriod.lengthMs / 1_000;
+  const seconds = effectivePeriod.durationMs / 1_000;
   const matchingNames = new Set(matchingNodes.map(({ name }) => name));
   const tableEdges =
     subgraph?.edges.filter(({ from, to }) => find === '' || matchingNames.has(from) || matchingNames.has(to)) ?? [];

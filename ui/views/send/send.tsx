@@ -2,7 +2,7 @@
 import './send.css';
 import { useState } from 'preact/hooks';
 import { navigate } from '../../router.ts';
-import { request, getAuthToken } from '../../api.ts';
+import { sendRequest, getAuthToken } from '../../api.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { getNodeUrl } from '../../proxy-path.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
@@ -72,7 +72,7 @@ async function sendSampleTrace(): Promise<string> {
   ];
   const resource = { attributes: [{ key: 'service.name', value: { stringValue: 'browser' } }] };
   const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans }] }] });
-  await request('/v1/traces', { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+  await sendRequest('/v1/traces', { method: 'POST', headers: { 'content-type': 'application/json' }, body });
   return traceId;
 }
 

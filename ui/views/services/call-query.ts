@@ -1,8 +1,8 @@
 /** Builds the search for the traces behind a statistic or a chart selection. */
 import { formatUrl } from '../../router.ts';
-import { quote, formatQueryValue } from '../../search-box/query-syntax.ts';
-import type { DurationRange, Histogram } from '../../charts/heatmap-grid.ts';
-import type { Range } from '../../charts/range.ts';
+import { quoteQueryString, formatQueryValue } from '../../search-box/query-syntax.ts';
+import type { DurationRange, TraceHistogram } from '../../charts/heatmap-grid.ts';
+import type { AxisRange } from '../../charts/range.ts';
 import { toNs } from '../../format.ts';
 
 export interface CallScope {
@@ -18,7 +18,7 @@ export interface CallScope {
 const maxFullNameBytes = 124;
 
 const formatOperationValue = (name: string): string =>
-  new TextEncoder().encode(name).length > maxFullNameBytes ? `${quote(name)}*` : formatQueryValue(name);
+  new TextEncoder().encode(name).length > maxFullNameBytes ? `${quoteQueryString(name)}*` : formatQueryValue(name);
 
 const incomingCondition = '(kind:server or kind:consumer or root)';
 const spanKinds = ['server', 'client', 'producer', 'consumer', 'internal'];
@@ -41,8 +41,8 @@ export function buildCallQuery(
 /** Returns a link to the traces in a range of steps. */
 export function buildStepTracesLink(
   scope: CallScope,
-  axis: Pick<Histogram, 'fromMs' | 'stepMs'>,
-  steps: Range,
+  axis: Pick<TraceHistogram, 'fromMs' | 'stepMs'>,
+  steps: AxisRange,
   durations: DurationRange = { over: null, upTo: null },
 ): string {
   const { over, upTo } = durations;

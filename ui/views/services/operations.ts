@@ -1,6 +1,6 @@
 /** Call rates for a service as a whole and for each of its operations. */
 import { getJson } from '../../api.ts';
-import type { Period } from '../../shared/period.ts';
+import type { ViewPeriod } from '../../shared/period.ts';
 import { fetchRates } from './fetch-rates.ts';
 import {
   type CallRates,
@@ -22,7 +22,7 @@ export interface ServiceRates {
   readonly isCalled: boolean;
 }
 
-export async function fetchServiceRates(name: string, period: Period, signal: AbortSignal): Promise<ServiceRates> {
+export async function fetchServiceRates(name: string, period: ViewPeriod, signal: AbortSignal): Promise<ServiceRates> {
   const path = `/api/v1/services/${encodeURIComponent(name)}/red`;
   const operationRates = await fetchRates(path, { ...period.getParameters(), by: 'call' }, signal);
   const { fromMs, stepMs, series } = operationRates;

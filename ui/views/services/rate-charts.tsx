@@ -2,9 +2,9 @@
 import type { Signal } from '@preact/signals';
 import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { navigate } from '../../router.ts';
-import { drawBars, drawCells, drawDurationLabels, drawDurationLine } from '../../charts/draw-series.ts';
+import { drawBars, drawHeatmapCells, drawDurationLabels, drawDurationLine } from '../../charts/draw-series.ts';
 import { buildHeatmapGrid, type DurationRange, getRowStartNs } from '../../charts/heatmap-grid.ts';
-import type { Range } from '../../charts/range.ts';
+import type { AxisRange } from '../../charts/range.ts';
 import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { formatClock, formatCount, formatDuration } from '../../format.ts';
@@ -35,7 +35,7 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
   const grid = buildHeatmapGrid({ durations: series.durations, errorDurations: [] });
   const formatStep = (step: number): string => formatClock(fromMs + step * stepMs, zone);
   /** Formats the time range, with any deployment in it. */
-  const describeRange = ({ from, to }: Range): string => {
+  const describeRange = ({ from, to }: AxisRange): string => {
     const mark = marks.find(({ atMs }) => atMs >= fromMs + from * stepMs && atMs < fromMs + to * stepMs);
     const time = to - from === 1 ? formatStep(from) : `${formatStep(from)} to ${formatStep(to)}`;
     return mark === undefined ? time : `${time}, ${mark.text}`;
@@ -46,12 +46,12 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
    */
   const createCaptionFormatter =
     (describeSeries: (part: Series) => string) =>
-    (range: Range | null): string =>
+    (range: AxisRange | null): string =>
       range === null
         ? describeSeries(series)
         : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range))}`;
   const sharedProps = { fromMs, stepMs, steps, marks, cursor };
-  const openTraces = (overrides: Partial<CallScope>, selectedSteps: Range, durations?: DurationRange): void =>
+  const openTraces = (overrides: Partial<CallScope>, selectedSteps: AxisRange, durations?: DurationRange): void =>
     navigate(buildStepTracesLink({ ...scope, ...overrides }, { fromMs, stepMs }, selectedSteps, durations));
   return (
     <div class="charts">
@@ -77,12 +77,12 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
       />
       <TimeChart
         {...sharedProps}
-        selectsHeight
+        canSelectHeight
         title="Duration"
         label="Durations over time"
         describe={createCaptionFormatter(describeDurations)}
         draw={(area) => {
-          drawCells(area, grid);
+          drawHeatmapCells(area, grid);
           const lines = [
             [0.5, area.colors.text],
             [0.95, area.colors.accent],
@@ -108,7 +108,7 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
   );
 }
 
-const sliceSeries = ({ name, calls, errors, durations, fineDurations }: Series, { from, to }: Range): Series => ({
+const sliceSeries = ({ name, calls, errors, durations, fineDurations }: Series, { from, to }: AxisRange): Series => ({
   name,
   calls: calls.slice(from, to),
   errors: errors.slice(from, to),

@@ -89,9 +89,9 @@ export function ServiceView({ path }: ViewProps) {
     const effectivePeriod = getEffectivePeriod(period, rates?.firstMs ?? null);
     return {
       periodLabel: effectivePeriod.label,
-      rows: rates === null ? [] : buildOperationRows(rates, effectivePeriod.lengthMs, { find, order }),
+      rows: rates === null ? [] : buildOperationRows(rates, effectivePeriod.durationMs, { find, order }),
       overallSummary: {
-        ...summarizeSeries(overall, effectivePeriod.lengthMs),
+        ...summarizeSeries(overall, effectivePeriod.durationMs),
         name: isCalled ? 'All calls that came in' : 'All calls',
       },
     };

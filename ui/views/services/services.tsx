@@ -49,7 +49,7 @@ export function ServicesView() {
   const { summaries, periodLabel } = useMemo(() => {
     const effectivePeriod = getEffectivePeriod(period, value?.firstMs ?? null);
     return {
-      summaries: value?.series.map((series) => summarizeSeries(series, effectivePeriod.lengthMs)) ?? [],
+      summaries: value?.series.map((series) => summarizeSeries(series, effectivePeriod.durationMs)) ?? [],
       periodLabel: effectivePeriod.label,
     };
   }, [value]);

@@ -9,7 +9,7 @@ import { pluralize } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { fetchUsage, describeCost } from '../../trace/agents/cost.tsx';
+import { fetchTracesUsage, describeCost } from '../../trace/agents/cost.tsx';
 import { describeRewrite, describeTokens } from '../../trace/agents/run-summary.ts';
 import { summarizeStory, getTimeRange, sumTokens, summarizeTurn, type StoryTrace } from './turn-summary.ts';
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
@@ -64,7 +64,7 @@ function Story({ parameters }: StoryProps) {
   const nextCursor = value?.next ?? null;
   const ids = traces.map(({ traceId }) => traceId);
   const usageResult = useRequest(ids.join(' '), async (signal) =>
-    ids.length === 0 ? null : fetchUsage({ traceIds: ids, ...getTimeRange(traces) }, signal),
+    ids.length === 0 ? null : fetchTracesUsage({ traceIds: ids, ...getTimeRange(traces) }, signal),
   ).value;
   const tokens = sumTokens(traces);
   /** Total cost by trace ID. A trace can use several models. */

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
 import { pluralize, formatCount, formatDollars, formatDuration } from '../../format.ts';
-import { formatTokenCounts } from '../../trace/agents/run-summary.ts';
+import { formatTokenStats } from '../../trace/agents/run-summary.ts';
 import { TextValue } from '../../trace/values/text-value.tsx';
 import { getRootDurationNs } from '../traces/trace-duration.ts';
 import { TurnTime } from '../usage/turn-time.tsx';
@@ -30,7 +30,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
   const isTurn = steps.length > 0;
   const stats = [
     formatDuration(getRootDurationNs(trace)),
-    ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : formatTokenCounts(tokens)),
+    ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : formatTokenStats(tokens)),
     ...(cost === null ? [] : [formatDollars(cost)]),
   ];
   return (

@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { ApiError } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
-import { cluster, clusterError } from '../../cluster-status.ts';
+import { clusterStatus, clusterError } from '../../cluster-status.ts';
 import { pluralize, formatTime } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
@@ -107,7 +107,7 @@ export function TailView() {
           )}
         </p>
       </header>
-      {isNodeDown && cluster.value !== null ? <NodeDownBanner status={cluster.value} /> : null}
+      {isNodeDown && clusterStatus.value !== null ? <NodeDownBanner status={clusterStatus.value} /> : null}
       {error === null ? null : <ErrorMessage error={error} retry={() => setAttempt(attempt + 1)} />}
       <ol
         class="found"

@@ -1,5 +1,10 @@
 /** The headline of the traces view: how many traces match, and how many of them failed. */
-import { type DurationRange, formatDurationRange, type Histogram, sumHistogram } from '../../charts/heatmap-grid.ts';
+import {
+  type DurationRange,
+  formatDurationRange,
+  type TraceHistogram,
+  sumHistogram,
+} from '../../charts/heatmap-grid.ts';
 import { pluralize, formatCount, type TimeZone, formatClock, toMs, toNs } from '../../format.ts';
 import { periodPresets } from '../../shared/period.ts';
 import { isRootOnlyQuery, parseLastCondition } from './search-period.ts';
@@ -11,7 +16,7 @@ export const presetLabels = { '15m': '15 min', '1h': '1 hour', '6h': '6 h', '1d'
 export interface HeadlineInput {
   readonly criteria: SearchCriteria;
   /** The histogram of this query, or null while it is loading. */
-  readonly histogram: Histogram | null;
+  readonly histogram: TraceHistogram | null;
   readonly search: Pick<SearchState, 'traces' | 'end'> | null;
   /** Whether a request failed, so that missing data will not arrive. */
   readonly hasFailed?: boolean;
@@ -101,7 +106,7 @@ const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text
 export function getCountQualifier({
   counted: accuracy,
   searchedTo,
-}: Histogram): '' | 'at least ' | 'at most ' | 'about ' {
+}: TraceHistogram): '' | 'at least ' | 'at most ' | 'about ' {
   const hasDuplicates = typeof accuracy === 'object' && 'atMost' in accuracy && accuracy.atLeast < accuracy.atMost;
   if (searchedTo === null) return hasDuplicates ? 'at most ' : '';
   return hasDuplicates ? 'about ' : 'at least ';

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { replaceParameters, navigate, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { removeSearch, nameSearch, savedSearches } from '../../search-box/saved-searches.ts';
+import { removeSearch, saveNamedSearch, savedSearches } from '../../search-box/saved-searches.ts';
 import { formatCount } from '../../format.ts';
 import { closeMenu, Menu } from '../../shared/menu.tsx';
 import { useRequest } from '../../shared/use-request.ts';
@@ -114,7 +114,7 @@ function SavedSearchesMenu({ q }: { readonly q: string }) {
       {q === '' ? (
         <span class="quiet">Search for something, and give it a name here.</span>
       ) : (
-        <form onSubmit={(event) => nameSearch(q, consumeFormInput(event))}>
+        <form onSubmit={(event) => saveNamedSearch(q, consumeFormInput(event))}>
           <label>
             name <input type="text" required maxLength={60} autocomplete="off" />
           </label>

@@ -1,12 +1,12 @@
 /** The overview above the trace list: the headline, the period selector, and the heatmap of time and duration. */
 import { useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, pushParameters } from '../../router.ts';
-import { formatDurationRange, type Histogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
+import { formatDurationRange, type TraceHistogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
 import { type HeatmapArea, Heatmap, type HeatmapDot } from '../../charts/heatmap.tsx';
 import { toMs, toNs } from '../../format.ts';
 import { lazy } from '../../shared/lazy.tsx';
 import { TimeRangePicker } from '../../shared/time-range-picker.tsx';
-import { periodPresets, parseLengthMs, defaultPreset } from '../../shared/period.ts';
+import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { getDurationRange, buildTraceHeadline, presetLabels } from './headline.ts';
@@ -31,7 +31,7 @@ const minFailedTraces = 4;
 const minTracesForSlowGroup = 80;
 
 export interface OverviewProps {
-  readonly histogram: Histogram | null;
+  readonly histogram: TraceHistogram | null;
   /** Whether the histogram belongs to the previous query. */
   readonly isStale: boolean;
   readonly criteria: SearchCriteria;
@@ -135,7 +135,11 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
             </button>
           ))}
           <TimeRangePicker
-            displayed={{ from, to, lengthMs: parseLengthMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms }}
+            displayed={{
+              from,
+              to,
+              durationMs: parseDurationMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms,
+            }}
             onSelect={(range) => pushParameters({ q: setLastCondition(q, null) || null, ...clearedRange, ...range })}
           />
         </div>
@@ -176,10 +180,10 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
 }
 
 /** Whether the histogram counted every span. */
-const isComplete = ({ sample, searchedTo }: Histogram): boolean => sample === undefined && searchedTo === null;
+const isComplete = ({ sample, searchedTo }: TraceHistogram): boolean => sample === undefined && searchedTo === null;
 
 /** Plots the listed traces individually, because a sample can miss rare ones. */
-function buildDots(histogram: Histogram, { traces }: SearchState): HeatmapDot[] {
+function buildDots(histogram: TraceHistogram, { traces }: SearchState): HeatmapDot[] {
   if (isComplete(histogram)) return [];
   const { fromMs, stepMs, counts } = histogram;
   return traces
@@ -192,7 +196,7 @@ function buildDots(histogram: Histogram, { traces }: SearchState): HeatmapDot[] 
 }
 
 /** Returns the query for the failed traces in the headline, or null if none or all of them failed. */
-function buildFailedQuery(histogram: Histogram, criteria: SearchCriteria): string | null {
+function buildFailedQuery(histogram: TraceHistogram, criteria: SearchCriteria): string | null {
   const [count, failedCount] = sumHistogram(histogram, getDurationRange(criteria));
   const q = getCountQuery(criteria);
   // With braces, `error` would have to go inside the first group, so it cannot simply be appended.
@@ -201,7 +205,7 @@ function buildFailedQuery(histogram: Histogram, criteria: SearchCriteria): strin
 }
 
 /** Returns the groups of traces that are worth explaining, most relevant first. */
-function getComparableGroups(histogram: Histogram, criteria: SearchCriteria): TraceGroup[] {
+function getComparableGroups(histogram: TraceHistogram, criteria: SearchCriteria): TraceGroup[] {
   const groups: TraceGroup[] = [];
   const durationRange = getDurationRange(criteria);
   const [count, failedCount] = sumHistogram(histogram, { over: null, upTo: null });

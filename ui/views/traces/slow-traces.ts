@@ -4,7 +4,7 @@
 import { countShorterThan } from '../../../src/common/duration-histogram.ts';
 import type { TraceOverview } from '../../../src/common/api-types.ts';
 import { toMs, toNs } from '../../format.ts';
-import { formatSlowness, fetchBaselines } from '../../shared/latency-baseline.ts';
+import { formatLatencyRank, fetchBaselines } from '../../shared/latency-baseline.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import type { SearchState } from './search.ts';
 
@@ -49,7 +49,7 @@ export async function findSlowTraces(
       if (baseline === undefined || others.length > 0 || root?.durationNs === undefined) continue;
       const durationNs = Number(root.durationNs);
       if (countShorterThan(baseline.fineDurations, durationNs) >= slowQuantile * baseline.calls)
-        descriptions.set(traceId, formatSlowness(baseline, durationNs));
+        descriptions.set(traceId, formatLatencyRank(baseline, durationNs));
     }
   }
   return descriptions;

@@ -40,7 +40,7 @@ import {
 import { useSlowTraces } from './slow-traces.ts';
 import { type ListedSpan, getListedSpans, buildSpanLink } from './span-list.ts';
 import { StartTime, ColumnHeaders, getColumnStyle, ColumnValues, type RowProps, TraceRow } from './trace-row.tsx';
-import type { Histogram } from '../../charts/heatmap-grid.ts';
+import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
 import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import { useSearch } from './use-search.ts';
 
@@ -340,12 +340,12 @@ function SpanRow({
 
 interface HistogramResult {
   readonly queryKey: string;
-  readonly histogram: Histogram;
+  readonly histogram: TraceHistogram;
 }
 
 interface ChartState extends Omit<RequestState<HistogramResult>, 'value'> {
   /** Null until the first result arrives. */
-  readonly histogram: Histogram | null;
+  readonly histogram: TraceHistogram | null;
   /** Whether the histogram belongs to the previous query. */
   readonly isStale: boolean;
 }
@@ -358,10 +358,10 @@ function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): 
   const { value, ...state } = useRequest<HistogramResult>(
     `${queryKey} ${requestedAtMs}`,
     async (abortSignal, onPartial) => {
-      let latestHistogram: Histogram | null = null;
+      let latestHistogram: TraceHistogram | null = null;
       const parameters = { ...getChartPeriod({ q, from, to }) };
       for await (const line of streamJsonLines('/api/v1/traces/histogram', parameters, abortSignal)) {
-        latestHistogram = line as Histogram;
+        latestHistogram = line as TraceHistogram;
         if (latestHistogram.isPart === true) onPartial({ queryKey, histogram: latestHistogram });
       }
       if (latestHistogram === null || latestHistogram.isPart === true)

@@ -1,7 +1,7 @@
 /** Groups agent traces into a list of conversations, newest first. */
 import type { TurnOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
-import { quote, formatQueryValue } from '../../search-box/query-syntax.ts';
+import { quoteQueryString, formatQueryValue } from '../../search-box/query-syntax.ts';
 import { pluralize, formatCount } from '../../format.ts';
 import type { UsageRow } from './usage-rows.ts';
 
@@ -74,7 +74,7 @@ export function buildAgentsQuery(q: string, isFailed: boolean): string {
 /** Treats plain words as a full-text search. */
 export function interpretSearchText(input: string): string {
   if (input === '' || /[:=<>{}]|^[-!(]*(?:error|root)\b/.test(input)) return input;
-  return `text:${quote(input.replace(/^"(.*)"$/, '$1'))}`;
+  return `text:${quoteQueryString(input.replace(/^"(.*)"$/, '$1'))}`;
 }
 
 const maxCostliestConversations = 20;

@@ -1,5 +1,5 @@
 /** Shows how the duration of the selected span ranks among similar calls. */
-import { describeSlowness } from '../shared/latency-baseline.ts';
+import { fetchLatencyRank } from '../shared/latency-baseline.ts';
 import { useRequest } from '../shared/use-request.ts';
 import type { SpanDetails } from './span-details.ts';
 import { spanKindNames } from './span-columns.ts';
@@ -9,15 +9,15 @@ import { getSpanName, getReportedStartNs, getServiceName, type Trace } from './t
 /** Avoids requests while the user steps quickly through spans. */
 const debounceMs = 200;
 
-export interface SpanSlownessProps {
+export interface SpanLatencyRankProps {
   readonly state: TraceState;
   readonly trace: Trace;
   readonly span: number;
   readonly details: SpanDetails;
 }
 
-export function SpanSlowness({ state, trace, span, details }: SpanSlownessProps) {
-  const { value } = useRequest(`${state.traceId} ${span}`, async (signal) => {
+export function SpanLatencyRank({ state, trace, span, details }: SpanLatencyRankProps) {
+  const { value: rankText } = useRequest(`${state.traceId} ${span}`, async (signal) => {
     await new Promise((resolve) => setTimeout(resolve, debounceMs));
     signal.throwIfAborted();
     const call = {
@@ -28,7 +28,7 @@ export function SpanSlowness({ state, trace, span, details }: SpanSlownessProps)
       durationNs: trace.durationNs[span] ?? 0,
       attributes: details.attributes,
     };
-    return describeSlowness(call, signal);
+    return fetchLatencyRank(call, signal);
   });
-  return value === null ? null : <span class="quiet">, {value}</span>;
+  return rankText === null ? null : <span class="quiet">, {rankText}</span>;
 }

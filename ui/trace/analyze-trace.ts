@@ -1,12 +1,12 @@
 /** Builds the span tree, adjusts clock skew, and computes the critical path and the cause of failure. */
 import { adjustClockSkew } from './clock-skew.ts';
-import type { LoadedTrace, TraceSource } from './worker-protocol.ts';
-import type { SpanColumns } from './span-columns.ts';
+import type { AnalyzedTrace, TraceSource } from './worker-protocol.ts';
+import type { SpanColumnTable } from './span-columns.ts';
 import { buildTrace } from './trace.ts';
 import { computeCriticalPath } from './critical-path.ts';
 import { findFailureCause } from './failure-cause.ts';
 
-export function buildLoadedTrace(columns: SpanColumns, source: TraceSource, isComplete: boolean): LoadedTrace {
+export function analyzeTrace(columns: SpanColumnTable, source: TraceSource, isComplete: boolean): AnalyzedTrace {
   const trace = adjustClockSkew(buildTrace(columns));
   return {
     kind: 'trace',
