@@ -167,8 +167,8 @@ export class Cell {
     }));
   }
 
-  /** Opens a WebSocket to a member; see `Member.openSocket`. Rejects with `unavailable` if no member responds. */
-  async openSocket(request: MemberRequest): Promise<SocketResponse> {
+  /** Opens a WebSocket to a member; see `Member.openWebSocket`. Rejects with `unavailable` if no member responds. */
+  async openWebSocket(request: MemberRequest): Promise<SocketResponse> {
     for (let triedMember: Member | null = null, attempts = 0; attempts < 2; attempts += 1) {
       const member = this.#pickMember('read', triedMember);
       if (member === null) break;

@@ -62,7 +62,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
     const headers = { ...stripHeaders(request.headers), ...getUpstreamCredentials(request.principal, options.token) };
     if (isUpgrade(raw)) {
       const upgradeRequest = { method, path: url, headers, body: null };
-      const { status, socket, body: errorBody, ...response } = await getWebSocketCell().openSocket(upgradeRequest);
+      const { status, socket, body: errorBody, ...response } = await getWebSocketCell().openWebSocket(upgradeRequest);
       if (socket === null)
         return reply.code(status).headers(stripHeaders(response.headers)).send(Buffer.concat(errorBody));
       trackStream(socket);

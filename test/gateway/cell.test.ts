@@ -288,5 +288,5 @@ test('rejects an oversized response to a WebSocket upgrade', async () => {
   for (const member of members)
     member.onRequest = (_request, response) => void response.end(Buffer.alloc(limits.socketRefusalBytesMax + 1));
   const request = { method: 'GET', path: '/api/v1/tail', headers: {}, body: null };
-  await expect(cell.openSocket(request)).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(cell.openWebSocket(request)).rejects.toMatchObject({ code: 'unavailable' });
 });

@@ -39,10 +39,10 @@ export async function openCertificates(
     peerTls &&
     (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trustMode: 'peers', node: nodeId }));
   const certificates = Object.entries({ clients: clientFiles, peers: peerFiles }).flatMap(([purpose, files]) =>
-    files ? [{ use: purpose, files }] : [],
+    files ? [{ purpose, files }] : [],
   );
   const createCollectorByPurpose = (read: (files: CertificateFiles) => number) => () =>
-    Object.fromEntries(certificates.map(({ use: purpose, files }) => [purpose, read(files)]));
+    Object.fromEntries(certificates.map(({ purpose, files }) => [purpose, read(files)]));
   options.metrics.registerLabeledGauge(
     'use',
     'quorate_tls_certificate_not_after_timestamp_seconds',

@@ -56,7 +56,7 @@ const gapsCoveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopie
 
 export interface DeletionRequest {
   /** Null for a deletion by condition. */
-  readonly id: string | null;
+  readonly traceId: string | null;
   readonly selection: DeletionCriteria;
   /** The number of traces that the client expects to match. */
   readonly confirmedCount: number | undefined;
@@ -69,11 +69,11 @@ export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequ
   const isById = typeof traceId === 'string' && condition['where'] === undefined;
   if (!isById && (traceId !== undefined || confirm === undefined)) throw badRequest(deletionBodyMessage);
   if (confirm !== undefined && !Number.isSafeInteger(confirm)) throw badRequest(deletionBodyMessage);
-  const traceIdFilter = isById ? parseTraceId(traceId) : null;
-  const conditionBody = traceIdFilter === null ? condition : { ...condition, where: `trace:${traceIdFilter}` };
+  const parsedTraceId = isById ? parseTraceId(traceId) : null;
+  const conditionBody = parsedTraceId === null ? condition : { ...condition, where: `trace:${parsedTraceId}` };
   const parsedTicket = parseOptionalTicket(ticket ?? null);
   return {
-    id: traceIdFilter,
+    traceId: parsedTraceId,
     selection: parseDeletionCondition(conditionBody, nowMs, deletionBodyMessage),
     confirmedCount: confirm as number | undefined,
     ticket: parsedTicket,
@@ -82,16 +82,16 @@ export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequ
 
 /** Finds the traces to delete. Rejects with `conflict` if their number differs from the confirmed one. */
 export async function resolveDeletion(
-  { id: traceIdFilter, selection, confirmedCount, ticket }: DeletionRequest,
+  { traceId, selection, confirmedCount, ticket }: DeletionRequest,
   find: FindMatches,
 ): Promise<ResolvedDeletion> {
   const traceIds = new TraceIdList();
   const totals = await collectTotals(accumulateMatches(find(selection), traceIds));
   // A trace that has expired from the cluster can still exist in backups, and only a tombstone removes it from the
   // backups.
-  if (traceIdFilter !== null && traceIds.size === 0) traceIds.add([traceIdFilter]);
+  if (traceId !== null && traceIds.size === 0) traceIds.add([traceId]);
   const coverage = summarizeGaps(
-    readGaps(totals).filter((gap) => traceIdFilter === null || !gapsCoveredByTombstone.has(gap.reason)),
+    readGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
   );
   if (traceIds.size === 0 && totals.unfinished === undefined) throw noMatchError(coverage);
   if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)

@@ -91,8 +91,7 @@ export class OriginPolicy {
     const fetchSite = headers['sec-fetch-site'];
     if (origin === undefined && (fetchSite === undefined || fetchSite === 'same-origin' || fetchSite === 'none'))
       return;
-    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin({ origin, host, site: fetchSite })))
-      return;
+    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin({ origin, host, fetchSite }))) return;
     throw this.#createRejection(request, action);
   }
 
@@ -115,14 +114,14 @@ export class OriginPolicy {
 interface OriginHeaders {
   readonly origin: string;
   readonly host: string | undefined;
-  readonly site: string | string[] | undefined;
+  readonly fetchSite: string | string[] | undefined;
 }
 
 /**
  * Returns true if the page was served from the address that it is requesting. An attacker can point a host name at this
  * node (DNS rebinding), so only names that cannot be rebound are trusted: HTTPS hosts, `localhost` and IP addresses.
  */
-function isTrustedSameOrigin({ origin, host, site: fetchSite }: OriginHeaders): boolean {
+function isTrustedSameOrigin({ origin, host, fetchSite }: OriginHeaders): boolean {
   if (!URL.canParse(origin)) return false;
   const url = new URL(origin);
   // Browsers omit Sec-Fetch-Site over plain HTTP, so compare Host instead. Over HTTPS, a proxy may have rewritten Host.

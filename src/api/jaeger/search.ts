@@ -53,7 +53,7 @@ export async function findJaegerTraces(
       orphanCounts.set(traceId, yield* countOrphans(spans));
     },
   );
-  const traces = result.traces.map((trace) => ({ ...trace, orphans: orphanCounts.get(trace.traceId) ?? 0 }));
+  const traces = result.traces.map((trace) => ({ ...trace, orphanCount: orphanCounts.get(trace.traceId) ?? 0 }));
   return { ...result, traces };
 }
 
@@ -67,7 +67,7 @@ function* countOrphans(spans: readonly SpanSlice[]): Generator<void, number, voi
     spanKeys.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
     if (!fields.isRoot(bytes)) parentKeys.push(computeSpanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));
   }
-  return parentKeys.filter((parent) => !spanKeys.has(parent)).length;
+  return parentKeys.filter((parentKey) => !spanKeys.has(parentKey)).length;
 }
 
 function buildCondition({

@@ -55,11 +55,11 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
   await jaegerMonitorRoutes(server, { store, clock });
 
-  const createListings = ({ services }: Principal, reply: FastifyReply): ListingService =>
+  const createListingService = ({ services }: Principal, reply: FastifyReply): ListingService =>
     new ListingService(store.getScopedReadApi(services), clock, reply);
 
   server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) => {
-    const services = await createListings(principal, reply).listServices();
+    const services = await createListingService(principal, reply).listServices();
     return buildV1Body(services.map(toJaegerServiceName));
   });
 
@@ -68,13 +68,13 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const [, service] = /^(.+)\/operations$/s.exec(params['*']) ?? [];
     if (service === undefined)
       throw new QuorateError('no-such-path', 'there is nothing here: ask for /api/services/SERVICE/operations');
-    const operations = await createListings(principal, reply).listOperations(fromJaegerServiceName(service));
+    const operations = await createListingService(principal, reply).listOperations(fromJaegerServiceName(service));
     return buildV1Body([...new Set(operations.map(({ name }) => name))]);
   });
 
   server.get<CompatibilityRequest>('/api/operations', readRoute, async ({ query, principal }, reply) => {
     const kind = getStringParameter(query, 'spanKind');
-    const operations = await createListings(principal, reply).listOperations(
+    const operations = await createListingService(principal, reply).listOperations(
       fromJaegerServiceName(getRequiredService(query)),
     );
     const matchingOperations = operations.filter((operation) => kind === null || operation.kind === kind);
@@ -85,7 +85,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const toMs = getIntegerParameter(query, 'endTs') ?? clock.nowMs();
     const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? defaultDependenciesLookbackMs);
     const service = getStringParameter(query, 'service');
-    const dependencies = await createListings(principal, reply).listDependencies(fromMs, toMs);
+    const dependencies = await createListingService(principal, reply).listDependencies(fromMs, toMs);
     const links = dependencies.map(({ parent, child, calls }) => ({
       parent: toJaegerServiceName(parent),
       child: toJaegerServiceName(child),

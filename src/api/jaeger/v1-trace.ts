@@ -174,7 +174,7 @@ function toTag([key, value]: readonly [string, AttributeValue]): Tag {
 
 interface SpanInfo {
   readonly id: string;
-  readonly parent: string;
+  readonly parentId: string;
   readonly startNs: bigint;
   /** Empty if the resource does not identify its host. */
   readonly host: string;
@@ -199,16 +199,16 @@ function* findSpanWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<strin
     fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;
     const id = bytes.toString('hex', spanIdOffset, spanIdOffset + 8);
-    const parent = fields.isRoot(bytes)
+    const parentId = fields.isRoot(bytes)
       ? ''
       : bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
-    spansById.set(id, { id, parent, startNs, host: hosts[spans.scope[row] as number] ?? '' });
+    spansById.set(id, { id, parentId, startNs, host: hosts[spans.scope[row] as number] ?? '' });
   }
   const warnings = new Map<string, string>();
-  for (const { id, parent, startNs, host } of spansById.values()) {
-    if (parent === '') continue;
-    const parentSpan = spansById.get(parent);
-    if (parentSpan === undefined) warnings.set(id, `the parent of this span, ${parent}, is not in the trace`);
+  for (const { id, parentId, startNs, host } of spansById.values()) {
+    if (parentId === '') continue;
+    const parentSpan = spansById.get(parentId);
+    if (parentSpan === undefined) warnings.set(id, `the parent of this span, ${parentId}, is not in the trace`);
     else if (startNs < parentSpan.startNs && (host === '' || host !== parentSpan.host))
       warnings.set(
         id,

@@ -111,7 +111,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       timeBudgetMs: limits.searchStreamMs,
       visit: turnCollector.visit,
     };
-    return { ...(await reads.searches.readPage(request, null)), query, turns: turnCollector };
+    return { ...(await reads.searches.readPage(request, null)), query, turnCollector };
   };
 
   addTool(
@@ -218,7 +218,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       after: z.string().optional().describe('Continues a search: the value that the answer before gave'),
     },
     async ({ query: queryString, limit, after: cursor = null }) => {
-      const { traces, end, query, turns: turnCollector } = await search(queryString, limit, cursor);
+      const { traces, end, query, turnCollector } = await search(queryString, limit, cursor);
       const coverageNote =
         end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
       const nextPageHint =
@@ -290,7 +290,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
         .describe('service, version, operation, to (what was called), kind, status, or an attribute such as tenant.id'),
       first: z.enum(groupOrderNames).default('calls').describe('What the first values have most of'),
     },
-    async ({ query: queryString, by: groupKey, first: firstInput }) => {
+    async ({ query: queryString, by: groupKey, first: sortKey }) => {
       const nowMs = clock.nowMs();
       const parameters = bindParameters(routes.groupSpans.query, { q: queryString, by: groupKey }, nowMs);
       const { result } = await findGroups(reads, parameters, nowMs, null);
@@ -325,7 +325,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
         ].join('\n');
       }
       const lines = groups
-        .toSorted(groupOrders[firstInput])
+        .toSorted(groupOrders[sortKey])
         .map((group) => formatGroup(JSON.stringify(toSingleLine(group.value)), group));
       return [
         formatList(
@@ -398,11 +398,14 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     'Says how one trace differs from another, for example a slow one from a usual one. Of AI agents, it names the first different step.',
     { traceId: traceIdSchema, otherTraceId: traceIdSchema },
     async ({ traceId: id, otherTraceId }, reader) => {
-      const [firstInput, second] = [await loadTrace(id, reader), await loadTrace(otherTraceId, reader)];
-      const steps = formatStepDiff(await readTurnSteps(firstInput.spans), await readTurnSteps(second.spans));
-      return [...firstInput.notes, ...second.notes, ...steps, formatTraceDiff(firstInput.spans, second.spans)].join(
-        '\n',
-      );
+      const [firstTrace, secondTrace] = [await loadTrace(id, reader), await loadTrace(otherTraceId, reader)];
+      const steps = formatStepDiff(await readTurnSteps(firstTrace.spans), await readTurnSteps(secondTrace.spans));
+      return [
+        ...firstTrace.notes,
+        ...secondTrace.notes,
+        ...steps,
+        formatTraceDiff(firstTrace.spans, secondTrace.spans),
+      ].join('\n');
     },
   );
   return server;
@@ -418,7 +421,7 @@ interface SearchResult {
   readonly traces: readonly TraceSummary[];
   readonly end: SearchPageEnd;
   readonly query: Query;
-  readonly turns: TurnCollector;
+  readonly turnCollector: TurnCollector;
 }
 
 function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], fineDurations }: CallSeries): string {

@@ -97,13 +97,14 @@ export async function readBody(
   reserve: ReserveMemory,
 ): Promise<DecompressedBody> {
   const { requestBytesMax } = limits;
-  const received = new CountingSource(body.source, requestBytesMax);
+  const countingSource = new CountingSource(body.source, requestBytesMax);
   if (body.coding === null) {
     const { declaredBytes } = body;
-    const bytes = await collectChunks(received.iterateChunks(), { limits, reserve, declaredBytes });
-    return { bytes, receivedBytes: received.bytes };
+    const bytes = await collectChunks(countingSource.iterateChunks(), { limits, reserve, declaredBytes });
+    return { bytes, receivedBytes: countingSource.byteCount };
   }
-  if (body.coding === 'snappy') return readSnappy(received, { limits, reserve, declaredBytes: body.declaredBytes });
+  if (body.coding === 'snappy')
+    return readSnappy(countingSource, { limits, reserve, declaredBytes: body.declaredBytes });
   const inflater = inflaters[body.coding]();
   let bytes = noBytes;
   // A failed pipeline waits for its source to end, which a stalled client may never do. This promise rejects
@@ -111,15 +112,18 @@ export async function readBody(
   const { promise: abortPromise, reject: abort } = Promise.withResolvers<never>();
   try {
     const inflationTask = pipeline(
-      received.iterateChunks(),
+      countingSource.iterateChunks(),
       inflater,
       async (inflatedChunks: AsyncIterable<Uint8Array>) => {
-        bytes = await collectChunks(inflatedChunks, { limits, reserve, declaredBytes: null, received }).catch(
-          (error: unknown) => {
-            abort(error);
-            throw error;
-          },
-        );
+        bytes = await collectChunks(inflatedChunks, {
+          limits,
+          reserve,
+          declaredBytes: null,
+          received: countingSource,
+        }).catch((error: unknown) => {
+          abort(error);
+          throw error;
+        });
       },
     );
     await Promise.race([inflationTask, abortPromise]);
@@ -131,20 +135,20 @@ export async function readBody(
   }
   // Node.js silently stops after the first compressed stream, or at gzip padding. Data beyond that point was not read,
   // so it must not be acknowledged.
-  if (inflater.bytesWritten !== received.bytes) {
+  if (inflater.bytesWritten !== countingSource.byteCount) {
     throw badRequest(
       `the body has more data after the end of its ${body.coding} data: send one compressed stream per request`,
     );
   }
-  return { bytes, receivedBytes: received.bytes };
+  return { bytes, receivedBytes: countingSource.byteCount };
 }
 
 /**
  * A Snappy body starts with its decompressed size. The compressed and decompressed forms must fit in memory together.
  */
-async function readSnappy(received: CountingSource, options: CollectOptions): Promise<DecompressedBody> {
+async function readSnappy(countingSource: CountingSource, options: CollectOptions): Promise<DecompressedBody> {
   const { limits, reserve } = options;
-  const compressedBytes = await collectChunks(received.iterateChunks(), options);
+  const compressedBytes = await collectChunks(countingSource.iterateChunks(), options);
   try {
     const { rawBytes: decompressedSizeBytes, decompress } = openSnappy(
       Buffer.from(compressedBytes.buffer, compressedBytes.byteOffset, compressedBytes.length),
@@ -157,7 +161,7 @@ async function readSnappy(received: CountingSource, options: CollectOptions): Pr
     const bytes = new Uint8Array(decompressedSizeBytes);
     const job = decompress(bytes);
     while (job.next().done !== true) await nextTurn();
-    return { bytes, receivedBytes: received.bytes };
+    return { bytes, receivedBytes: countingSource.byteCount };
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     throw badRequest(
@@ -176,7 +180,7 @@ interface CollectOptions {
 
 /** Counts the bytes of a source, and throws `too-large` above a limit. */
 class CountingSource {
-  bytes = 0;
+  byteCount = 0;
   readonly #source: AsyncIterable<Uint8Array>;
   readonly #maxBytes: number;
 
@@ -187,8 +191,8 @@ class CountingSource {
 
   async *iterateChunks(): AsyncGenerator<Uint8Array, void, void> {
     for await (const chunk of this.#source) {
-      this.bytes += chunk.length;
-      if (this.bytes > this.#maxBytes) throw createTooLargeError(this.#maxBytes);
+      this.byteCount += chunk.length;
+      if (this.byteCount > this.#maxBytes) throw createTooLargeError(this.#maxBytes);
       yield chunk;
     }
   }
@@ -201,7 +205,7 @@ class CountingSource {
  */
 async function collectChunks(
   source: AsyncIterable<Uint8Array>,
-  { limits, reserve, declaredBytes, received }: CollectOptions,
+  { limits, reserve, declaredBytes, received: countingSource }: CollectOptions,
 ): Promise<Uint8Array> {
   const { requestBytesMax } = limits;
   let buffer = noBytes;
@@ -211,8 +215,8 @@ async function collectChunks(
   try {
     for await (const chunk of source) {
       const totalBytes = length + chunk.length;
-      if (received === undefined) checkSize(totalBytes, limits);
-      else checkInflatedSize(totalBytes, received.bytes, limits);
+      if (countingSource === undefined) checkSize(totalBytes, limits);
+      else checkInflatedSize(totalBytes, countingSource.byteCount, limits);
       if (totalBytes > buffer.length) {
         // Most bodies arrive in one chunk, so use that chunk as the buffer unless another one follows.
         const fitsDeclaredSize = declaredBytes !== null && declaredBytes >= totalBytes;

@@ -39,7 +39,7 @@ export async function eventRoutes(
   const createSubscriber = (events: EventFeed, reply: FastifyReply): Subscriber => {
     const subscriber = {
       events,
-      after: resolveStartIndex(events, reply.request),
+      afterIndex: resolveStartIndex(events, reply.request),
       isClosed: () => isStopping() || reply.raw.destroyed,
       reauthorize: () => reauthorize(authorizer, reply.request),
     };
@@ -55,7 +55,7 @@ export async function eventRoutes(
     if (acceptsEventStream(request) || isUpgrade(request.raw)) {
       const readPage = async (afterIndex: LogIndex): Promise<LogPage> => {
         const { events: messages, lastIndex } = await events.read(afterIndex, filter);
-        return { messages, upTo: lastIndex, isBehind: events.appliedIndex - lastIndex > catchUpThresholdEntries };
+        return { messages, lastIndex, isBehind: events.appliedIndex - lastIndex > catchUpThresholdEntries };
       };
       return streamUpdates(reply, subscriber, readPage, { clock, intervalMs: limits.eventEveryMs });
     }
@@ -77,7 +77,7 @@ export async function eventRoutes(
     const tail = searches.startTail(query.q);
     const subscriber = createSubscriber(events, reply);
     const readPage = async (afterIndex: LogIndex): Promise<LogPage> => {
-      if (events.appliedIndex === afterIndex) return { messages: [], upTo: afterIndex };
+      if (events.appliedIndex === afterIndex) return { messages: [], lastIndex: afterIndex };
       const { traces, skipped: skippedCount, isTruncated, lastIndex } = await tail.next(afterIndex);
       const hasUpdate = traces.length > 0 || skippedCount > 0 || isTruncated;
       const json = JSON.stringify({
@@ -85,7 +85,7 @@ export async function eventRoutes(
         skipped: skippedCount,
         ...(isTruncated ? { truncated: true } : {}),
       });
-      return { messages: hasUpdate ? [{ id: events.formatId(lastIndex), json }] : [], upTo: lastIndex };
+      return { messages: hasUpdate ? [{ id: events.formatId(lastIndex), json }] : [], lastIndex };
     };
     return streamUpdates(reply, subscriber, readPage, { clock, intervalMs: limits.tailEveryMs });
   });
@@ -98,7 +98,7 @@ async function longPollEvents(
   deadlineMs: number,
   clock: ApiOptions['clock'],
 ): Promise<EventPage> {
-  for (let position = subscriber.after; ;) {
+  for (let position = subscriber.afterIndex; ;) {
     await subscriber.reauthorize();
     const page = await subscriber.events.read(position, filter);
     const isTimedOut = clock.monotonicMs() >= deadlineMs;

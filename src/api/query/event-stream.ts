@@ -22,7 +22,7 @@ export interface StreamMessage {
 
 export interface LogPage {
   readonly messages: readonly StreamMessage[];
-  readonly upTo: LogIndex;
+  readonly lastIndex: LogIndex;
   /** Set if there is a large backlog, so the next read is not throttled. */
   readonly isBehind?: boolean;
 }
@@ -40,7 +40,7 @@ interface StreamPacing extends Pick<ApiOptions, 'clock'> {
 
 export interface Subscriber {
   readonly events: EventFeed;
-  readonly after: LogIndex;
+  readonly afterIndex: LogIndex;
   /** Returns true once the client has disconnected or the node is shutting down. */
   readonly isClosed: () => boolean;
   /** Rejects once the client has lost the permissions with which it connected. */
@@ -96,14 +96,14 @@ export function resolveStartIndex(events: EventFeed, request: FastifyRequest): L
 export function streamUpdates(
   reply: FastifyReply,
   subscriber: Subscriber,
-  readPage: (after: LogIndex) => Promise<LogPage>,
+  readPage: (afterIndex: LogIndex) => Promise<LogPage>,
   pacing: StreamPacing,
 ): FastifyReply | Promise<void> {
-  const { events, after, isClosed } = subscriber;
+  const { events, afterIndex, isClosed } = subscriber;
   if (!isUpgrade(reply.request.raw))
     return sendEventStream(
       reply,
-      formatServerSentEvents(events.formatId(after), followLog(subscriber, readPage, pacing)),
+      formatServerSentEvents(events.formatId(afterIndex), followLog(subscriber, readPage, pacing)),
     );
   return sendOverWebSocket(reply, (isDisconnected) =>
     followLog({ ...subscriber, isClosed: () => isClosed() || isDisconnected() }, readPage, pacing),
@@ -176,16 +176,16 @@ export const truncateCloseReason = (reason: string): string =>
  * expired, or if it loses its permissions. The client gets the reason when it reconnects.
  */
 async function* followLog(
-  { events, after, isClosed, reauthorize }: Subscriber,
-  readPage: (after: LogIndex) => Promise<LogPage>,
+  { events, afterIndex, isClosed, reauthorize }: Subscriber,
+  readPage: (afterIndex: LogIndex) => Promise<LogPage>,
   { clock, intervalMs }: StreamPacing,
 ): AsyncGenerator<StreamUpdate, void, void> {
-  let position = after;
+  let position = afterIndex;
   let lastSentMs = clock.monotonicMs();
   while (!isClosed()) {
     const startMs = clock.monotonicMs();
     await reauthorize();
-    const { messages, upTo: lastIndex, isBehind = false } = await readPage(position);
+    const { messages, lastIndex, isBehind = false } = await readPage(position);
     const needsHeartbeat = clock.monotonicMs() - lastSentMs >= limits.eventSilenceMs;
     if (messages.length > 0 || needsHeartbeat) {
       yield { messages, id: events.formatId(lastIndex) };

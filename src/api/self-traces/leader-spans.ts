@@ -8,7 +8,7 @@ interface Options {
   readonly id: NodeId;
   readonly clock: Clock;
   readonly cluster: Pick<ClusterAdmin, 'replicaStatus' | 'history'>;
-  readonly traces: Pick<SelfTracer, 'recordSpan'>;
+  readonly tracer: Pick<SelfTracer, 'recordSpan'>;
 }
 
 /**
@@ -18,7 +18,7 @@ interface Options {
 const pollIntervalMs = 1_000;
 
 /** Starts polling for leader changes, and returns a function that stops it. */
-export function traceLeaderChanges({ id, clock, cluster, traces }: Options): () => void {
+export function traceLeaderChanges({ id, clock, cluster, tracer }: Options): () => void {
   let seenTerm = 0;
   let cancelTimer = (): void => undefined;
   const poll = (): void => {
@@ -35,7 +35,7 @@ export function traceLeaderChanges({ id, clock, cluster, traces }: Options): () 
         ...(transferReason !== null && { 'quorate.why': transferReason }),
       };
       const attributes = { 'quorate.leader': leader, 'quorate.term': term, ...transferAttributes };
-      traces.recordSpan({
+      tracer.recordSpan({
         name: transferReason === null ? 'election' : 'hand-over',
         endMs: atMs,
         durationMs: gapMs,

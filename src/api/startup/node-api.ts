@@ -52,7 +52,7 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
     throw error;
   });
   const stopTracingLeaders =
-    selfTraces === null ? null : traceLeaderChanges({ id: asNodeId(config.id), clock, cluster, traces: selfTraces });
+    selfTraces === null ? null : traceLeaderChanges({ id: asNodeId(config.id), clock, cluster, tracer: selfTraces });
   return {
     ...addresses,
     close: async () => {

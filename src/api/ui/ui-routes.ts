@@ -48,8 +48,8 @@ export async function uiRoutes(
     const policy = getContentSecurityPolicy(name, query as object);
     void reply
       .headers({ ...commonHeaders, 'content-security-policy': policy, 'cache-control': cacheControl })
-      .type(file.type);
-    if (negotiateCoding(headers['accept-encoding'], ['gzip']) === null) return reply.send(file.plain);
+      .type(file.contentType);
+    if (negotiateCoding(headers['accept-encoding'], ['gzip']) === null) return reply.send(file.uncompressedBytes);
     return reply.header('content-encoding', 'gzip').send(file.gzippedBytes);
   };
 
@@ -111,15 +111,15 @@ async function buildIndexPage(
 ): Promise<BuiltFile | undefined> {
   const page = files.get('index.html');
   if (page === undefined) return undefined;
-  const html = page.plain.toString().replaceAll('"./assets/', `"${assetPrefix}assets/`);
+  const html = page.uncompressedBytes.toString().replaceAll('"./assets/', `"${assetPrefix}assets/`);
   // This tag makes the page request the current user's session (ui/session.ts).
   const finalHtml = canSignIn ? html.replace('<script', '<meta name="quorate-sign-in" />\n    <script') : html;
-  return createBuiltFile(page.type, Buffer.from(finalHtml));
+  return createBuiltFile(page.contentType, Buffer.from(finalHtml));
 }
 
 interface BuiltFile {
-  readonly type: string;
-  readonly plain: Buffer;
+  readonly contentType: string;
+  readonly uncompressedBytes: Buffer;
   readonly gzippedBytes: Buffer;
 }
 
@@ -132,10 +132,10 @@ const contentTypes: Readonly<Record<string, string>> = {
 
 const compress = promisify(gzip);
 
-const createBuiltFile = async (type: string, plain: Buffer): Promise<BuiltFile> => ({
-  type,
-  plain,
-  gzippedBytes: await compress(plain, { level: constants.Z_BEST_COMPRESSION }),
+const createBuiltFile = async (contentType: string, uncompressedBytes: Buffer): Promise<BuiltFile> => ({
+  contentType,
+  uncompressedBytes,
+  gzippedBytes: await compress(uncompressedBytes, { level: constants.Z_BEST_COMPRESSION }),
 });
 
 /** Returns the files by their path relative to `directory`. Empty if the UI has not been built. */

@@ -158,9 +158,9 @@ function buildErrorResponse(status: number): object {
 }
 
 function convertRequestSchema(schema: z.ZodType): JsonSchema {
-  const jsonSchemas = z.toJSONSchema(schema, { io: 'input' });
-  delete jsonSchemas.$schema;
-  return jsonSchemas;
+  const jsonSchema = z.toJSONSchema(schema, { io: 'input' });
+  delete jsonSchema.$schema;
+  return jsonSchema;
 }
 
 function buildResponseSchemas(): Record<string, JsonSchema> {

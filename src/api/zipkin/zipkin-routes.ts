@@ -37,7 +37,7 @@ export async function zipkinRoutes(
   { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
-  const createListings = ({ services }: Principal, reply: FastifyReply): ListingService =>
+  const createListingService = ({ services }: Principal, reply: FastifyReply): ListingService =>
     new ListingService(store.getScopedReadApi(services), clock, reply);
   /** Lowercases, deduplicates and sorts the names, and drops empty ones. */
   const normalizeNames = (names: readonly string[]): string[] =>
@@ -48,33 +48,33 @@ export async function zipkinRoutes(
 
   server.get('/config.json', { config: { role: 'open' } }, async () => lensSettings);
   server.get<CompatibilityRequest>('/api/v2/services', readRoute, async ({ principal }, reply) =>
-    normalizeNames(await createListings(principal, reply).listServices()),
+    normalizeNames(await createListingService(principal, reply).listServices()),
   );
   server.get<CompatibilityRequest>('/api/v2/spans', readRoute, async ({ query, principal }, reply) => {
-    const listings = createListings(principal, reply);
+    const listings = createListingService(principal, reply);
     const storedNames = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
     const operations = await Promise.all(storedNames.map((service) => listings.listOperations(service)));
     return normalizeNames(operations.flat().map(({ name }) => name));
   });
   server.get<CompatibilityRequest>('/api/v2/remoteServices', readRoute, async ({ query, principal }, reply) => {
-    const listings = createListings(principal, reply);
+    const listings = createListingService(principal, reply);
     const storedNames = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
     return normalizeNames(
       (await Promise.all(storedNames.map((service) => listings.listRemoteServices(service)))).flat(),
     );
   });
   server.get<CompatibilityRequest>('/api/v2/autocompleteKeys', readRoute, async ({ principal }, reply) =>
-    createListings(principal, reply).listAttributes(),
+    createListingService(principal, reply).listAttributes(),
   );
   server.get<CompatibilityRequest>('/api/v2/autocompleteValues', readRoute, async ({ query, principal }, reply) =>
-    (await createListings(principal, reply).listValues(getRequiredParameter(query, 'key'), null)).toSorted(),
+    (await createListingService(principal, reply).listValues(getRequiredParameter(query, 'key'), null)).toSorted(),
   );
 
   server.get<CompatibilityRequest>('/api/v2/dependencies', readRoute, async ({ query, principal }, reply) => {
     const toMs = getPositiveParameter(query, 'endTs');
     if (toMs === null) throw badRequest('the parameter endTs is missing');
     const fromMs = toMs - (getPositiveParameter(query, 'lookback') ?? dayMs);
-    const links = await createListings(principal, reply).listDependencies(Math.max(0, fromMs), toMs);
+    const links = await createListingService(principal, reply).listDependencies(Math.max(0, fromMs), toMs);
     return links.map(({ parent, child, calls, errors }) => ({
       parent: parent.toLowerCase(),
       child: child.toLowerCase(),

@@ -62,7 +62,7 @@ export class FederatedReads implements TraceReadApi {
     const fanOut = new CellFanOut({ ...this.#options, cells: this.#options.getLookupTargets }, consistency);
     const release = (): void => fanOut.release();
     try {
-      const { slices, next: nextCursors, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(cursor));
+      const { slices, nextCursors, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(cursor));
       const trace = await this.#options.executor.run(mergeTrace(slices, traceId, this.#visibility.allowsScope));
       const isUnknown = trace.length === 0 && cursor === null && nextCursors.size === 0;
       return {

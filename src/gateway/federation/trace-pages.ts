@@ -15,7 +15,7 @@ export type PageCursors = ReadonlyMap<string, string | null>;
 
 interface TracePage {
   readonly slices: readonly Uint8Array[];
-  readonly next: PageCursors;
+  readonly nextCursors: PageCursors;
   readonly expired: boolean;
   /** Whether a cell's archive may have more of the trace, but could not be read. */
   readonly lacksArchive: boolean;
@@ -53,7 +53,7 @@ export async function readTracePage(
   const skippedFiles = deduplicateFaults(faults);
   if (responses.length === 0 && skippedFiles.length > 0)
     throw new ArchiveFileError(skippedFiles, 'this trace may be in a part of the archive that cannot be read: ');
-  const next = responses.flatMap(({ cell, headers }): [string, string][] => {
+  const nextCursors = responses.flatMap(({ cell, headers }): [string, string][] => {
     const [, after] = /[?&]after=([^&>]+)/.exec(headers['link']?.toString() ?? '') ?? [];
     return after === undefined ? [] : [[cell, after]];
   });
@@ -64,7 +64,7 @@ export async function readTracePage(
   );
   return {
     slices: responses.map(({ body }) => body),
-    next: new Map(next),
+    nextCursors: new Map(nextCursors),
     expired: listPartialResponses('expired').length > 0,
     lacksArchive: hasOutage || skippedFiles.length > 0,
     ...(!hasOutage && skippedFiles.length > 0 && { skippedFiles }),
@@ -101,7 +101,7 @@ export async function readAllPages(
         throw new QuorateError('unavailable', 'the archive of a cell does not answer: retry later');
       slices.push(...page.slices);
       if (isArchiveRequired) skippedFiles.push(...(page.skippedFiles ?? []));
-      cursors = page.next;
+      cursors = page.nextCursors;
     }
   } catch (error) {
     if (!isArchiveRequired || listSkippedFiles(error).length === 0) throw error;

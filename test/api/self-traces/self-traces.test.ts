@@ -135,7 +135,7 @@ test('a new leader records a span for the leaderless interval, but only for its 
     },
   } as unknown as ClusterAdmin;
   const spans: object[] = [];
-  traceLeaderChanges({ id: n1, clock, cluster, traces: { recordSpan: (span) => void spans.push(span) } });
+  traceLeaderChanges({ id: n1, clock, cluster, tracer: { recordSpan: (span) => void spans.push(span) } });
   for (; nowMs < 40_000; nowMs += 1_000) for (const fire of timers.splice(0)) fire();
   expect(spans).toMatchObject([
     {
