@@ -68,7 +68,7 @@ export interface ApiOptions extends ServerOptions {
   >;
   readonly deletions: Pick<
     DeletionService,
-    'all' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
+    'completedDeletions' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
   >;
   /** The redaction flags of this node, or null if it has none. */
   readonly redaction: RedactionRules | null;

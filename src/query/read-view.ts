@@ -37,7 +37,7 @@ export interface ScanPlatform {
 export interface ReadView extends ScanPlatform {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly visibility: Visibility;
-  /** The monotonic time at which the read returns what it has found so far. */
+  /** The monotonic time at which the read stops and returns its partial result. */
   readonly deadlineMs: number;
   /** Traces outside the logs: in the archive or, for a gateway, in its cells. */
   readonly remote?: RemoteTraces;
@@ -72,7 +72,7 @@ export interface TraceIdPage {
   readonly searchedToNs: bigint | null;
 }
 
-export interface BlockSource {
+export interface LogBlockSource {
   /** The name of the log, which is unique within the view. */
   readonly log: string;
   /** Resolves with null if the entry has expired. */
@@ -80,12 +80,12 @@ export interface BlockSource {
 }
 
 export interface BlockAddress {
-  readonly source: BlockSource;
+  readonly source: LogBlockSource;
   readonly index: LogIndex;
 }
 
 /** The part of an index window that a view covers. Its methods resolve with null if the window has expired. */
-export interface ViewWindow extends BlockSource {
+export interface ViewWindow extends LogBlockSource {
   readonly first: LogIndex;
   readonly last: LogIndex;
   /** The total size of the window's entries. */
@@ -183,13 +183,13 @@ type EntryRange = Pick<ViewWindow, 'first' | 'last'>;
 const isCovered = ({ first, last }: EntryRange, { afterIndex, lastIndex }: PinnedLog): boolean =>
   first <= lastIndex && last > afterIndex;
 
-const includesAny = ({ first, last }: EntryRange, blocks: readonly LogIndex[]): boolean =>
+const includesAnyBlock = ({ first, last }: EntryRange, blocks: readonly LogIndex[]): boolean =>
   blocks.some((block) => block >= first && block <= last);
 
-/** A class, so that a search over the tens of thousands of windows of a week allocates no closures for them. */
+/** This is a class so that a search allocates no closures per window. A week has tens of thousands of windows. */
 class PruningWindow implements ScanWindow {
   readonly log: string;
-  readonly read: BlockSource['read'];
+  readonly read: LogBlockSource['read'];
   readonly first: LogIndex;
   readonly last: LogIndex;
   readonly bytes: number;
@@ -223,7 +223,7 @@ class PruningWindow implements ScanWindow {
   }
 
   async hasDeletedSpans(): Promise<boolean> {
-    return includesAny(this.#window, (await this.#pinnedLog.listUnpurgedBlocks?.()) ?? []);
+    return includesAnyBlock(this.#window, (await this.#pinnedLog.listUnpurgedBlocks?.()) ?? []);
   }
 }
 
@@ -239,7 +239,8 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
   // Hourly rollups that include deleted traces are unusable for all windows of the hour.
   if (unpurgedBlocks.length > 0)
     for (const window of log.windows)
-      if (window.hour !== null && includesAny(window, unpurgedBlocks)) hourlyRollupsByRef.set(window.hour.ref, null);
+      if (window.hour !== null && includesAnyBlock(window, unpurgedBlocks))
+        hourlyRollupsByRef.set(window.hour.ref, null);
   const findHour = ({ hour }: SearchableWindow): HourlyRollups | null => {
     if (hour === null) return null;
     if (!hourlyRollupsByRef.has(hour.ref))
@@ -265,7 +266,7 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
         summary: () => readBeforeDeadline(() => indexWindow.summary(limiter)),
         filterShard: (shard) => indexWindow.filterShard(shard, limiter),
       };
-      return includesAny(window, unpurgedBlocks) ? rebuiltWindows.replace(window) : window;
+      return includesAnyBlock(window, unpurgedBlocks) ? rebuiltWindows.replace(window) : window;
     })
     .toReversed();
 }
@@ -302,10 +303,10 @@ export class RebuiltWindowCache {
 
   #get(window: RollupWindow): Promise<RebuiltWindow> {
     const key = `${window.log} ${window.first} ${window.last}`;
-    const rebuilt = this.#cache.getOrCreate(key, () => this.#rebuild(window));
+    const rebuiltWindow = this.#cache.getOrCreate(key, () => this.#rebuild(window));
     // Failures are not cached.
-    rebuilt.catch(() => this.#cache.delete(key));
-    return rebuilt;
+    rebuiltWindow.catch(() => this.#cache.delete(key));
+    return rebuiltWindow;
   }
 
   async #rebuild({ first, last, read }: RollupWindow): Promise<RebuiltWindow> {

@@ -13,7 +13,10 @@ import type { Rollup, Rollups } from '../store/blocks/rollups.ts';
 import { isLongService } from './language/long-service.ts';
 import type { SpanCondition, TraceCondition } from './language/query.ts';
 
-/** Invalid UTF-8 decodes to this character. Different names then look alike, so none of them can be granted. */
+/**
+ * Invalid UTF-8 decodes to this character. Different names can then look alike, so a name that contains it is never
+ * visible to a restricted client.
+ */
 const replacementCharacter = '\uFFFD';
 
 export class Visibility {
@@ -29,7 +32,10 @@ export class Visibility {
     return Visibility.all.narrow(services);
   }
 
-  /** Returns the part of this visibility that covers `services`, or all of it for null. */
+  /**
+   * Returns the intersection of this visibility and `services`. If `services` is null, returns this visibility
+   * unchanged.
+   */
   narrow(services: Iterable<string> | null): Visibility {
     if (services === null) return this;
     const names = [...services].filter((name) => this.allowsService(name) && !name.includes(replacementCharacter));

@@ -42,7 +42,7 @@ export interface ArchiveLookupRequest {
   /** The end of the previous page. Null for the first page. */
   readonly after: PageCursor | null;
   /** The first entry that the log index covers. */
-  readonly indexedFrom: LogIndex;
+  readonly firstIndexedEntry: LogIndex;
 }
 
 export interface ArchiveLookupDeps {
@@ -56,7 +56,7 @@ export interface ArchiveLookupDeps {
 const selectCandidateFiles = (
   files: readonly ArchivedFile[],
   { expiredBlocks = [] }: TraceLookupPage,
-  { indexedFrom: firstIndexedEntry }: ArchiveLookupRequest,
+  { firstIndexedEntry }: ArchiveLookupRequest,
 ): readonly ArchivedFile[] =>
   files.filter(
     ({ first, last }) => first < firstIndexedEntry || expiredBlocks.some((block) => first <= block && block <= last),

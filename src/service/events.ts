@@ -264,12 +264,12 @@ export class EventFeed {
   }
 
   #createExpiredError(problem: string): QuorateError {
-    const oldestIndex = this.formatId(this.baseIndex);
+    const oldestId = this.formatId(this.baseIndex);
     return new QuorateError(
       'expired',
-      `${problem}: to go on with the oldest event that is left, ask with ?after=${oldestIndex}`,
+      `${problem}: to go on with the oldest event that is left, ask with ?after=${oldestId}`,
       {
-        details: { oldest: oldestIndex },
+        details: { oldest: oldestId },
       },
     );
   }

@@ -140,7 +140,7 @@ export class SearchService {
    * Like `readPage`, but streams the traces. Resolves once the first trace is found or the page turns out to be empty,
    * and until then rejects with the same errors as `readPage`. A later failure is thrown by the generator.
    */
-  stream(
+  streamPage(
     request: SearchPageRequest,
     consistency: Consistency | null,
   ): Promise<{ readonly results: TraceStream } & Freshness> {

@@ -4,7 +4,7 @@
  */
 import { limits } from '../common/limits.ts';
 import { hourMs, nsPerMs } from '../common/units.ts';
-import { byAddress, type CallRatesResult, type Grouping } from '../query/aggregate/call-rates.ts';
+import { addressGrouping, type CallRatesResult, type Grouping } from '../query/aggregate/call-rates.ts';
 import type { CalleeResolver } from '../query/analysis/callee-resolver.ts';
 import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
 import {
@@ -52,7 +52,7 @@ export async function readServiceMap(
   const hourlySteps = toHourlySteps(time);
   const { statistics } = sources;
   const [{ result: rates, ...freshness }, { result }] = await Promise.all([
-    statistics.computeCallRates(consistency, hourlySteps, byAddress),
+    statistics.computeCallRates(consistency, hourlySteps, addressGrouping),
     statistics.findUnaddressedCalls(consistency, time),
   ]);
   const { sample, firstMs, ...unaddressedGraph } = result;
@@ -83,7 +83,7 @@ async function resolveCallees(
     const dependencyKey = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
     return {
       dependency,
-      name: dependencyKey,
+      dependencyKey,
       calls: { spans, hours: activeHours },
       callees: calleeResolver.getCached(dependencyKey, activeHours, visibility),
     };
@@ -96,7 +96,7 @@ async function resolveCallees(
     for (let index = 0; index < unresolvedEntries.length; index += searchConcurrency)
       await Promise.all(
         unresolvedEntries.slice(index, index + searchConcurrency).map(async (entry) => {
-          entry.callees = await calleeResolver.resolve(entry.name, entry.calls, options);
+          entry.callees = await calleeResolver.resolve(entry.dependencyKey, entry.calls, options);
         }),
       );
     return { isTruncated: options.clock.monotonicMs() >= options.deadlineMs };

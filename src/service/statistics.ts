@@ -7,7 +7,12 @@ import {
   listAttributeNames,
   listAttributeValues,
 } from '../query/aggregate/attribute-values.ts';
-import { byOperation, type CallRatesResult, countCalls, type Grouping } from '../query/aggregate/call-rates.ts';
+import {
+  createOperationGrouping,
+  type CallRatesResult,
+  countCalls,
+  type Grouping,
+} from '../query/aggregate/call-rates.ts';
 import { type GroupRequest, groupSpans, type SpanGroupsResult } from '../query/aggregate/grouped-spans.ts';
 import { toMoreFlag, type RollupCoverage } from '../query/aggregate/merge.ts';
 import { type ConditionList, suggestConditions } from '../query/aggregate/suggestions.ts';
@@ -54,13 +59,15 @@ export class StatisticsService {
     });
   }
 
-  operations(
+  listOperations(
     consistency: Consistency | null,
     time: TimeRangeMs,
     service: string,
   ): Promise<
     AggregationResult<
-      RollupCoverage & { readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[] }
+      RollupCoverage & {
+        readonly listOperations: readonly { readonly name: string; readonly kind: string | undefined }[];
+      }
     >
   > {
     return this.#read(consistency, async (view) => {
@@ -68,7 +75,7 @@ export class StatisticsService {
       const { series, hasMore, uncountedWindows } = await countCalls(
         view,
         createSingleStep(time.fromMs, time.toMs),
-        byOperation(service),
+        createOperationGrouping(service),
       );
       const operations = series.map(({ name, kind }) => ({ name, kind }));
       return { operations, summarisedFrom: computeCompleteFromMs(uncountedWindows), ...toMoreFlag(hasMore) };
@@ -83,7 +90,7 @@ export class StatisticsService {
     return this.#read(consistency, (view) => computeBaselines(view, time, query));
   }
 
-  attributes(
+  listAttributeNames(
     consistency: Consistency | null,
     time: TimeRangeMs,
     service: string | null,
@@ -158,7 +165,7 @@ export class StatisticsService {
     );
   }
 
-  groups(
+  groupSpans(
     consistency: Consistency | null,
     request: GroupRequest,
     query: TraceCondition,

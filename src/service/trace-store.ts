@@ -62,7 +62,7 @@ export interface TraceReadApi extends Pick<TraceStore, 'read'> {
   readonly searches: Pick<
     SearchService,
     | 'readPage'
-    | 'stream'
+    | 'streamPage'
     | 'estimateArchiveSearch'
     | 'findDifferences'
     | 'computeHistogram'
@@ -284,10 +284,10 @@ export class TraceStore {
     if (archive === null || (after !== null && !isArchiveCursor(after)) || filteredLog.getTraceReader(traceId) === null)
       return page;
     // Read this after the lookup, because the index can drop entries in the meantime.
-    const indexedFrom = this.#node.requireGroup().index.first;
+    const firstIndexedEntry = this.#node.requireGroup().index.first;
     return addArchivedSpans(
       page,
-      { traceId, visibility, after, indexedFrom },
+      { traceId, visibility, after, firstIndexedEntry },
       { ...platform, archive, largeLookupSemaphore: this.#largeLookupSemaphore },
     );
   }

@@ -52,7 +52,7 @@ export class TraceTail {
    * Returns the matches in the entries after `afterIndex`. Rejects with the same errors as a search, and with
    * `NotInLogError` if the entries have expired.
    */
-  async next(afterIndex: LogIndex): Promise<TailPage> {
+  async readAfter(afterIndex: LogIndex): Promise<TailPage> {
     const { context: nodeContext } = this.#views.node;
     const { clock } = nodeContext.platform;
     const group = this.#views.node.requireGroup();

@@ -381,7 +381,9 @@ test('purges a deleted trace from all files, including one that a former leader 
     await cluster.scheduler.complete(node.runningStore.deletions.deleteTraces(request));
   };
   const getProgress = (): ReturnType<Archive['getPurgeProgress']> =>
-    node.runningStore.archive.getPurgeProgress(node.runningStore.deletions.all.at(-1)?.index ?? asIndex(0));
+    node.runningStore.archive.getPurgeProgress(
+      node.runningStore.deletions.completedDeletions.at(-1)?.index ?? asIndex(0),
+    );
 
   await deleteTraces(2);
   await cluster.runUntil(() => getProgress()?.sinceMs != null);
@@ -404,8 +406,9 @@ test('purges a deleted trace from all files, including one that a former leader 
   await deleteTraces(3, 4);
   await cluster.runUntil(
     () =>
-      cluster.leader?.runningStore.archive.getPurgeProgress(node.runningStore.deletions.all[1]?.index ?? asIndex(0))
-        ?.failure != null,
+      cluster.leader?.runningStore.archive.getPurgeProgress(
+        node.runningStore.deletions.completedDeletions[1]?.index ?? asIndex(0),
+      )?.failure != null,
   );
   worker.failureMessage = null;
   await cluster.runUntil(() => getProgress()?.sinceMs != null);

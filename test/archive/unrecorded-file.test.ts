@@ -28,7 +28,8 @@ test('a purge is not complete while an unrecorded file contains the deleted trac
   await cluster.scheduler.complete(
     deletions.deleteTraces({ traceIds: makeTraceId(1), spans: 1, ticket: null, by: null }),
   );
-  const getProgress = () => deletions.all.map(({ index }) => node.runningStore.archive.getPurgeProgress(index))[0];
+  const getProgress = () =>
+    deletions.completedDeletions.map(({ index }) => node.runningStore.archive.getPurgeProgress(index))[0];
   await cluster.runFor(20_000);
   expect([isStored(), getProgress()]).toMatchObject([true, { sinceMs: null }]);
   writeSpy.mockRestore();

@@ -53,7 +53,7 @@ interface TestLookup {
   readonly services?: Services;
   readonly after?: PageCursor | null;
   /** The first entry that the index covers. */
-  readonly indexedFrom?: number;
+  readonly firstIndexedEntry?: number;
   /** The log starts after this entry. */
   readonly base?: number;
   /** The duration of each archive read. */
@@ -68,7 +68,7 @@ function lookUp({
   services = null,
   after = null,
   base = 25,
-  indexedFrom = base + 1,
+  firstIndexedEntry = base + 1,
   readMs = 0,
 }: TestLookup): Promise<TraceLookupPage> {
   const { platform } = new SimulatedMachine(1);
@@ -93,7 +93,7 @@ function lookUp({
   };
   return addArchivedSpans(
     page,
-    { traceId, visibility: Visibility.forServices(services), after, indexedFrom: asIndex(indexedFrom) },
+    { traceId, visibility: Visibility.forServices(services), after, firstIndexedEntry: asIndex(firstIndexedEntry) },
     { archive, clock, largeLookupSemaphore, executor },
   );
 }
@@ -125,7 +125,7 @@ test('returns only the visible spans to a restricted client, or no trace if ther
 
 test('does not read the archive for a trace that it lacks, or that is still complete in the log', async () => {
   expect(await lookUp({ trace: null, traceId: traceIdB })).toMatchObject({ trace: null });
-  expect(listSpanNames(await lookUp({ trace: encodeSpan('four'), indexedFrom: 1 }))).toEqual(['four']);
+  expect(listSpanNames(await lookUp({ trace: encodeSpan('four'), firstIndexedEntry: 1 }))).toEqual(['four']);
   expect(archive.requests).toEqual([]);
 });
 
@@ -133,7 +133,7 @@ test('reads the archive for entries that the index no longer covers', async () =
   const trace = encodeSpan('four');
   expect(listSpanNames(await lookUp({ trace }))).toEqual(['four', 'one', 'three', 'two']);
   // The index covers the entries after 12, and shows that none of them has the trace.
-  expect(listSpanNames(await lookUp({ trace, indexedFrom: 13 }))).toEqual(['four', 'one', 'two']);
+  expect(listSpanNames(await lookUp({ trace, firstIndexedEntry: 13 }))).toEqual(['four', 'one', 'two']);
   archive.isDown = true;
   expect(await lookUp({ trace })).toMatchObject({ lacksArchive: true });
 });

@@ -40,12 +40,12 @@ test('releases the permit of a search whose results are abandoned', async () => 
   const { cluster, leader } = fixture;
   const { searches } = leader.runningStore;
   for (let remaining = limits.searchesAtOnce + 1; remaining > 0; remaining -= 1) {
-    const { results } = await cluster.scheduler.complete(searches.stream(createRequest(), null));
+    const { results } = await cluster.scheduler.complete(searches.streamPage(createRequest(), null));
     await cluster.scheduler.complete(
       results.return({ next: null, searchedToNs: null, isTruncated: true, hasExpired: false }),
     );
   }
-  const { results } = await cluster.scheduler.complete(searches.stream(createRequest({ limit: 9 }), null));
+  const { results } = await cluster.scheduler.complete(searches.streamPage(createRequest({ limit: 9 }), null));
   const traces: number[] = [];
   for (;;) {
     const step = await cluster.scheduler.complete(results.next());

@@ -1,7 +1,7 @@
 /** Compares the statistics of every node in a cluster with a full scan of the exports that the cluster accepted. */
 import { describe, expect, test } from 'vitest';
 import { asNodeId } from '../../src/raft/types.ts';
-import { byOperation, byService } from '../../src/query/aggregate/call-rates.ts';
+import { createOperationGrouping, serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { RollupLabels, Rollup } from '../../src/store/blocks/rollups.ts';
@@ -66,12 +66,12 @@ class RecordingCluster {
   async runAggregations({ runningStore: { statistics } }: ClusterNode): Promise<string> {
     const steps = createStepsBetween(epochMs - 10 * minuteMs, epochMs + 10 * minuteMs, minuteMs);
     const aggregations = [
-      () => statistics.computeCallRates(null, steps, byService),
-      () => statistics.computeCallRates(null, steps, byOperation('service 1')),
+      () => statistics.computeCallRates(null, steps, serviceGrouping),
+      () => statistics.computeCallRates(null, steps, createOperationGrouping('service 1')),
       () => statistics.computeHistogram(null, steps, allTraces),
       () => statistics.readServiceMap(null, steps.time, { at: null, hops: 1 }),
       () => statistics.computeBaselines(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, allTraces),
-      () => statistics.attributes(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, null),
+      () => statistics.listAttributeNames(null, { fromMs: epochMs, toMs: epochMs + 3_600_000 }, null),
     ];
     const results: object[] = [];
     for (const runAggregation of aggregations)

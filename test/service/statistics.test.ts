@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import type { Mode } from '../../src/raft/types.ts';
-import { byService } from '../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { AggregationResult } from '../../src/service/consistency.ts';
 import { type ClusterNode, createSingleSpanExport, StoreCluster } from './store-cluster.ts';
@@ -32,7 +32,7 @@ const awaitResult = async <Result extends object>(
 /** Returns the node's span counts: from call rates, and then the sample size and the total from the service map. */
 async function countSpans(cluster: StoreCluster, { runningStore }: ClusterNode): Promise<number[]> {
   const { statistics } = runningStore;
-  const rates = await awaitResult(cluster, statistics.computeCallRates(null, allTime, byService));
+  const rates = await awaitResult(cluster, statistics.computeCallRates(null, allTime, serviceGrouping));
   const map = await awaitResult(cluster, statistics.readServiceMap(null, allTime.time, { at: null, hops: 1 }));
   return [...rates.series.flatMap(({ calls }) => calls), map.sample.spans, map.sample.of];
 }
@@ -80,7 +80,7 @@ test('in mode ap, a restarted node counts no span twice, even in its first respo
 
 /** Returns the accuracy that call rates and the span histogram report. */
 async function getAccuracies(cluster: StoreCluster, { runningStore }: ClusterNode): Promise<unknown[]> {
-  const rates = await awaitResult(cluster, runningStore.statistics.computeCallRates(null, allTime, byService));
+  const rates = await awaitResult(cluster, runningStore.statistics.computeCallRates(null, allTime, serviceGrouping));
   const all = { kind: 'some', spans: { kind: 'and', operands: [] } } as const;
   const histogram = await awaitResult(cluster, runningStore.statistics.computeHistogram(null, allTime, all));
   return [rates.counted, histogram.counted];

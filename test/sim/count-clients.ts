@@ -1,5 +1,5 @@
 /** Simulated clients that send spans across several minutes, and query their counts on any node (invariant Q6). */
-import { byService } from '../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
@@ -85,7 +85,7 @@ export class CountClients {
     };
     const response = await awaitResponse(
       target,
-      target.store.statistics.computeCallRates(consistency, createStepsWithin(time, minuteMs), byService),
+      target.store.statistics.computeCallRates(consistency, createStepsWithin(time, minuteMs), serviceGrouping),
     );
     const isComplete = response !== null && response.result.summarisedFrom === null;
     recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });

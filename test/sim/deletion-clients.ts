@@ -161,7 +161,7 @@ export class DeletionClients {
     const traceIds = Buffer.from(traces.map((trace) => trace.id).join(''), 'hex');
     store.deletions.deleteTraces({ traceIds, spans: traces.length, ticket: null, by: id }).then(
       (deletion) => {
-        const index = store.deletions.all.find((record) => record.deletion === deletion)?.index;
+        const index = store.deletions.completedDeletions.find((record) => record.deletion === deletion)?.index;
         if (!process.alive) return;
         if (index === undefined)
           return reportViolation(`Y1: ${id} does not know deletion ${deletion}, which it has just made`);

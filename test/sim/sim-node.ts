@@ -114,7 +114,7 @@ export class SimNode {
   get reportsPurged(): boolean {
     const { store } = this;
     if (store?.ready !== true) return false;
-    const latestDeletion = store.deletions.all.at(-1);
+    const latestDeletion = store.deletions.completedDeletions.at(-1);
     const statuses = latestDeletion && store.deletions.getNodeStatuses(latestDeletion.deletion);
     return statuses?.find(({ id }) => id === this.id)?.state === 'clean';
   }

@@ -558,7 +558,7 @@ class Simulation {
     const ids = this.#workload.deletions.deletedIds;
     if (ids.length === 0) return;
     const isPurged = ({ store }: SimNode): boolean => {
-      const latestDeletion = store?.deletions.all.at(-1);
+      const latestDeletion = store?.deletions.completedDeletions.at(-1);
       const statuses = latestDeletion && store?.deletions.getNodeStatuses(latestDeletion.deletion);
       return statuses?.every(({ state }) => state === 'clean') ?? false;
     };

@@ -25,7 +25,7 @@ type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction
 
 export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
   const listDeletions = (): Deletion[] =>
-    deletions.all
+    deletions.completedDeletions
       .map(({ index, ...deletion }) => ({
         ...deletion,
         nodes: deletions.getNodeStatuses(deletion.deletion),
@@ -76,7 +76,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     },
     deleteTraces: async (request) => {
       const deletionNumber = await deletions.deleteTraces(request);
-      const index = deletions.all.find(({ deletion }) => deletion === deletionNumber)?.index;
+      const index = deletions.completedDeletions.find(({ deletion }) => deletion === deletionNumber)?.index;
       const recordedDeletion = listDeletions().find(({ deletion }) => deletion === deletionNumber);
       if (recordedDeletion === undefined || index === undefined)
         throw createBugError(`deletion ${deletionNumber} is not in the log`);

@@ -83,8 +83,8 @@ function buildCondition({
     operands: [
       ...(service === null ? [] : [buildServiceCondition(service)]),
       ...(operation === null ? [] : [{ kind: 'operation', test: { kind: 'equals', text: operation } } as const]),
-      ...(minDurationNs === null ? [] : [{ kind: 'duration', compare: '>=', ns: minDurationNs } as const]),
-      ...(maxDurationNs === null ? [] : [{ kind: 'duration', compare: '<=', ns: maxDurationNs } as const]),
+      ...(minDurationNs === null ? [] : [{ kind: 'duration', operator: '>=', ns: minDurationNs } as const]),
+      ...(maxDurationNs === null ? [] : [{ kind: 'duration', operator: '<=', ns: maxDurationNs } as const]),
       ...tags.map(([key, value]) => buildTagCondition(key, value, isV1)),
     ],
   };

@@ -9,7 +9,7 @@ import { type AgentKeyword, findAgentKeyword } from '../../query/language/agent-
 import { formatQuery } from '../../query/language/format-query.ts';
 import { formatQueryDuration } from '../../query/language/format-value.ts';
 import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { byService } from '../../query/aggregate/call-rates.ts';
+import { serviceGrouping } from '../../query/aggregate/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { quoteName } from './outline.ts';
@@ -72,7 +72,7 @@ interface KnownNames {
 type Lookback = Parameters<typeof explainUnknownName>[2];
 
 async function listServiceNames({ statistics }: TraceReadApi, { lastMs, nowMs }: Lookback): Promise<KnownNames> {
-  const { result } = await statistics.computeCallRates(null, createSingleStep(nowMs - lastMs, nowMs), byService);
+  const { result } = await statistics.computeCallRates(null, createSingleStep(nowMs - lastMs, nowMs), serviceGrouping);
   return { names: result.series.map(({ name }) => name), isComplete: result.summarisedFrom === null && !result.more };
 }
 

@@ -16,7 +16,7 @@ import { type TurnStep, toTurnSteps } from '../../otlp/agents/turn.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import type { Query } from '../../query/language/query.ts';
-import { byOperation, byService, type CallSeries } from '../../query/aggregate/call-rates.ts';
+import { createOperationGrouping, serviceGrouping, type CallSeries } from '../../query/aggregate/call-rates.ts';
 import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
@@ -122,7 +122,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       const { fromMs, toMs } = parseLookback(lookback);
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
-      const grouping = service === undefined ? byService : byOperation(service);
+      const grouping = service === undefined ? serviceGrouping : createOperationGrouping(service);
       const {
         series,
         summarisedFrom: coveredFromMs,
@@ -186,7 +186,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     async ({ key, service = null, last: lookback }) => {
       const time = parseLookback(lookback);
       if (key === undefined) {
-        const { attributes, ...coverage } = (await reads.statistics.attributes(null, time, service)).result;
+        const { attributes, ...coverage } = (await reads.statistics.listAttributeNames(null, time, service)).result;
         return formatList(
           findPartialReasons(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
           attributes.map(({ name }) => `- ${toSingleLine(name)}`),

@@ -78,7 +78,7 @@ export async function eventRoutes(
     const subscriber = createSubscriber(events, reply);
     const readPage = async (afterIndex: LogIndex): Promise<LogPage> => {
       if (events.appliedIndex === afterIndex) return { messages: [], lastIndex: afterIndex };
-      const { traces, skipped: skippedCount, isTruncated, lastIndex } = await tail.next(afterIndex);
+      const { traces, skipped: skippedCount, isTruncated, lastIndex } = await tail.readAfter(afterIndex);
       const hasUpdate = traces.length > 0 || skippedCount > 0 || isTruncated;
       const json = JSON.stringify({
         traces: traces.map(toTraceOverview),

@@ -9,7 +9,13 @@ import { isIpAddress } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { search } from '../../query/search/search.ts';
-import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../query/aggregate/call-rates.ts';
+import {
+  addressGrouping,
+  createOperationGrouping,
+  serviceGrouping,
+  type CallSeries,
+  type Grouping,
+} from '../../query/aggregate/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';
@@ -48,18 +54,18 @@ export class ListingService {
 
   /** Returns the sorted service names, including an empty string if some spans have none. */
   async listServices(): Promise<string[]> {
-    const series = await this.#readSeries(byService);
+    const series = await this.#readSeries(serviceGrouping);
     return series.map(({ name }) => name).toSorted();
   }
 
   async listOperations(service: string): Promise<ListedOperation[]> {
-    const series = await this.#readSeries(byOperation(service));
+    const series = await this.#readSeries(createOperationGrouping(service));
     return series.map(({ name, kind = '' }) => ({ name, kind: kind === 'unspecified' ? '' : kind }));
   }
 
   async listAttributes(): Promise<string[]> {
     const { attributes } = await this.#readAllTime((fromMs, toMs) =>
-      this.#statistics.attributes(null, { fromMs, toMs }, null),
+      this.#statistics.listAttributeNames(null, { fromMs, toMs }, null),
     );
     return attributes.map(({ name }) => name);
   }
@@ -83,7 +89,7 @@ export class ListingService {
   async listRemoteServices(service: string): Promise<string[]> {
     const key = 'peer.service';
     const names = new Set(await this.listValues(key, service));
-    const addresses = (await this.#readSeries(byAddress)).flatMap(({ name, to = '' }) =>
+    const addresses = (await this.#readSeries(addressGrouping)).flatMap(({ name, to = '' }) =>
       name === service && !isIpAddress(to) ? to : [],
     );
     await this.#searches.withSearchView(limits.searchStreamMs, null, async (options) => {

@@ -55,7 +55,7 @@ export async function searchRoutes(
     }
     if (isStreaming) {
       const timeBudgetMs = Math.max(search.timeBudgetMs, limits.searchStreamMs);
-      const page = await searches.stream({ ...search, timeBudgetMs }, consistency);
+      const page = await searches.streamPage({ ...search, timeBudgetMs }, consistency);
       void reply.headers(buildFreshnessHeaders(store.id, page)).type(ndjsonContentType);
       return sendLines(reply, page.results, search, formatTrace);
     }

@@ -50,7 +50,7 @@ export async function findGroups(
   const steps = resolveSteps(query, resolveRange(query, nowMs, parsedQuery.lastMs));
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };
   const { result, ...freshness } = hasOnlySpanConditions(traces)
-    ? await reads.statistics.groups(consistency, groupRequest, traces)
+    ? await reads.statistics.groupSpans(consistency, groupRequest, traces)
     : await groupSampledTraces(reads, groupRequest, traces, consistency);
   const { groups, others: otherGroups, without: missingKeyGroup, ...rest } = result;
   const toGroup = (series: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({

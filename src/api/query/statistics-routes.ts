@@ -5,13 +5,13 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
-  byAddress,
-  byCall,
-  byOperation,
-  byService,
-  byVersion,
+  addressGrouping,
+  createCallGrouping,
+  createOperationGrouping,
+  serviceGrouping,
+  createVersionGrouping,
   type CallSeries,
-  forWholeService,
+  createSingleServiceGrouping,
 } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
@@ -54,7 +54,7 @@ export async function statisticsRoutes(
   serveStatistics(
     routes.listServices,
     (statistics, { query, nowMs }) => {
-      const grouping = { service: byService, address: byAddress }[query.by];
+      const grouping = { service: serviceGrouping, address: addressGrouping }[query.by];
       return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
     },
     formatSeries,
@@ -62,18 +62,21 @@ export async function statisticsRoutes(
   serveStatistics(
     routes.getServiceRates,
     (statistics, { params, query, nowMs }) => {
-      const grouping = { operation: byOperation, call: byCall, service: forWholeService, version: byVersion }[query.by](
-        params.service,
-      );
+      const grouping = {
+        operation: createOperationGrouping,
+        call: createCallGrouping,
+        service: createSingleServiceGrouping,
+        version: createVersionGrouping,
+      }[query.by](params.service);
       return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
     },
     formatSeries,
   );
   serveStatistics(routes.listOperations, (statistics, { params, query, nowMs }) =>
-    statistics.operations(query.consistency, toRangeMs(resolveRange(query, nowMs)), params.service),
+    statistics.listOperations(query.consistency, toRangeMs(resolveRange(query, nowMs)), params.service),
   );
   serveStatistics(routes.listAttributes, (statistics, { query, nowMs }) =>
-    statistics.attributes(query.consistency, toRangeMs(resolveRange(query, nowMs)), query.service),
+    statistics.listAttributeNames(query.consistency, toRangeMs(resolveRange(query, nowMs)), query.service),
   );
   serveStatistics(routes.listAttributeValues, (statistics, { params, query, nowMs }) => {
     const request = { key: params.key, service: query.service, prefix: query.prefix ?? '', limit: query.limit };

@@ -4,7 +4,7 @@
  */
 import { MatchingSpanCollector, type SpanOrder } from '../../query/search/matching-spans.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import { TraceColumns } from '../../query/search/trace-columns.ts';
+import { TraceColumnCollector } from '../../query/search/trace-columns.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
 import type { SearchPageRequest } from '../../service/searches.ts';
 import type { PriceList } from '../prices/prices.ts';
@@ -31,7 +31,7 @@ export function createTraceDetails(
 ): TraceDetails {
   const { columns: names, matching: maxSpansPerTrace } = query;
   const turnCollector = query.turns ? new TurnCollector(prices.computeCost.bind(prices)) : null;
-  const columnCollector = names.length === 0 ? null : new TraceColumns(names);
+  const columnCollector = names.length === 0 ? null : new TraceColumnCollector(names);
   const spanCollector =
     maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });
   if (columnCollector === null && spanCollector === null && turnCollector === null)
@@ -48,7 +48,7 @@ export function createTraceDetails(
       const turn = turnCollector?.get(traceId) ?? null;
       return {
         ...(columnCollector === null ? {} : { columns: columnCollector.get(traceId) }),
-        ...spanCollector?.take(traceId),
+        ...spanCollector?.takeMatches(traceId),
         ...(turn === null ? {} : { turn }),
       };
     },

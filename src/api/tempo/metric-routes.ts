@@ -127,7 +127,7 @@ async function evaluateMetric(
 ): Promise<MetricResult> {
   if (metric.kind !== 'calculation') {
     const result = await countSpans({ spans, metric }, getGrid);
-    const series = result.series.result(result.wholeFromNs);
+    const series = result.series.toTimeSeries(result.wholeFromNs);
     return { ...result, series, hasMore: result.series.hasMore };
   }
   const { left: leftOperand, right: rightOperand } = metric;

@@ -38,8 +38,8 @@ export async function parseZipkinSearch(
   const fromMs = Math.max(0, endMs - (getPositiveParameter(query, 'lookback') ?? dayMs));
   const limit = getPositiveParameter(query, 'limit') ?? defaultLimit;
   const durationConditions: SpanCondition[] = [
-    ...(minUs === null ? [] : [{ kind: 'duration', compare: '>=', ns: BigInt(minUs) * nsPerUs } as const]),
-    ...(maxUs === null ? [] : [{ kind: 'duration', compare: '<=', ns: BigInt(maxUs) * nsPerUs } as const]),
+    ...(minUs === null ? [] : [{ kind: 'duration', operator: '>=', ns: BigInt(minUs) * nsPerUs } as const]),
+    ...(maxUs === null ? [] : [{ kind: 'duration', operator: '<=', ns: BigInt(maxUs) * nsPerUs } as const]),
   ];
   const [service, name, remoteService] = ['serviceName', 'spanName', 'remoteServiceName'].map((key) =>
     parseNameFilter(query, key),
@@ -49,7 +49,7 @@ export async function parseZipkinSearch(
     ...(remoteService == null
       ? []
       : [{ kind: 'attribute', key: 'peer.service', test: buildCaseInsensitiveTest(remoteService) } as const]),
-    ...(durationConditions.length === 0 ? [] : [{ kind: 'and', of: durationConditions } as const]),
+    ...(durationConditions.length === 0 ? [] : [{ kind: 'and', operands: durationConditions } as const]),
     ...parseAnnotationQuery(query),
   ];
   const serviceConditions = service == null ? [] : [await buildServiceCondition(service, listings)];
@@ -129,8 +129,8 @@ function parseAnnotationQuery(query: RawParameters): SpanCondition[] {
         test: text === null ? { kind: 'exists' } : { kind: 'equals', text, isString: false },
       };
       const status = parseStatusTag(key, text);
-      if (status !== null) return { kind: 'or', of: [attribute, { kind: 'status', value: status }] };
-      return text === null ? { kind: 'or', of: [attribute, buildAnnotationCondition(key)] } : attribute;
+      if (status !== null) return { kind: 'or', operands: [attribute, { kind: 'status', value: status }] };
+      return text === null ? { kind: 'or', operands: [attribute, buildAnnotationCondition(key)] } : attribute;
     });
 }
 

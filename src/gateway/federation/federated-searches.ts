@@ -109,7 +109,10 @@ export class FederatedSearchService implements NodeSearches {
     }
   }
 
-  async stream(request: SearchPageRequest, consistency: Consistency | null): ReturnType<NodeSearches['stream']> {
+  async streamPage(
+    request: SearchPageRequest,
+    consistency: Consistency | null,
+  ): ReturnType<NodeSearches['streamPage']> {
     const fanOut = new CellFanOut(this.#options, consistency);
     const results = this.#search(request, fanOut);
     return { results: prependResult(await results.next(), results), ...fanOut.freshness };

@@ -8,7 +8,12 @@ import {
   mergeAttributeNames,
   mergeAttributeValues,
 } from '../../query/aggregate/attribute-values.ts';
-import { byOperation, type CallRatesResult, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
+import {
+  createOperationGrouping,
+  type CallRatesResult,
+  type Grouping,
+  mergeRates,
+} from '../../query/aggregate/call-rates.ts';
 import { mergeGroups, type SpanGroupsResult } from '../../query/aggregate/grouped-spans.ts';
 import { type ConditionList, mergeConditions } from '../../query/aggregate/suggestions.ts';
 import { type HistogramResult, mergeSpanHistograms } from '../../query/aggregate/span-histogram.ts';
@@ -62,9 +67,9 @@ export function createFederatedStatistics(
   const statistics: NodeStatistics = {
     computeCallRates: (consistency, steps, grouping) =>
       runAggregation(consistency, (fanOut) => fetchRates(fanOut, steps, grouping)),
-    operations: (consistency, { fromMs, toMs }, service) =>
+    listOperations: (consistency, { fromMs, toMs }, service) =>
       runAggregation(consistency, async (fanOut) => {
-        const rates = await fetchRates(fanOut, createSingleStep(fromMs, toMs), byOperation(service));
+        const rates = await fetchRates(fanOut, createSingleStep(fromMs, toMs), createOperationGrouping(service));
         const { series, fromMs: _from, stepMs: _step, counted: _counted, ...rest } = rates;
         return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
       }),
@@ -79,7 +84,7 @@ export function createFederatedStatistics(
           ...mergeBaselines(responses),
         };
       }),
-    attributes: (consistency, time, service) =>
+    listAttributeNames: (consistency, time, service) =>
       runAggregation(consistency, async (fanOut) =>
         mergeAttributeNames(
           await fanOut.fetchJson<AttributeNameList>('/api/v1/attributes', { ...toRangeParameters(time), service }),
@@ -100,7 +105,7 @@ export function createFederatedStatistics(
           limit,
         ),
       ),
-    groups: (consistency, { key, steps, limit }, query) =>
+    groupSpans: (consistency, { key, steps, limit }, query) =>
       runAggregation(consistency, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const parameters = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };

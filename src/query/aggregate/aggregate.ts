@@ -36,7 +36,10 @@ import { ScannedRollups } from './scanned-rollups.ts';
 export interface Aggregator<Result> {
   /** The number of spans added so far. */
   readonly spanCount: number;
-  /** Whether the result omits details. If a result from rollups does, it is replaced by a full scan where possible. */
+  /**
+   * Whether the result omits details. A result from rollups that omits details is replaced by a full scan where
+   * possible.
+   */
   hasMore?: boolean;
   /**
    * Implemented by an aggregator that selects spans by their labels alone. Such an aggregator receives all rollups, and
@@ -47,7 +50,10 @@ export interface Aggregator<Result> {
   beginRollups?(rollups: Rollups, isCounted: (minute: number) => boolean): Iterable<void>;
   /** Returns false if the rollups cannot produce the result. */
   addRollup(labels: RollupLabels, row: Rollup): boolean | void;
-  /** Adds a row of services whose names are too long for the index. Without this method, their spans are scanned. */
+  /**
+   * Adds a rollup row of the services whose names are too long for the index. Without this method, their spans are
+   * scanned.
+   */
   addUnlabeled?(row: Rollup): boolean | void;
   /** `fields` describes the span in `bytes`. Without this method, scanned spans are converted to rollups. */
   addSpan?(scope: Scope, bytes: Buffer, fields: SpanFields): void;
@@ -58,7 +64,7 @@ export interface Aggregator<Result> {
 export interface AggregateRequest extends SpanSelection {
   /** The steps of the result. Hours that lie within one step are read from the hourly rollups. */
   readonly steps?: TimeSteps;
-  /** Set if the aggregator needs something that rollups lack, such as an attribute. */
+  /** Set if the aggregator needs data that rollups lack, such as an attribute. */
   readonly needsSpans?: boolean;
 }
 
@@ -84,26 +90,26 @@ export async function aggregate<Result extends object>(
   const windows = await view.rollupWindows(request.time);
   const aggregator = createAggregator();
   const uncountedWindows = request.needsSpans === true ? null : await addRollups(view, windows, request, aggregator);
-  let fromRollups: Aggregated<Result> | null = null;
+  let rollupResult: Aggregated<Result> | null = null;
   if (uncountedWindows !== null) {
     const counted = toCountBounds(aggregator.spanCount, await countResentInRollups(view, windows, request, aggregator));
-    fromRollups = { ...aggregator.result(1), counted, sample: null, uncountedWindows };
-    if (aggregator.hasMore !== true || aggregator.addSpan === undefined) return fromRollups;
+    rollupResult = { ...aggregator.result(1), counted, sample: null, uncountedWindows };
+    if (aggregator.hasMore !== true || aggregator.addSpan === undefined) return rollupResult;
   }
   const scan = new SpanScan(view, request.condition, request.time);
   const { blocks, estimatedSpanCount } = await scan.plan(windows);
   const canScanAll = estimatedSpanCount <= limits.countedSpansMax;
   // Rollups that lack some names are still more accurate than a sample.
-  if (!canScanAll) return fromRollups ?? scanSample(view, scan, blocks, estimatedSpanCount, createAggregator());
-  const fromScan = await scanAll(view, scan, blocks, createAggregator(), onProgress);
-  return fromScan.counted === 'all' ? fromScan : (fromRollups ?? fromScan);
+  if (!canScanAll) return rollupResult ?? scanSample(view, scan, blocks, estimatedSpanCount, createAggregator());
+  const scanResult = await scanAll(view, scan, blocks, createAggregator(), onProgress);
+  return scanResult.counted === 'all' ? scanResult : (rollupResult ?? scanResult);
 }
 
 const rowsPerYield = 128;
 
 /**
- * The first stage of `aggregate`. Resolves with the windows that have no rollups yet, or with null if the rollups
- * cannot produce the result. The aggregator is then unusable.
+ * The first stage of `aggregate`. Resolves with the windows that have no rollups yet. Resolves with null if the rollups
+ * cannot produce the result, in which case the aggregator must be discarded.
  */
 export async function addRollups(
   view: ReadView,
@@ -122,18 +128,19 @@ export async function addRollups(
     const { labels, rows } = rollups;
     const filter = pruner && new RollupFilter(pruner, rollups);
     yield* aggregator.beginRollups?.({ labels, rows }, isCounted) ?? [];
-    let visitedRows = 0;
+    let visitedRowCount = 0;
     for (const row of rows) {
-      visitedRows += 1;
-      if (visitedRows % rowsPerYield === 0) yield;
+      visitedRowCount += 1;
+      if (visitedRowCount % rowsPerYield === 0) yield;
       const isWholeMinute = isCounted(row.minute);
       if (!isWholeMinute && !coverage.isEdge(row.minute)) continue;
       const match = filter?.match(row);
       if (match === null) continue;
-      const series = labels[row.series] ?? null;
+      const seriesLabels = labels[row.series] ?? null;
       if (window !== null && !isWholeMinute) windowsAtEdges.add(window);
-      else if (series !== null)
-        areRollupsSufficient = match?.isDecided !== false && aggregator.addRollup(series, match?.row ?? row) !== false;
+      else if (seriesLabels !== null)
+        areRollupsSufficient =
+          match?.isDecided !== false && aggregator.addRollup(seriesLabels, match?.row ?? row) !== false;
       else if (aggregator.addUnlabeled === undefined) sourcesWithUnlabeled.add(getRollupSource(window as RollupWindow));
       else if (view.visibility.allowsLabels(null)) areRollupsSufficient = aggregator.addUnlabeled(row) !== false;
       if (!areRollupsSufficient) return false;
@@ -221,11 +228,11 @@ async function scanAll<Result extends object>(
   let nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
   let scannedBlockCount = 0;
   const buildPartialResult = (): Aggregated<Result> => {
-    const next = blocks[scannedBlockCount];
+    const nextBlock = blocks[scannedBlockCount];
     const uncountedWindows =
-      next === undefined
+      nextBlock === undefined
         ? []
-        : [{ times: { near: { min: 0, max: Number(next.boundNs / nsPerMs) }, far: emptyTimeRange } }];
+        : [{ times: { near: { min: 0, max: Number(nextBlock.boundNs / nsPerMs) }, far: emptyTimeRange } }];
     return { ...aggregator.result(1), counted: 'all', sample: null, uncountedWindows };
   };
   while (scannedBlockCount < blocks.length && (scannedBlockCount === 0 || clock.monotonicMs() < deadlineMs)) {
@@ -244,7 +251,10 @@ async function scanAll<Result extends object>(
   return { ...buildPartialResult(), counted: toCountBounds(aggregator.spanCount, resentCount) };
 }
 
-/** Always finishes the first round. After a timeout, the estimate is that of the last complete round. */
+/**
+ * Estimates the result from a sample that grows in rounds. The first round always finishes. After a timeout, the
+ * estimate comes from the last complete round.
+ */
 async function scanSample<Result extends object>(
   { clock }: ReadView,
   scan: SpanScan,
@@ -255,13 +265,13 @@ async function scanSample<Result extends object>(
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
   const visit = createDeduplicatingVisitor(new SpanDeduplicator(limits.countedSpansToldApart), aggregator);
   let sampledFraction = 0;
-  let estimate = aggregator.result(1);
+  let estimatedResult = aggregator.result(1);
   const isPastDeadline = (): boolean => sampledFraction > 0 && clock.monotonicMs() >= deadlineMs;
   for (const round of planSample(blocks, estimatedSpanCount)) {
     if (!(await scan.visit(round.blocks, visit, isPastDeadline))) break;
     ({ sampledFraction } = round);
-    estimate = aggregator.result(1 / sampledFraction);
+    estimatedResult = aggregator.result(1 / sampledFraction);
   }
   const sample = { blocks: Math.round(sampledFraction * blocks.length), of: blocks.length };
-  return { ...estimate, counted: { share: sampledFraction }, sample, uncountedWindows: [] };
+  return { ...estimatedResult, counted: { share: sampledFraction }, sample, uncountedWindows: [] };
 }

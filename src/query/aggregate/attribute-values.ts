@@ -70,7 +70,7 @@ export async function listAttributeValues(
 ): Promise<AttributeValueList> {
   const counter = new AttributeValueCounter(key, prefix);
   const sample = await sampleListing(view, { time, service, key }, (spans, timeMs) => counter.add(spans, timeMs));
-  const { values, hasMore } = counter.top(limit);
+  const { values, hasMore } = counter.getTopValues(limit);
   return { values, sample, ...toMoreFlag(hasMore) };
 }
 
@@ -167,7 +167,7 @@ class AttributeValueCounter {
   }
 
   /** Returns the most frequent values in descending order. */
-  top(limit: number): { readonly values: readonly ValueCount[]; readonly hasMore: boolean } {
+  getTopValues(limit: number): { readonly values: readonly ValueCount[]; readonly hasMore: boolean } {
     const values = [...this.#counts].map(([value, counts]) => ({ value, ...counts })).toSorted(byFrequency);
     return { values: values.slice(0, limit), hasMore: this.#hasUnlistedValues || values.length > limit };
   }
@@ -229,8 +229,8 @@ export async function listAttributeNames(
   service: string | null,
 ): Promise<AttributeNameList> {
   const collector = new AttributeNameCollector();
-  const readNames = service === null ? createAttributeNameReader(view) : null;
-  if (readNames === null) {
+  const readAttributeNames = service === null ? createAttributeNameReader(view) : null;
+  if (readAttributeNames === null) {
     const sample = await sampleListing(view, { time, service }, (spans) =>
       visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, collector)),
     );
@@ -238,7 +238,7 @@ export async function listAttributeNames(
   }
   const incompleteWindows: RollupWindow[] = [];
   for (const window of await view.rollupWindows(time)) {
-    const summary = await readNames(window);
+    const summary = await readAttributeNames(window);
     if (summary === null) continue;
     if (!summary.isComplete) incompleteWindows.push(window);
     await view.executor.run(collector.addSummary(summary, time));
@@ -259,11 +259,11 @@ export function mergeAttributeNames(results: readonly AttributeNameList[]): Attr
       types: [...new Set([...a.types, ...b.types])].toSorted((x, y) => typeOrder.indexOf(x) - typeOrder.indexOf(y)),
     }),
   ).toSorted(byName);
-  const sampled = results.filter((result) => 'sample' in result);
-  const summarized = results.filter((result) => 'summarisedFrom' in result);
-  return sampled.length > 0
-    ? { attributes, sample: mergeSamples(sampled), ...mergeMoreFlags(results) }
-    : { attributes, summarisedFrom: mergeSummarisedFrom(summarized), ...mergeMoreFlags(results) };
+  const sampledResults = results.filter((result) => 'sample' in result);
+  const summarizedResults = results.filter((result) => 'summarisedFrom' in result);
+  return sampledResults.length > 0
+    ? { attributes, sample: mergeSamples(sampledResults), ...mergeMoreFlags(results) }
+    : { attributes, summarisedFrom: mergeSummarisedFrom(summarizedResults), ...mergeMoreFlags(results) };
 }
 
 const byName = (a: AttributeInfo, b: AttributeInfo): number => compareStrings(a.name, b.name);

@@ -72,7 +72,7 @@ export async function computeBaselines(
 
 /** Merges the baselines of several cells. All results must cover the same time range. */
 export function mergeBaselines(results: readonly BaselinesResult[]): Omit<BaselinesResult, 'fromMs' | 'toMs'> {
-  const merged = mergeByKey(
+  const mergedOperations = mergeByKey(
     results.flatMap(({ operations }) => operations),
     toOperationKey,
     (a, b) => ({
@@ -81,14 +81,14 @@ export function mergeBaselines(results: readonly BaselinesResult[]): Omit<Baseli
       fineDurations: mergeDurations([a.fineDurations, b.fineDurations]),
     }),
   );
-  const operations = selectBusiest(merged);
+  const operations = selectBusiest(mergedOperations);
   const all = mergeDurations(results.map((result) => result.all));
   return {
     operations,
     all,
     counted: toCountBounds(sumCounts(all.counts), sumCounts(results.map(getMaxDuplicates))),
     summarisedFrom: mergeSummarisedFrom(results),
-    ...mergeMoreFlags(results, operations.length < merged.length),
+    ...mergeMoreFlags(results, operations.length < mergedOperations.length),
   };
 }
 
@@ -98,7 +98,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
   readonly #allDurations = new HistogramAccumulator();
   /** Indexed by series number in the current batch. See `#getAccumulator`. */
   #batchAccumulators: (BaselineAccumulator | null | undefined)[] = [];
-  #hasUnlisted = false;
+  #hasUnlistedOperations = false;
 
   constructor(query: TraceCondition) {
     this.#pruner = compilePruner(getPrimarySpanCondition(query));
@@ -124,7 +124,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
     if (accumulator === undefined) return;
     const durations = toDurationHistogram(row);
     this.#allDurations.add(durations);
-    if (accumulator === null) this.#hasUnlisted = true;
+    if (accumulator === null) this.#hasUnlistedOperations = true;
     else {
       accumulator.calls += sumCounts(row.counts);
       accumulator.fineDurations.add(durations);
@@ -136,7 +136,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
   }
 
   result(): Baselines {
-    const hasMore = this.#hasUnlisted || this.#operations.size > maxListedOperations;
+    const hasMore = this.#hasUnlistedOperations || this.#operations.size > maxListedOperations;
     return { operations: selectBusiest([...this.#operations.values()]), all: this.#allDurations, hasMore };
   }
 
@@ -170,18 +170,18 @@ const selectBusiest = (operations: readonly OperationBaseline[]): OperationBasel
     .toSorted((a, b) => b.calls - a.calls || (toOperationKey(a) < toOperationKey(b) ? -1 : 1))
     .slice(0, maxListedOperations);
 
-/** With fewer calls, the slowest 5% is less than one call. */
+/** With fewer calls than this, the slowest 5% would be less than one call. */
 const minCalls = 20;
 const slowQuantile = 0.95;
 
 /**
  * Builds a condition that matches calls slower than the p95 of their operation and called address. Each address gets
- * its own threshold, because all requests to a slow server are slow. `operations` must list the busiest first: the rest
- * are dropped at a length limit, because a gateway sends the condition to its cells as a query string.
+ * its own threshold, because all requests to a slow server are slow. `operations` must list the busiest first. A
+ * gateway sends the condition to its cells as a query string, so the operations that exceed a length limit are dropped.
  */
 export function buildSlowCallCondition(operations: readonly OperationBaseline[]): SpanCondition {
-  const withKnownKind = operations.filter(({ kind }) => spanKinds.some((kindName) => kindName === kind));
-  const byName = Map.groupBy(withKnownKind, ({ service, name, kind }) =>
+  const operationsWithKnownKind = operations.filter(({ kind }) => spanKinds.some((kindName) => kindName === kind));
+  const byName = Map.groupBy(operationsWithKnownKind, ({ service, name, kind }) =>
     toOperationKey({ service, name, kind, to: '' }),
   );
   const slowCallConditions: SpanCondition[] = [];
@@ -224,7 +224,7 @@ function buildAddressConditions(address: string, addresses: readonly string[]): 
   if (addresses.length === 1) return [];
   return address === ''
     ? addresses.flatMap((otherAddress) =>
-        otherAddress === '' ? [] : [{ kind: 'not', of: matchAddress(otherAddress) }],
+        otherAddress === '' ? [] : [{ kind: 'not', operands: matchAddress(otherAddress) }],
       )
     : [matchAddress(address)];
 }

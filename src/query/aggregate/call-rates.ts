@@ -79,22 +79,24 @@ export interface SeriesIdentity {
  * One series per service. Its calls are the entry spans: server, consumer and root spans. Other spans are steps in
  * handling those calls.
  */
-export const byService: Grouping = { by: 'service', service: null, getSeries: getServiceSeries };
+export const serviceGrouping: Grouping = { by: 'service', service: null, getSeries: getServiceSeries };
 
 function getServiceSeries({ service, kind, isRoot }: SeriesLabels): SeriesIdentity {
   return { name: service, isCall: kind === serverKind || kind === consumerKind || isRoot };
 }
 
 /** One series per operation and span kind of a service. Every span counts as a call. */
-export const byOperation = (service: string): Grouping => ({
+export const createOperationGrouping = (service: string): Grouping => ({
   by: 'operation',
   service,
   getSeries: (labels) =>
     labels.service === service ? { name: labels.operation, kind: formatKind(labels.kind), isCall: true } : null,
 });
 
-/** Like `byOperation`, but also split by the called address where the operation's name does not identify it. */
-export const byCall = (service: string): Grouping => ({
+/**
+ * Like `createOperationGrouping`, but also split by the called address where the operation's name does not identify it.
+ */
+export const createCallGrouping = (service: string): Grouping => ({
   by: 'call',
   service,
   getSeries: ({ service: spanService, operation: name, kind, to }) =>
@@ -103,15 +105,15 @@ export const byCall = (service: string): Grouping => ({
       : null,
 });
 
-/** The single series that `byService` would produce for this service. */
-export const forWholeService = (service: string): Grouping => ({
+/** The single series that `serviceGrouping` would produce for this service. */
+export const createSingleServiceGrouping = (service: string): Grouping => ({
   by: 'service',
   service,
   getSeries: (labels) => (labels.service === service ? getServiceSeries(labels) : null),
 });
 
 /** One series per `service.version` of a service. Every span counts as a call. */
-export const byVersion = (service: string): Grouping => ({
+export const createVersionGrouping = (service: string): Grouping => ({
   by: 'version',
   service,
   getSeries: (labels) => (labels.service === service ? { name: labels.version, isCall: true } : null),
@@ -121,7 +123,7 @@ export const byVersion = (service: string): Grouping => ({
  * For each service, one series per address that it called or consumed messages from, and one for the calls that it
  * served. A service that has only other spans gets a series without calls.
  */
-export const byAddress: Grouping = {
+export const addressGrouping: Grouping = {
   by: 'address',
   service: null,
   getSeries: ({ service, kind, to }) =>
@@ -191,21 +193,24 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
     return labels !== null && !this.#hasUnknownName(labels) && this.#grouping.getSeries(labels)?.isCall === true;
   }
 
-  /** Admits the busiest series first. Batches arrive newest first, so the limit keeps the series that are busy now. */
+  /**
+   * Creates the series of a batch, busiest first. Batches arrive newest first, so the series limit keeps the series
+   * that are busy now.
+   */
   *beginRollups({ labels, rows }: Rollups, isCounted: (minute: number) => boolean): Generator<void, void, void> {
-    const byName = new Map<string, BatchSeries>();
+    const seriesByKey = new Map<string, BatchSeries>();
     const batch: (BatchSeries | null | undefined)[] = [];
-    let visitedRows = 0;
+    let visitedRowCount = 0;
     for (const row of rows) {
-      visitedRows += 1;
-      if (visitedRows % rowsPerYield === 0) yield;
+      visitedRowCount += 1;
+      if (visitedRowCount % rowsPerYield === 0) yield;
       const rowLabels = labels[row.series] ?? null;
       if (rowLabels === null || !isCounted(row.minute)) continue;
       let entry = batch[row.series];
-      if (entry === undefined) batch[row.series] = entry = this.#getBatchSeries(rowLabels, byName);
+      if (entry === undefined) batch[row.series] = entry = this.#getBatchSeries(rowLabels, seriesByKey);
       if (entry !== null) entry.callCount += countRollupSpans(row);
     }
-    for (const [key, entry] of [...byName].toSorted(([, a], [, b]) => b.callCount - a.callCount))
+    for (const [key, entry] of [...seriesByKey].toSorted(([, a], [, b]) => b.callCount - a.callCount))
       entry.accumulator = this.#getAccumulator(key, entry.identity);
     this.#batchSeries = batch;
   }
@@ -232,13 +237,13 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
   }
 
   /** Returns null if spans with these labels do not count. */
-  #getBatchSeries(labels: RollupLabels, byName: Map<string, BatchSeries>): BatchSeries | null {
+  #getBatchSeries(labels: RollupLabels, seriesByKey: Map<string, BatchSeries>): BatchSeries | null {
     const identity = this.#grouping.getSeries(labels);
     if (identity !== null && this.#hasUnknownName(labels)) this.hasMore = true;
     else if (identity !== null) {
       const key = `${identity.kind}\0${identity.to}\0${identity.name}`;
-      const entry = byName.get(key) ?? { identity, callCount: 0, accumulator: null };
-      byName.set(key, entry);
+      const entry = seriesByKey.get(key) ?? { identity, callCount: 0, accumulator: null };
+      seriesByKey.set(key, entry);
       return identity.isCall ? entry : null;
     }
     return null;
@@ -271,12 +276,12 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
 
 /** Converts a fine histogram to the buckets of `CallSeries.durations`. */
 function toPowerOfTwoBuckets(durations: DurationHistogram | null): number[] {
-  const coarse: number[] = [];
-  if (durations === null) return coarse;
+  const coarseBuckets: number[] = [];
+  if (durations === null) return coarseBuckets;
   const { buckets, counts } = durations;
   for (let i = 0; i < buckets.length; i += 1)
-    addToBucket(coarse, toCoarseBucket(buckets[i] as number), counts[i] as number);
-  return coarse;
+    addToBucket(coarseBuckets, toCoarseBucket(buckets[i] as number), counts[i] as number);
+  return coarseBuckets;
 }
 
 const toSeriesKey = ({ name, kind, to }: Pick<CallSeries, 'name' | 'kind' | 'to'>): string => `${name}\0${kind}\0${to}`;

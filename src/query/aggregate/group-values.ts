@@ -10,7 +10,10 @@ import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { joinInt64 } from '../filter/value-predicates.ts';
 
-/** The distinct values of a span. Empty if none of its values can form a group, and null if it lacks the attribute. */
+/**
+ * The distinct values that a span has for the key. Empty if none of them can form a group, and null if the span lacks
+ * the attribute.
+ */
 export type SpanGroupValues = readonly string[] | null;
 
 export interface GroupValueReader {

@@ -136,11 +136,14 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   readonly #request: GroupRequest;
   readonly #reader: GroupValueReader;
   /** Spans with one value, by that value. */
-  readonly #singleValued = new Map<string, SeriesAccumulator>();
+  readonly #singleValueGroups = new Map<string, SeriesAccumulator>();
   /** Spans with several values, by the set of values. */
-  readonly #multiValued = new Map<string, { readonly values: readonly string[]; readonly sum: SeriesAccumulator }>();
-  readonly #others = new SeriesAccumulator();
-  readonly #missingAttribute = new SeriesAccumulator();
+  readonly #multiValueGroups = new Map<
+    string,
+    { readonly values: readonly string[]; readonly sum: SeriesAccumulator }
+  >();
+  readonly #otherSpans = new SeriesAccumulator();
+  readonly #spansWithoutAttribute = new SeriesAccumulator();
   hasMore = false;
   spanCount = 0;
 
@@ -179,46 +182,50 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   }
 
   #getAccumulator(values: SpanGroupValues): SeriesAccumulator {
-    if (values === null) return this.#missingAttribute;
+    if (values === null) return this.#spansWithoutAttribute;
     const [value] = values;
-    if (value === undefined) return this.#others;
-    if (this.#singleValued.size + this.#multiValued.size >= maxDistinctValues) this.#evictSmallGroups();
+    if (value === undefined) return this.#otherSpans;
+    if (this.#singleValueGroups.size + this.#multiValueGroups.size >= maxDistinctValues) this.#evictSmallGroups();
     if (values.length === 1) {
-      let singleValued = this.#singleValued.get(value);
-      if (singleValued === undefined) this.#singleValued.set(value, (singleValued = new SeriesAccumulator()));
-      return singleValued;
+      let singleValueGroup = this.#singleValueGroups.get(value);
+      if (singleValueGroup === undefined)
+        this.#singleValueGroups.set(value, (singleValueGroup = new SeriesAccumulator()));
+      return singleValueGroup;
     }
-    const sorted = values.toSorted();
-    const id = JSON.stringify(sorted);
-    let multiValued = this.#multiValued.get(id);
-    if (multiValued === undefined)
-      this.#multiValued.set(id, (multiValued = { values: sorted, sum: new SeriesAccumulator() }));
-    return multiValued.sum;
+    const sortedValues = values.toSorted();
+    const id = JSON.stringify(sortedValues);
+    let multiValueGroup = this.#multiValueGroups.get(id);
+    if (multiValueGroup === undefined)
+      this.#multiValueGroups.set(id, (multiValueGroup = { values: sortedValues, sum: new SeriesAccumulator() }));
+    return multiValueGroup.sum;
   }
 
   /** Folds the smaller half of the groups into `others`. */
   #evictSmallGroups(): void {
     this.hasMore = true;
     const groups = [
-      ...Array.from(this.#singleValued, ([id, sum]) => ({ sum, evict: () => this.#singleValued.delete(id) })),
-      ...Array.from(this.#multiValued, ([id, { sum }]) => ({ sum, evict: () => this.#multiValued.delete(id) })),
+      ...Array.from(this.#singleValueGroups, ([id, sum]) => ({ sum, evict: () => this.#singleValueGroups.delete(id) })),
+      ...Array.from(this.#multiValueGroups, ([id, { sum }]) => ({
+        sum,
+        evict: () => this.#multiValueGroups.delete(id),
+      })),
     ].toSorted((a, b) => a.sum.spanCount - b.sum.spanCount);
     for (const { sum, evict } of groups.slice(0, maxDistinctValues / 2)) {
-      this.#others.merge(sum);
+      this.#otherSpans.merge(sum);
       evict();
     }
   }
 
   /** Returns the totals per value. A span with several values counts toward each of them. */
   #sumByValue(): ReadonlyMap<string, SeriesAccumulator> {
-    const sums = new Map(this.#singleValued);
+    const sums = new Map(this.#singleValueGroups);
     const clonedValues = new Set<string>();
-    for (const { values, sum } of this.#multiValued.values())
+    for (const { values, sum } of this.#multiValueGroups.values())
       for (const value of values) {
         if (!clonedValues.has(value)) {
-          const singleValued = sums.get(value);
+          const singleValueGroup = sums.get(value);
           sums.set(value, new SeriesAccumulator());
-          if (singleValued !== undefined) sums.get(value)?.merge(singleValued);
+          if (singleValueGroup !== undefined) sums.get(value)?.merge(singleValueGroup);
           clonedValues.add(value);
         }
         sums.get(value)?.merge(sum);
@@ -229,24 +236,24 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   result(scale: number): SpanGroups {
     const { steps, limit } = this.#request;
     const sums = this.#sumByValue();
-    const listed = [...sums]
+    const listedGroups = [...sums]
       .toSorted(
         ([valueA, { spanCount: spansA }], [valueB, { spanCount: spansB }]) =>
           spansB - spansA || (valueA < valueB ? -1 : 1),
       )
       .slice(0, limit);
-    const listedValues = new Set(listed.map(([value]) => value));
+    const listedValues = new Set(listedGroups.map(([value]) => value));
     const others = new SeriesAccumulator();
-    others.merge(this.#others);
-    for (const [value, sum] of this.#singleValued) if (!listedValues.has(value)) others.merge(sum);
-    for (const { values, sum } of this.#multiValued.values())
+    others.merge(this.#otherSpans);
+    for (const [value, sum] of this.#singleValueGroups) if (!listedValues.has(value)) others.merge(sum);
+    for (const { values, sum } of this.#multiValueGroups.values())
       if (!values.some((value) => listedValues.has(value))) others.merge(sum);
     const toOptionalSeries = (sum: SeriesAccumulator): SpanSeries | null =>
       sum.spanCount === 0 ? null : sum.toSeries(steps.count, scale);
     return {
-      groups: listed.map(([value, sum]) => ({ value, ...sum.toSeries(steps.count, scale) })),
+      groups: listedGroups.map(([value, sum]) => ({ value, ...sum.toSeries(steps.count, scale) })),
       others: toOptionalSeries(others),
-      without: toOptionalSeries(this.#missingAttribute),
+      without: toOptionalSeries(this.#spansWithoutAttribute),
       hasMore: this.hasMore,
     };
   }
@@ -273,15 +280,15 @@ export function mergeGroups(results: readonly SpanGroupsResult[], limit: number)
   const cellGroups = results.flatMap(({ groups }) =>
     groups.map((group) => ({ value: group.value, ...pickCounts(group) })),
   );
-  const merged = mergeByKey(cellGroups, ({ value }) => value, addSeries)
+  const mergedGroups = mergeByKey(cellGroups, ({ value }) => value, addSeries)
     .map((group) => ({ group, spans: sumCounts(group.calls) }))
     .toSorted((a, b) => b.spans - a.spans || compareStrings(a.group.value, b.group.value))
     .map(({ group }) => group);
   // A cell that truncated its list may have unlisted spans of a value that another cell lists.
   const isTruncated = results.some(({ groups }) => groups.length >= computeMaxGroups(groups[0]?.calls.length ?? 1));
   return {
-    groups: merged.slice(0, limit),
-    others: sumSeries([...merged.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),
+    groups: mergedGroups.slice(0, limit),
+    others: sumSeries([...mergedGroups.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),
     without: sumSeries(results.flatMap(({ without }) => without ?? [])),
     counted: mergeCountAccuracy(
       results.map(({ groups, counted }) => ({ counts: groups.map(({ calls }) => sumCounts(calls)), counted })),

@@ -30,7 +30,10 @@ export function mergeSummarisedFrom(results: readonly RollupCoverage[]): number 
   return completeFromTimesMs.length === 0 ? null : Math.max(...completeFromTimesMs);
 }
 
-/** Returns the time back to which all of several newest-first reads have searched, or null if all are complete. */
+/**
+ * Merges the progress of several reads that search newest first. Returns the time back to which all of them have
+ * searched, or null if all are complete.
+ */
 export const mergeProgress = (searchedToNs: readonly (bigint | null)[]): bigint | null =>
   searchedToNs.reduce((a, b) => (a === null || (b !== null && b > a) ? b : a), null);
 
@@ -41,8 +44,8 @@ export const mergeSamples = (results: readonly SampleCoverage[]): Sample => ({
 
 /** Merges the sample sizes of the cells that sampled. The other cells do not report their number of blocks. */
 export function mergeOptionalSamples(results: readonly Partial<SampleCoverage>[]): { readonly sample?: Sample } {
-  const sampled = results.flatMap(({ sample }) => (sample === undefined ? [] : [{ sample }]));
-  return sampled.length === 0 ? {} : { sample: mergeSamples(sampled) };
+  const sampledResults = results.flatMap(({ sample }) => (sample === undefined ? [] : [{ sample }]));
+  return sampledResults.length === 0 ? {} : { sample: mergeSamples(sampledResults) };
 }
 
 export function addCounts(a: readonly number[], b: readonly number[]): number[] {

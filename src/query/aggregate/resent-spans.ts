@@ -25,7 +25,8 @@ interface ResentOptions {
   /** Selects the resent exports that may have been counted twice. */
   readonly filter?: (resent: ResentSpans) => boolean;
   /**
-   * The number of blocks to read, at about a millisecond each. In older blocks, all resent spans are assumed to match.
+   * Maximum number of blocks to read, at about a millisecond each. In older blocks, all resent spans are assumed to
+   * match.
    */
   readonly maxBlocks?: number;
 }
@@ -82,7 +83,7 @@ export async function countResentSpans({ condition, time }: SpanSelection, view:
 
 export class SpanDeduplicator {
   readonly #capacity: number;
-  readonly #seen = new Set<string>();
+  readonly #seenSpanKeys = new Set<string>();
   readonly #scopeChecksums = new WeakMap<Scope, number>();
 
   /** Spans beyond the first `capacity` are not recorded, so their duplicates go undetected. */
@@ -92,7 +93,7 @@ export class SpanDeduplicator {
 
   /** Whether some duplicates may have gone undetected. */
   get isFull(): boolean {
-    return this.#seen.size >= this.#capacity;
+    return this.#seenSpanKeys.size >= this.#capacity;
   }
 
   /** `fields` must already have been read from the span in `bytes`. */
@@ -106,8 +107,8 @@ export class SpanDeduplicator {
     // Both sides of a call can share a span ID, so compare the content too. A byte sum ignores the order of attributes.
     const content = `${end - start} ${sumBytes(bytes, start, end)} ${scopeChecksum}`;
     const key = `${computeSpanKey(bytes, traceIdOffset, spanIdOffset)} ${content}`;
-    if (this.#seen.has(key)) return false;
-    if (this.#seen.size < this.#capacity) this.#seen.add(key);
+    if (this.#seenSpanKeys.has(key)) return false;
+    if (this.#seenSpanKeys.size < this.#capacity) this.#seenSpanKeys.add(key);
     return true;
   }
 }

@@ -53,20 +53,24 @@ export async function suggestConditions(
   const sample = collector.canSearchValues
     ? await sampleListing(view, { time, service: null }, (spans) => collector.addValues(spans))
     : null;
-  return { conditions: collector.top(limit), ...(sample && { sample }), ...toMoreFlag(collector.hasMore(limit)) };
+  return {
+    conditions: collector.getTopSuggestions(limit),
+    ...(sample && { sample }),
+    ...toMoreFlag(collector.hasMore(limit)),
+  };
 }
 
 /** Exact matches come first, then the others by their best rank in any cell. */
 export function mergeConditions(results: readonly ConditionList[], limit: number): ConditionList {
-  const merged = mergeByKey(
+  const mergedConditions = mergeByKey(
     results.flatMap(({ conditions }) => conditions.map((condition, rank) => ({ ...condition, rank }))),
     ({ condition }) => condition,
     (a, b) => ({ ...a, rank: Math.min(a.rank, b.rank) }),
   ).toSorted((a, b) => Number(b.isExact) - Number(a.isExact) || a.rank - b.rank);
   return {
-    conditions: merged.slice(0, limit).map(({ condition, isExact }) => ({ condition, isExact })),
+    conditions: mergedConditions.slice(0, limit).map(({ condition, isExact }) => ({ condition, isExact })),
     ...mergeOptionalSamples(results),
-    ...mergeMoreFlags(results, merged.length > limit),
+    ...mergeMoreFlags(results, mergedConditions.length > limit),
   };
 }
 
@@ -134,7 +138,7 @@ class SuggestionCollector {
     this.#candidates.set(id, { condition: createCondition(), rank, count: 1 });
   }
 
-  /** Whether `top(limit)` omits some candidates. */
+  /** Whether `getTopSuggestions(limit)` omits some candidates. */
   hasMore(limit: number): boolean {
     return this.#candidates.size > limit || this.#candidates.size >= maxCandidates;
   }
@@ -142,7 +146,7 @@ class SuggestionCollector {
   /**
    * Returns the closest matches first. Among equally close ones, services precede operations, which precede attributes.
    */
-  top(limit: number): SuggestedCondition[] {
+  getTopSuggestions(limit: number): SuggestedCondition[] {
     const getKindRank = ({ condition }: Candidate): number => kindOrder.indexOf(condition.kind);
     return [...this.#candidates.values()]
       .toSorted((a, b) => a.rank - b.rank || getKindRank(a) - getKindRank(b) || b.count - a.count)

@@ -119,7 +119,7 @@ export class ModelCallCounter {
    * Keyed by response ID, to detect duplicates: two instrumentations without a common parent span record the same call
    * in two traces.
    */
-  readonly #responses = new Map<string, Pick<ReportingSpan, 'name' | 'startNs' | 'endNs'>>();
+  readonly #spansByResponseId = new Map<string, Pick<ReportingSpan, 'name' | 'startNs' | 'endNs'>>();
 
   constructor(
     request: UsageRequest,
@@ -156,9 +156,11 @@ export class ModelCallCounter {
 
   #isDuplicate({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<SpanSlice>): boolean {
     if (responseId === null) return false;
-    const previous = this.#responses.get(responseId);
-    if (previous !== undefined && previous.name !== name && overlaps(previous, { startNs, endNs })) return true;
-    if (this.#responses.size < limits.countedSpansToldApart) this.#responses.set(responseId, { name, startNs, endNs });
+    const previousSpan = this.#spansByResponseId.get(responseId);
+    if (previousSpan !== undefined && previousSpan.name !== name && overlaps(previousSpan, { startNs, endNs }))
+      return true;
+    if (this.#spansByResponseId.size < limits.countedSpansToldApart)
+      this.#spansByResponseId.set(responseId, { name, startNs, endNs });
     return false;
   }
 }

@@ -36,7 +36,10 @@ export interface SampledCallGraph extends CallGraph {
   readonly firstMs: number | null;
 }
 
-/** Enough for a few time ranges and clients. Operation names that contain IDs make a sample large. */
+/**
+ * Enough samples for a few time ranges and clients. The limit is low because operation names that contain IDs make a
+ * sample large.
+ */
 const maxCachedSamples = 4;
 
 export class CallGraphSampler {
@@ -53,7 +56,7 @@ export class CallGraphSampler {
     const blocks = selectBlockRuns(windows, this.#runBytes);
     const applyWeights = async (builder: CallGraphBuilder): Promise<SampledCallGraph> => {
       const weights = new SpanWeights(builder.sampled, time);
-      // The weights prorate partial minutes, which saves scanning them.
+      // Extend the range to whole minutes. The weights prorate the partial minutes, so their spans need not be scanned.
       const wholeMinutes = {
         fromNs: time.fromNs - (time.fromNs % nsPerMinute),
         toNs: time.toNs - (time.toNs % nsPerMinute) + nsPerMinute - 1n,
@@ -64,17 +67,17 @@ export class CallGraphSampler {
         { condition: everySpan, time: wholeMinutes, steps: createDefaultSteps(time) },
         weights,
       );
-      const totalSpans = Math.round(weights.spanCount);
+      const totalSpanCount = Math.round(weights.spanCount);
       return {
         ...builder.result(weights),
-        sample: { spans: Math.min(builder.spanCount, totalSpans), of: totalSpans },
+        sample: { spans: Math.min(builder.spanCount, totalSpanCount), of: totalSpanCount },
         firstMs: builder.firstMs,
       };
     };
     if (blocks.some(({ role }) => role !== 'all')) return this.#useCachedSample(blocks, view, shouldStop, applyWeights);
     const sample = new CallGraphSample(view.visibility, time);
     return sample.extend(blocks, view, shouldStop, async (builder) => {
-      if (sample.visitedBlocks < blocks.length) return applyWeights(builder);
+      if (sample.visitedBlockCount < blocks.length) return applyWeights(builder);
       return {
         ...builder.result(),
         sample: { spans: builder.spanCount, of: builder.spanCount },
@@ -89,7 +92,7 @@ export class CallGraphSampler {
     shouldStop: () => boolean,
     applyWeights: SampleConsumer,
   ): Promise<SampledCallGraph> {
-    const runs = new Set(blocks.map(({ window: { log }, runStart }) => `${log} ${runStart}`));
+    const runs = new Set(blocks.map(({ window: { log }, runStartIndex }) => `${log} ${runStartIndex}`));
     const key = JSON.stringify([view.visibility.cacheKey, blocks.length, ...runs]);
     const sample = this.#cache.getOrCreate(key, () => new CallGraphSample(view.visibility, allTime));
     try {
@@ -105,7 +108,7 @@ export class CallGraphSampler {
 type SampleConsumer = (builder: CallGraphBuilder) => Promise<SampledCallGraph>;
 
 class CallGraphSample implements BlockVisitor {
-  visitedBlocks = 0;
+  visitedBlockCount = 0;
   readonly #builder: CallGraphBuilder;
   #queueTail: Promise<unknown> = Promise.resolve();
 
@@ -142,16 +145,16 @@ class CallGraphSample implements BlockVisitor {
  * cell. `spanCounts` holds the span count of each cell in each time step.
  */
 export function estimateColocationProbability(spanCounts: readonly (readonly number[])[]): number {
-  let colocated = 0;
-  let total = 0;
+  let colocatedSpanCount = 0;
+  let totalSpanCount = 0;
   for (const step of spanCounts[0]?.keys() ?? []) {
     const counts = spanCounts.map((cell) => cell[step] ?? 0);
     const sum = sumCounts(counts);
     if (sum === 0) continue;
-    total += sum;
-    colocated += sumCounts(counts.map((count) => count ** 2)) / sum;
+    totalSpanCount += sum;
+    colocatedSpanCount += sumCounts(counts.map((count) => count ** 2)) / sum;
   }
-  return total === 0 ? 1 : colocated / total;
+  return totalSpanCount === 0 ? 1 : colocatedSpanCount / totalSpanCount;
 }
 
 /**

@@ -51,10 +51,11 @@ interface EdgeAccumulator {
   readonly fineDurations: HistogramAccumulator;
 }
 
-const kinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
+const spanKindCodes = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
 const spansPerYield = 64;
 /**
- * A sample counts every fourth trace. Sampling all traces of fewer blocks would leave more parents outside the sample.
+ * A sample includes every fourth trace of its blocks. Including all traces of fewer blocks would leave more parents
+ * outside the sample.
  */
 export const traceSamplingInterval = 4;
 /** The attributes that name a system, with the current name before the deprecated one. */
@@ -136,18 +137,18 @@ export class CallGraphBuilder {
     this.#addNode(service, 'service');
     const call = { isError: statusCode === statusCodes.error, durationNs: fields.durationNs };
     const database =
-      kind === kinds.client && !hasAddress ? readSystemName(bytes, attributes, systemKeys.database) : null;
+      kind === spanKindCodes.client && !hasAddress ? readSystemName(bytes, attributes, systemKeys.database) : null;
     const broker =
-      !hasAddress && (kind === kinds.producer || kind === kinds.consumer)
+      !hasAddress && (kind === spanKindCodes.producer || kind === spanKindCodes.consumer)
         ? readSystemName(bytes, attributes, systemKeys.messaging)
         : null;
     if (database !== null) this.#addCall(service, this.#addNode(database, 'database'), [series], call);
     if (broker !== null) {
       this.#addNode(broker, 'messaging');
-      if (kind === kinds.producer) this.#addCall(service, broker, [series], call);
+      if (kind === spanKindCodes.producer) this.#addCall(service, broker, [series], call);
       else this.#addCall(broker, service, [series], call);
-    } else if (parentSpanIdLength === spanIdBytes && !(hasAddress && kind === kinds.consumer)) {
-      const serverKey = kind === kinds.server || kind === kinds.consumer ? key : null;
+    } else if (parentSpanIdLength === spanIdBytes && !(hasAddress && kind === spanKindCodes.consumer)) {
+      const serverKey = kind === spanKindCodes.server || kind === spanKindCodes.consumer ? key : null;
       this.#children.push({
         ...call,
         service,
@@ -248,10 +249,10 @@ export function findNearbyNodes(
 ): ReadonlySet<string> {
   const nearbyNodes = new Set([center]);
   for (let hop = 0; hop < hops; hop += 1) {
-    const reached = new Set(nearbyNodes);
+    const reachedNodes = new Set(nearbyNodes);
     for (const { from, to } of edges) {
-      if (reached.has(from)) nearbyNodes.add(to);
-      if (reached.has(to)) nearbyNodes.add(from);
+      if (reachedNodes.has(from)) nearbyNodes.add(to);
+      if (reachedNodes.has(to)) nearbyNodes.add(from);
     }
   }
   return nearbyNodes;

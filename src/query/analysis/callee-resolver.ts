@@ -1,7 +1,7 @@
 /**
  * Resolves the addresses that services call to the services or systems behind them. Rollups record how often a service
- * called an address, but not what responded, so a few of the calls are sampled from the start of the newest complete
- * hour. The result is cached for that hour, which keeps the service map stable across reloads.
+ * called an address, but not which service responded, so a few of the calls are sampled from the start of the newest
+ * complete hour. The result is cached for that hour, which keeps the service map stable across reloads.
  */
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
@@ -35,10 +35,10 @@ interface AddressCalls {
 /** An address may be served by two services in equal parts. A smaller sample would often miss one of the two. */
 const minSampledCalls = 8;
 /**
- * Lengths of time from the start of the hour. The shortest that has enough calls is sampled. Most addresses are called
- * continuously, so the first usually suffices.
+ * The durations of the prefixes of an hour that are tried. The shortest prefix that has enough calls is sampled. Most
+ * addresses are called continuously, so the first usually suffices.
  */
-const samplePrefixesNs = [nsPerMinute, 10n * nsPerMinute];
+const samplePrefixDurationsNs = [nsPerMinute, 10n * nsPerMinute];
 /** The callee's spans arrive slightly later than the caller's. */
 const lateSpanGraceNs = 2n * nsPerMinute;
 const maxCacheEntries = 10_000;
@@ -75,8 +75,8 @@ export class CalleeResolver {
     if (hour === undefined) return [];
     let callees: readonly Callee[] = [];
     let toNs = hour.fromNs;
-    for (const lengthNs of [...samplePrefixesNs, hour.toNs - hour.fromNs]) {
-      toNs = hour.fromNs + lengthNs;
+    for (const durationNs of [...samplePrefixDurationsNs, hour.toNs - hour.fromNs]) {
+      toNs = hour.fromNs + durationNs;
       callees = await sampleCallees(spans, { fromNs: hour.fromNs, toNs }, options);
       if (callees.length >= minSampledCalls) break;
     }

@@ -50,7 +50,7 @@ async function sampleStratified(
   analyzer: DifferenceAnalyzer,
   options: SearchOptions,
 ): Promise<[TraceSample, TraceSample]> {
-  const operationCounts = new OperationCounts(inside);
+  const operationCounter = new OperationCounter(inside);
   const startMs = options.clock.monotonicMs();
   const insideSample = await sampleTraces(
     {
@@ -58,7 +58,7 @@ async function sampleStratified(
       time,
       maxTraces: limits.comparedTracesMax,
       *visit(spans) {
-        operationCounts.add(spans);
+        operationCounter.add(spans);
         yield* analyzer.add('inside', spans);
       },
     },
@@ -68,13 +68,17 @@ async function sampleStratified(
   // A larger control group gives a small inside sample more statistical power.
   const outsidePerInside = Math.max(1, Math.floor(limits.comparedTracesMax / Math.max(1, insideSample.traces)));
   const seenTraceIds = new Set<string>();
-  // Divide the time evenly. On a busy node, the first operation would use all of it and then appear to be the
-  // difference.
-  const splitDeadline = (remainingSamples: number): number => {
+  // Divide the time budget evenly among the operations. Otherwise, on a busy node, the first operation would use all of
+  // it and then appear to be the difference.
+  const splitDeadline = (remainingSampleCount: number): number => {
     const currentMs = options.clock.monotonicMs();
-    return currentMs + Math.max(0, options.deadlineMs - currentMs) / remainingSamples;
+    return currentMs + Math.max(0, options.deadlineMs - currentMs) / remainingSampleCount;
   };
-  const sampleOutside = (traces: TraceCondition, maxTraces: number, remainingSamples: number): Promise<TraceSample> =>
+  const sampleOutside = (
+    traces: TraceCondition,
+    maxTraces: number,
+    remainingSampleCount: number,
+  ): Promise<TraceSample> =>
     sampleTraces(
       {
         traces,
@@ -87,12 +91,13 @@ async function sampleStratified(
           return analyzer.add('outside', spans);
         },
       },
-      { ...options, deadlineMs: splitDeadline(remainingSamples) },
+      { ...options, deadlineMs: splitDeadline(remainingSampleCount) },
     );
-  const { counts } = operationCounts;
+  const { counts } = operationCounter;
   for (const [index, { condition, traces }] of counts.entries())
     await sampleOutside(narrowQuery(outside, condition), outsidePerInside * traces, counts.length - index);
-  // An operation that always fails has no outside traces. Fill up with others, so that it shows up as the difference.
+  // An operation that always fails has no outside traces. Fill the control group with traces of other operations, so
+  // that the failing operation is reported as the difference.
   const targetSize = outsidePerInside * insideSample.traces;
   const fillerSample =
     seenTraceIds.size < targetSize ? await sampleOutside(outside, targetSize - seenTraceIds.size, 1) : null;
@@ -103,7 +108,7 @@ async function sampleStratified(
 }
 
 /** Counts traces by the operation of their first matching span. */
-class OperationCounts {
+class OperationCounter {
   readonly #matcher: SpanMatcher;
   readonly #fields = new SpanFields();
   readonly #counts = new Map<string, { readonly condition: SpanCondition; traces: number }>();

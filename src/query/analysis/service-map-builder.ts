@@ -1,7 +1,7 @@
 /**
- * Builds the service map. A dependency is all calls of one service to one address. Its numbers come from rollups, so
- * they are exact, and callee-resolver.ts determines what is behind the address. Calls without an address come from
- * call-graph.ts.
+ * Builds the service map. A dependency consists of all calls of one service to one address. Its counts come from
+ * rollups, so they are exact, and callee-resolver.ts determines which service or system is behind the address. Calls
+ * without an address come from call-graph.ts.
  */
 import { mergeDurations } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
@@ -34,7 +34,7 @@ export interface Neighborhood {
 
 export interface ServiceMapResult extends SampledCallGraph, RollupCoverage {}
 
-/** Extracts the dependencies from series that are grouped `byAddress`. */
+/** Extracts the dependencies from series that use `addressGrouping`. */
 export function findDependencies(allSeries: readonly CallSeries[]): MapDependency[] {
   const dependencies = allSeries.filter(({ to = '', calls }) => to !== '' && sumCounts(calls) > 0);
   const toAddressKey = ({ name, to }: CallSeries): string => JSON.stringify([name, to]);
@@ -46,7 +46,7 @@ export function findDependencies(allSeries: readonly CallSeries[]): MapDependenc
       kind: 'span-kind',
       value: spanKinds.findIndex((kindName) => kindName === series.kind),
     };
-    return { series, condition: { kind: 'and', of: [kind, address] } };
+    return { series, condition: { kind: 'and', operands: [kind, address] } };
   });
 }
 
@@ -196,9 +196,9 @@ function createBackendEdge({ series }: ResolvedDependency, from: string, to: str
 }
 
 /** Merges the edges between the same pair of nodes, and sorts them by descending calls. */
-function mergeEdges(unmerged: readonly MapEdge[]): MapEdge[] {
+function mergeEdges(unmergedEdges: readonly MapEdge[]): MapEdge[] {
   const toEdgeKey = ({ from, to }: MapEdge): string => JSON.stringify([from, to]);
-  const edges = [...Map.groupBy(unmerged, toEdgeKey).values()].map((parallelEdges) => {
+  const edges = [...Map.groupBy(unmergedEdges, toEdgeKey).values()].map((parallelEdges) => {
     const [first, ...others] = parallelEdges as [MapEdge, ...MapEdge[]];
     if (others.length === 0) return first;
     const durations: number[] = [];
@@ -220,8 +220,9 @@ function mergeEdges(unmerged: readonly MapEdge[]): MapEdge[] {
 /** Sets `otherCalls` to the number of calls that a service served beyond those on its incoming edges. */
 function withOtherCalls(node: MapNode, allSeries: readonly CallSeries[], edges: readonly MapEdge[]): MapNode {
   if (node.kind !== 'service') return node;
-  const served = allSeries.filter(({ name, kind }) => name === node.name && kind === 'server');
-  const incoming = edges.filter(({ to }) => to === node.name);
-  const otherCalls = sumCounts(served.flatMap(({ calls }) => calls)) - sumCounts(incoming.map(({ calls }) => calls));
+  const serverSeries = allSeries.filter(({ name, kind }) => name === node.name && kind === 'server');
+  const incomingEdges = edges.filter(({ to }) => to === node.name);
+  const otherCalls =
+    sumCounts(serverSeries.flatMap(({ calls }) => calls)) - sumCounts(incomingEdges.map(({ calls }) => calls));
   return otherCalls > 0 ? { ...node, otherCalls } : node;
 }

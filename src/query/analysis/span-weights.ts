@@ -63,7 +63,7 @@ export class SampledSpans {
 }
 
 export class SpanWeights implements Aggregator<SpanWeights> {
-  readonly #sampled: SampledSpans;
+  readonly #sampledSpans: SampledSpans;
   /** The fraction of each minute that lies in the time range. */
   readonly #minuteFractions = new Map<number, number>();
   readonly #time: TimeRangeNs;
@@ -73,9 +73,9 @@ export class SpanWeights implements Aggregator<SpanWeights> {
   /** The estimated number of stored spans in the time range. */
   spanCount = 0;
 
-  /** The weights scale `sampled` to the stored spans that start in `time`. */
-  constructor(sampled: SampledSpans, time: TimeRangeNs) {
-    this.#sampled = sampled;
+  /** The weights scale `sampledSpans` to the stored spans that start in `time`. */
+  constructor(sampledSpans: SampledSpans, time: TimeRangeNs) {
+    this.#sampledSpans = sampledSpans;
     this.#time = time;
   }
 
@@ -84,7 +84,7 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     this.#minuteFractions.set(row.minute, fraction);
     const spanCount = fraction * countRollupSpans(row);
     this.spanCount += spanCount;
-    const group = labels === null ? undefined : this.#sampled.findGroup(labels);
+    const group = labels === null ? undefined : this.#sampledSpans.findGroup(labels);
     const series = group?.series.get(labels?.operation ?? '');
     if (series !== undefined && series.spanCount > 0) increment(this.#storedCounts, series, spanCount);
     else if (group !== undefined) increment(this.#unsampledCounts, group, spanCount);
@@ -107,15 +107,15 @@ export class SpanWeights implements Aggregator<SpanWeights> {
   }
 
   /**
-   * Returns the number of calls that one sampled call represents. `sides` holds the series of its caller and callee
-   * spans, of which the rarer gives the better estimate.
+   * Returns the number of calls that one sampled call represents. `endpointSeries` holds the series of its caller and
+   * callee spans. The rarer of the two series gives the better estimate.
    */
-  getWeight(sides: readonly SampledSeries[]): number {
-    const [rarest] = sides
+  getWeight(endpointSeries: readonly SampledSeries[]): number {
+    const [rarest] = endpointSeries
       .filter(({ group, spanCount }) => spanCount > 0 && !group.hasLongName)
       .map((series) => ({ series, stored: this.#storedCounts.get(series) ?? 0 }))
       .toSorted((a, b) => a.stored - b.stored);
-    if (rarest === undefined) return this.spanCount / Math.max(1, this.#sampled.spanCount);
+    if (rarest === undefined) return this.spanCount / Math.max(1, this.#sampledSpans.spanCount);
     const { series, stored } = rarest;
     return stored / series.spanCount + (this.#unsampledCounts.get(series.group) ?? 0) / series.group.spanCount;
   }

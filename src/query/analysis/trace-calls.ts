@@ -76,7 +76,7 @@ export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, Cal
  */
 export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): readonly TraceCall<Source>[] {
   const agents = spans.flatMap(({ metadata }) => (metadata?.kind === 'agent' ? metadata : []));
-  const traceMetadata = buildInherited((name) => {
+  const traceMetadata = buildInheritedMetadata((name) => {
     const [value = null, ...others] = new Set(agents.flatMap((agent) => agent[name] ?? []));
     return others.length === 0 ? value : null;
   });
@@ -87,20 +87,22 @@ export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): read
       const { metadata } = span;
       const parentContext = contexts[depth - 1] ?? traceMetadata;
       const context =
-        metadata?.kind === 'agent' ? buildInherited((name) => metadata[name] ?? parentContext[name]) : parentContext;
+        metadata?.kind === 'agent'
+          ? buildInheritedMetadata((name) => metadata[name] ?? parentContext[name])
+          : parentContext;
       contexts[depth] = context;
       return { ...span, depth, context };
     },
   );
   return findModelCalls(tree).map((call) => ({
     ...call,
-    ...buildInherited(
+    ...buildInheritedMetadata(
       (name) => call.spans.flatMap(({ metadata }) => metadata?.[name] ?? [])[0] ?? call.spans[0].context[name],
     ),
   }));
 }
 
-const buildInherited = (getValue: (name: keyof InheritedMetadata) => string | null): InheritedMetadata => ({
+const buildInheritedMetadata = (getValue: (name: keyof InheritedMetadata) => string | null): InheritedMetadata => ({
   agent: getValue('agent'),
   user: getValue('user'),
   conversation: getValue('conversation'),
@@ -111,7 +113,8 @@ export const priceCall = (call: BilledCall, estimateCost: CallCostEstimator): nu
   call.cost ?? (hasTokens(call.tokens) ? estimateCost(call) : null);
 
 /**
- * A call that failed without tokens is free. One that succeeded without them, as streams often do, has an unknown cost.
+ * Whether the call may have cost money. A call that failed without reporting tokens is free. A call that succeeded
+ * without reporting tokens, as streaming calls often do, has an unknown cost.
  */
 export const isBillable = ({ tokens, spans: [span] }: Pick<TraceCall<unknown>, 'tokens' | 'spans'>): boolean =>
   hasTokens(tokens) || (!span.isError && span.metadata?.kind === 'model');

@@ -24,7 +24,8 @@ import { computeSignedLikelihoodRoot } from './likelihood-ratio.ts';
 
 export interface TraceDifference {
   /**
-   * The condition that some span of each counted trace meets. Null if the traces have only repeated `calls` in common.
+   * The condition that some span of each trace with this feature meets. Null if the traces have only repeated `calls`
+   * in common.
    */
   readonly condition: SpanCondition | null;
   /** Other conditions that hold for exactly the same traces. */
@@ -33,11 +34,11 @@ export interface TraceDifference {
   readonly inside: number;
   readonly outside: number;
   /** An operation that the same traces call more often, or null if there is none. */
-  readonly calls: RepeatedCalls | null;
+  readonly calls: RepeatedCallCounts | null;
 }
 
 /** The median number of calls to an operation on each side, among the traces that call it. */
-export interface RepeatedCalls {
+export interface RepeatedCallCounts {
   readonly service: string;
   readonly operation: string;
   /** The called address, if the operation's name does not identify it. */
@@ -60,7 +61,7 @@ interface Feature {
   readonly inside: SideCount;
   readonly outside: SideCount;
   /** A bitset of the traces that have the feature. */
-  traces: bigint;
+  traceBitset: bigint;
 }
 
 /** `inside` is the set of traces of interest, and `outside` is the control group. */
@@ -75,7 +76,7 @@ interface ScopeFeatures {
 
 interface SignificantFeature extends Readonly<Record<Side, number>> {
   readonly key: string;
-  readonly traces: bigint;
+  readonly traceBitset: bigint;
   readonly score: number;
   /** Whether the feature is more frequent inside than outside. */
   readonly isOverrepresented: boolean;
@@ -86,7 +87,7 @@ const maxFeatures = 30_000;
 const maxSpansPerTrace = 5_000;
 const spansPerYield = 64;
 const featuresPerYield = 512;
-/** A smaller sample can have any feature in common by chance. */
+/** In a smaller sample, any feature can be shared by chance. */
 const minTracesPerSide = 4;
 const maxDifferences = 20;
 const maxEquivalentConditions = 10;
@@ -201,14 +202,18 @@ export class DifferenceAnalyzer {
     let feature = this.#features.get(key);
     if (feature === undefined) {
       if (this.#features.size >= maxFeatures) return false;
-      feature = { inside: { count: 0, lastTraceNumber: 0 }, outside: { count: 0, lastTraceNumber: 0 }, traces: 0n };
+      feature = {
+        inside: { count: 0, lastTraceNumber: 0 },
+        outside: { count: 0, lastTraceNumber: 0 },
+        traceBitset: 0n,
+      };
       this.#features.set(key, feature);
     }
     const sideCount = feature[side];
     if (sideCount.lastTraceNumber === traceNumber) return false;
     sideCount.lastTraceNumber = traceNumber;
     sideCount.count += 1;
-    feature.traces |= 1n << BigInt(traceNumber);
+    feature.traceBitset |= 1n << BigInt(traceNumber);
     return true;
   }
 
@@ -219,11 +224,11 @@ export class DifferenceAnalyzer {
   *compare(isImplied: (condition: SpanCondition) => boolean): Generator<void, TraceDifference[], void> {
     const { inside, outside } = this.#traceCounts;
     const allTraces = (1n << BigInt(inside + outside + 1)) - 2n;
-    const significant: SignificantFeature[] = [];
-    let visitedFeatures = 0;
-    for (const [key, { traces, ...sideCounts }] of this.#features) {
-      visitedFeatures += 1;
-      if (visitedFeatures % featuresPerYield === 0) yield;
+    const significantFeatures: SignificantFeature[] = [];
+    let visitedFeatureCount = 0;
+    for (const [key, { traceBitset, ...sideCounts }] of this.#features) {
+      visitedFeatureCount += 1;
+      if (visitedFeatureCount % featuresPerYield === 0) yield;
       if (key.codePointAt(0) === valueTypes.integer && this.#counterAttributes.has(getAttributePrefix(key))) continue;
       const counts = { inside: sideCounts.inside.count, outside: sideCounts.outside.count };
       const score = computeScore(counts, { inside, outside });
@@ -231,9 +236,9 @@ export class DifferenceAnalyzer {
       if (score <= 0) continue;
       const condition = key.startsWith(callCountTag) ? null : toCondition(key);
       if (condition === null || !isImplied(condition))
-        significant.push({ key, traces, ...counts, score, isOverrepresented });
+        significantFeatures.push({ key, traceBitset, ...counts, score, isOverrepresented });
     }
-    const ordered = significant
+    const orderedFeatures = significantFeatures
       // On equal scores, the highest threshold comes first.
       .toSorted(
         (a, b) =>
@@ -241,24 +246,24 @@ export class DifferenceAnalyzer {
       )
       .filter(createThresholdFilter());
     // Group the features that split the traces the same way, treating a set and its complement as equal.
-    const bySet = Map.groupBy(ordered, ({ traces, isOverrepresented }) =>
-      isOverrepresented ? traces : allTraces ^ traces,
+    const featuresByTraceSet = Map.groupBy(orderedFeatures, ({ traceBitset, isOverrepresented }) =>
+      isOverrepresented ? traceBitset : allTraces ^ traceBitset,
     );
-    return [...bySet.values()].slice(0, maxDifferences).flatMap((equivalent) => {
-      const isOverrepresented = equivalent.some((feature) => feature.isOverrepresented);
-      const common = equivalent.filter((feature) => feature.isOverrepresented === isOverrepresented);
-      const callCountFeature = common.find(({ key }) => key.startsWith(callCountTag));
-      const conditionFeatures = common.filter(({ key }) => !key.startsWith(callCountTag));
+    return [...featuresByTraceSet.values()].slice(0, maxDifferences).flatMap((equivalentFeatures) => {
+      const isOverrepresented = equivalentFeatures.some((feature) => feature.isOverrepresented);
+      const commonFeatures = equivalentFeatures.filter((feature) => feature.isOverrepresented === isOverrepresented);
+      const callCountFeature = commonFeatures.find(({ key }) => key.startsWith(callCountTag));
+      const conditionFeatures = commonFeatures.filter(({ key }) => !key.startsWith(callCountTag));
       const calls = callCountFeature === undefined ? null : this.#findRepeatedCalls(callCountFeature.key);
       // Large traces can have thousands of values in common.
-      const shortest = conditionFeatures
+      const shortestFeatures = conditionFeatures
         .toSorted((a, b) => a.key.length - b.key.length)
         .slice(0, 3 * maxEquivalentConditions);
-      const [condition = null, ...also] = shortest
+      const [condition = null, ...also] = shortestFeatures
         .map(({ key }) => toCondition(key))
         .filter((candidate) => candidate !== null)
         .toSorted((a, b) => computeDisplayRank(a) - computeDisplayRank(b));
-      const [first] = common;
+      const [first] = commonFeatures;
       if ((condition === null && calls === null) || first === undefined) return [];
       return [
         {
@@ -273,18 +278,18 @@ export class DifferenceAnalyzer {
   }
 
   /** Returns null unless the median number of calls is higher inside than outside. */
-  #findRepeatedCalls(key: string): RepeatedCalls | null {
+  #findRepeatedCalls(key: string): RepeatedCallCounts | null {
     const operation = key.slice(2);
     const calls = this.#callCounts.get(operation) ?? { inside: [], outside: [] };
-    const [inside, outside] = [median(calls.inside), median(calls.outside)];
+    const [inside, outside] = [computeMedian(calls.inside), computeMedian(calls.outside)];
     const { service, to: address, name } = parseOperation(Buffer.from(operation, 'latin1'));
-    const called = { service, operation: name, ...(address === '' ? {} : { to: address }) };
-    return inside > outside ? { ...called, inside, outside } : null;
+    const calledOperation = { service, operation: name, ...(address === '' ? {} : { to: address }) };
+    return inside > outside ? { ...calledOperation, inside, outside } : null;
   }
 }
 
 /** Returns 0 for an empty array. */
-const median = (counts: readonly number[]): number =>
+const computeMedian = (counts: readonly number[]): number =>
   counts.toSorted((a, b) => a - b)[Math.floor(counts.length / 2)] ?? 0;
 
 /** Returns the part of an attribute's feature key that holds its type and name, which is the message's first field. */
@@ -342,10 +347,14 @@ function* listAttributeFeatures(
 
 /** Parses the operation in a feature key. See `operationTag`. */
 function parseOperation(bytes: Buffer): { readonly service: string; readonly to: string; readonly name: string } {
-  const first = bytes.indexOf(0);
-  const second = bytes.indexOf(0, first + 1);
+  const firstSeparator = bytes.indexOf(0);
+  const secondSeparator = bytes.indexOf(0, firstSeparator + 1);
   const decode = (rangeStart: number, end?: number): string => bytes.toString('utf8', rangeStart, end);
-  return { service: decode(0, first), to: decode(first + 1, second), name: decode(second + 1) };
+  return {
+    service: decode(0, firstSeparator),
+    to: decode(firstSeparator + 1, secondSeparator),
+    name: decode(secondSeparator + 1),
+  };
 }
 
 /** Returns null if the feature has invalid UTF-8, which no query can express. */

@@ -24,8 +24,8 @@ const spansPerYield = 64;
 /** Larger traces would take too long, and are skipped. */
 const maxSpansPerTrace = 5_000;
 /**
- * Each call repeats the conversation history, so the first few contain the prompt. Very large spans are too slow to
- * decode.
+ * Limits on the spans that are decoded to find the prompt. Each call repeats the conversation history, so the first few
+ * calls contain the prompt. Very large spans are too slow to decode.
  */
 const [maxPromptSpans, maxPromptSpanBytes] = [4, 1024 * 1024];
 const maxExcerptCharacters = 300;

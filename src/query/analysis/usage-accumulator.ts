@@ -35,7 +35,7 @@ const countTokens = ({ read, written }: UsageTotals): number => read + written;
 
 export class UsageAccumulator {
   readonly #stepCount: number;
-  readonly #sums = new Map<string, ModelUsage & { readonly overTime: Series | null }>();
+  readonly #usageByKey = new Map<string, ModelUsage & { readonly overTime: Series | null }>();
   readonly #overallSeries: Series;
   #hasMore = false;
 
@@ -64,27 +64,30 @@ export class UsageAccumulator {
   }
 
   result(): AccumulatedUsage {
-    const sorted = [...this.#sums.values()].toSorted((a, b) => countTokens(b) - countTokens(a) || b.calls - a.calls);
-    const hasMore = this.#hasMore || sorted.length > maxListedValues;
-    return { usage: sorted.slice(0, maxListedValues), overTime: this.#overallSeries, hasMore };
+    const sortedUsage = [...this.#usageByKey.values()].toSorted(
+      (a, b) => countTokens(b) - countTokens(a) || b.calls - a.calls,
+    );
+    const hasMore = this.#hasMore || sortedUsage.length > maxListedValues;
+    return { usage: sortedUsage.slice(0, maxListedValues), overTime: this.#overallSeries, hasMore };
   }
 
   /**
-   * Adds `usage` to the totals of its value and model. Returns the time series to which the caller must add its steps,
-   * or null if none is stored, which is also the case once any of its steps is unknown.
+   * Adds `usage` to the totals of its value and model. Returns the time series to which the caller must add the
+   * per-step counts. Returns null if no series is stored, either for lack of room or because some of its per-step
+   * counts are unknown.
    */
   #add(usage: ModelUsage, hasSteps = true): Series | null {
     const key = JSON.stringify([usage.value, usage.model]);
-    const existing = this.#sums.get(key);
+    const existing = this.#usageByKey.get(key);
     const isLong = usage.value === longValuePlaceholder || usage.model === longValuePlaceholder;
-    if (isLong || (existing === undefined && this.#sums.size >= maxDistinctValues)) {
+    if (isLong || (existing === undefined && this.#usageByKey.size >= maxDistinctValues)) {
       this.#hasMore = true;
       return null;
     }
-    const hasRoom = (this.#sums.size + 1) * this.#stepCount <= maxStoredSteps;
+    const hasRoom = (this.#usageByKey.size + 1) * this.#stepCount <= maxStoredSteps;
     const series = existing === undefined ? (hasRoom ? createEmptySeries(this.#stepCount) : null) : existing.overTime;
     const overTime = hasSteps ? series : null;
-    this.#sums.set(key, { ...(existing === undefined ? usage : mergeUsage(existing, usage)), overTime });
+    this.#usageByKey.set(key, { ...(existing === undefined ? usage : mergeUsage(existing, usage)), overTime });
     return overTime;
   }
 }

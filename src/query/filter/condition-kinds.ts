@@ -148,12 +148,13 @@ export const conditionKinds: {
     cost: 0,
   }),
   text: ({ text, speaker }) => {
-    const fullText = new FullTextMatcher(text);
-    const requiredSubstring = fullText.commonSubstring.length >= minSubstringBytes ? fullText.commonSubstring : null;
-    const residual: ResidualPredicate = {
+    const fullTextMatcher = new FullTextMatcher(text);
+    const requiredSubstring =
+      fullTextMatcher.commonSubstring.length >= minSubstringBytes ? fullTextMatcher.commonSubstring : null;
+    const residualPredicate: ResidualPredicate = {
       requiredSubstring,
       matches: (bytes, { start, end }) =>
-        fullText.matches(span, bytes, start, end) &&
+        fullTextMatcher.matches(span, bytes, start, end) &&
         (speaker === undefined || containsMessageText(readSpan(emptyScope, bytes, start, end), text, speaker)),
     };
     return {
@@ -165,9 +166,9 @@ export const conditionKinds: {
         () =>
         ({ resourceBytes, scopeBytes }) =>
           (speaker === undefined &&
-            (fullText.matches(resourceSpans, resourceBytes, 0, resourceBytes.length) ||
-              fullText.matches(scopeSpans, scopeBytes, 0, scopeBytes.length))) ||
-          residual,
+            (fullTextMatcher.matches(resourceSpans, resourceBytes, 0, resourceBytes.length) ||
+              fullTextMatcher.matches(scopeSpans, scopeBytes, 0, scopeBytes.length))) ||
+          residualPredicate,
       cost: 2,
       requiredSubstring,
     };
@@ -206,12 +207,12 @@ export const conditionKinds: {
       key === null ? compileAnyAttributeTest(test, shards) : compileAttributeTest(key, test, shards),
     compileForSpan: () => {
       const predicate = AttributeMatcher.compile(key, test);
-      const residual: ResidualPredicate = {
+      const residualPredicate: ResidualPredicate = {
         requiredSubstring: findRequiredSubstring(test),
         matches: (bytes, { attributes }) => predicate.matches(bytes, attributes),
       };
       return ({ resourceBytes, resource, scopeBytes, scope }) =>
-        predicate.matches(resourceBytes, resource) || predicate.matches(scopeBytes, scope) || residual;
+        predicate.matches(resourceBytes, resource) || predicate.matches(scopeBytes, scope) || residualPredicate;
     },
     cost: 2,
     requiredSubstring: findRequiredSubstring(test),
@@ -229,8 +230,8 @@ const toSummaryPredicate =
 
 /** Wraps a predicate that does not depend on the scope. */
 function toScopePredicate(matches: ResidualPredicate['matches']): ScopePredicate {
-  const residual = { requiredSubstring: null, matches };
-  return () => residual;
+  const residualPredicate = { requiredSubstring: null, matches };
+  return () => residualPredicate;
 }
 
 /** Shorter substrings occur in too many spans to be selective. */

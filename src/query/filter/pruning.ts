@@ -41,7 +41,10 @@ export interface Pruner {
   readonly filterShards: readonly number[];
   /** Whether the window has any candidate before value filters are applied. Cheaper than `findCandidates`. */
   hasCandidates(window: WindowSummary): Generator<void, boolean, void>;
-  /** Returns the candidate blocks of a window. `filters` holds the value filters by shard. Null prunes without them. */
+  /**
+   * Returns the candidate blocks of a window. `filters` holds the value filters by shard. If it is null, value filters
+   * are not used.
+   */
   findCandidates(
     window: WindowSummary,
     filters: ReadonlyMap<number, Uint8Array> | null,
@@ -50,8 +53,8 @@ export interface Pruner {
 
 export function compilePruner(condition: SpanCondition): Pruner {
   const shards = new Set<number>();
-  const compiled = compile(condition, shards);
-  const labelPredicate = compiled([], null);
+  const compiledPredicate = compile(condition, shards);
+  const labelPredicate = compiledPredicate([], null);
   return {
     evaluate: (labels, durations) => {
       const result = labelPredicate({ ...unknownSeries, ...durations, labels });
@@ -59,7 +62,7 @@ export function compilePruner(condition: SpanCondition): Pruner {
     },
     filterShards: [...shards].toSorted((a, b) => a - b),
     *hasCandidates(window) {
-      for (const candidate of scanCandidates(window, compiled(window.names, null))) {
+      for (const candidate of scanCandidates(window, compiledPredicate(window.names, null))) {
         if (candidate !== null) return true;
         yield;
       }
@@ -67,7 +70,7 @@ export function compilePruner(condition: SpanCondition): Pruner {
     },
     *findCandidates(window, filters) {
       const candidates: CandidateFrames[] = [];
-      for (const candidate of scanCandidates(window, compiled(window.names, filters))) {
+      for (const candidate of scanCandidates(window, compiledPredicate(window.names, filters))) {
         if (candidate === null) yield;
         else candidates.push(candidate);
       }
@@ -144,24 +147,24 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
   switch (condition.kind) {
     case 'and':
     case 'or': {
-      const compiled = condition.operands.map((operand) => compile(operand, shards));
+      const compiledPredicate = condition.operands.map((operand) => compile(operand, shards));
       const isAnd = condition.kind === 'and';
       return (names, filters) => {
-        const predicates = compiled.map((operand) => operand(names, filters));
+        const predicates = compiledPredicate.map((operand) => operand(names, filters));
         return isAnd ? combineAnd(predicates) : combineOr(predicates);
       };
     }
     case 'not': {
-      const compiled = compile(condition.operands, shards);
+      const compiledPredicate = compile(condition.operands, shards);
       return (names, filters) => {
-        const predicate = compiled(names, filters);
+        const predicate = compiledPredicate(names, filters);
         return (stats) => (yes - predicate(stats)) as Ternary;
       };
     }
     case 'checked': {
-      const compiled = compile(condition.operands, shards);
+      const compiledPredicate = compile(condition.operands, shards);
       return (names, filters) => {
-        const predicate = compiled(names, filters);
+        const predicate = compiledPredicate(names, filters);
         return (stats) => (predicate(stats) === no ? no : maybe);
       };
     }
@@ -172,24 +175,24 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
 
 function combineAnd(predicates: readonly SeriesPredicate[]): SeriesPredicate {
   return (stats) => {
-    let lowest: Ternary = yes;
+    let lowestResult: Ternary = yes;
     for (const predicate of predicates) {
       const result = predicate(stats);
       if (result === no) return no;
-      if (result < lowest) lowest = result;
+      if (result < lowestResult) lowestResult = result;
     }
-    return lowest;
+    return lowestResult;
   };
 }
 
 function combineOr(predicates: readonly SeriesPredicate[]): SeriesPredicate {
   return (stats) => {
-    let highest: Ternary = no;
+    let highestResult: Ternary = no;
     for (const predicate of predicates) {
       const result = predicate(stats);
       if (result === yes) return yes;
-      if (result > highest) highest = result;
+      if (result > highestResult) highestResult = result;
     }
-    return highest;
+    return highestResult;
   };
 }

@@ -25,7 +25,10 @@ export const maybe = 1;
 export const yes = 2;
 export type Ternary = typeof no | typeof maybe | typeof yes;
 
-/** What the summary records about one series in one block. A window has thousands, so a single object is reused. */
+/**
+ * The data that a summary records about one series in one block. A window has thousands of series, so a single object
+ * is reused for all of them.
+ */
 export interface SeriesStats {
   /** Null stands for any labels. Only rollup labels include the version and the called address. */
   labels: (SeriesLabels & Partial<RollupLabels>) | null;
@@ -193,7 +196,7 @@ function mayContain(
   if (flags !== null && (flags & type) === 0) return false;
   const shard = filters.get(getFilterShard(hash));
   if (shard === undefined) return true;
-  // The filter is keyed by service only for attributes with few distinct values in the block.
+  // The value filter is keyed by service only for attributes with few distinct values in the block.
   const isByService = flags !== null && (flags & highCardinalityFlag) === 0;
   return new ValueFilter(shard, shardBytes, salt).mayContain(filterOffset, hash, isByService ? serviceHash : 0);
 }

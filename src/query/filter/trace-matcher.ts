@@ -65,8 +65,8 @@ interface ServiceTotals extends Interval {
 }
 
 const spansPerYield = 32;
-/** The rank of conditions that do not determine one (see ranking.ts). It is higher than any timestamp. */
-const unranked = 1n << 64n;
+/** The rank of conditions that have no rank of their own (see ranking.ts). It is higher than any timestamp. */
+const noRankNs = 1n << 64n;
 
 export class TraceMatcher {
   readonly #condition: TraceCondition;
@@ -183,27 +183,27 @@ export class TraceMatcher {
       case 'some':
         return (this.#leaves.get(condition) as Leaf).newestNs;
       case 'none':
-        return (this.#leaves.get(condition) as Leaf).newestNs === null ? unranked : null;
+        return (this.#leaves.get(condition) as Leaf).newestNs === null ? noRankNs : null;
       case 'duration':
         return applyComparison(Number(interval.endNs - interval.startNs - condition.ns), condition.operator, 0)
-          ? unranked
+          ? noRankNs
           : null;
       case 'and': {
-        let lowest: bigint | null = unranked;
+        let lowestRank: bigint | null = noRankNs;
         for (const operand of condition.operands) {
           const rank = this.#computeRank(operand, interval);
           if (rank === null) return null;
-          if (rank < lowest) lowest = rank;
+          if (rank < lowestRank) lowestRank = rank;
         }
-        return lowest;
+        return lowestRank;
       }
       default: {
-        let highest: bigint | null = null;
+        let highestRank: bigint | null = null;
         for (const operand of condition.operands) {
           const rank = this.#computeRank(operand, interval);
-          if (rank !== null && (highest === null || rank > highest)) highest = rank;
+          if (rank !== null && (highestRank === null || rank > highestRank)) highestRank = rank;
         }
-        return highest;
+        return highestRank;
       }
     }
   }

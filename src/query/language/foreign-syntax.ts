@@ -5,7 +5,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import { translateFromTraceql } from './from-traceql.ts';
-import { fieldKeywords, resolveKeyAlias, quote } from './keywords.ts';
+import { fieldKeywords, resolveKeyAlias, quoteQueryString } from './keywords.ts';
 
 /** Maps full-width characters, HTML entities and zero-width characters, as found in pasted queries, to plain ASCII. */
 const lookalikeSymbols: ReadonlyMap<string, string> = new Map([
@@ -206,9 +206,9 @@ class ForeignQueryParser {
     if (this.#acceptForeign('like') || this.#acceptForeign('ilike')) return this.#parseLike(key);
     if (this.#acceptForeign('contains')) return formatPatternCondition(key, escapePattern(this.#parseValue()));
     if (this.#acceptForeign('between')) {
-      const low = this.#parseValue();
+      const lowerBound = this.#parseValue();
       this.#expect('and');
-      return `(${formatCondition(key, '>=', low)} ${formatCondition(key, '<=', this.#parseValue())})`;
+      return `(${formatCondition(key, '>=', lowerBound)} ${formatCondition(key, '<=', this.#parseValue())})`;
     }
     if (this.#acceptForeign('is') || this.#acceptForeign('equals'))
       return formatCondition(key, '=', this.#parseValue());
@@ -217,13 +217,13 @@ class ForeignQueryParser {
     this.#position += 1;
     if (text === ':') {
       if (this.#acceptForeign('[')) {
-        const low = this.#parseValue();
+        const lowerBound = this.#parseValue();
         this.#expect('to');
-        const high = this.#parseValue();
+        const upperBound = this.#parseValue();
         this.#expect(']');
         const bounds = [
-          low === '*' ? [] : formatCondition(key, '>=', low),
-          high === '*' ? [] : formatCondition(key, '<=', high),
+          lowerBound === '*' ? [] : formatCondition(key, '>=', lowerBound),
+          upperBound === '*' ? [] : formatCondition(key, '<=', upperBound),
         ];
         return `(${bounds.flat().join(' ')})`;
       }
@@ -269,7 +269,7 @@ const formatPatternCondition = (key: string, pattern: string, operator = '='): s
 /** Returns the native name of a key, quoted if necessary. */
 function translateKey(key: string): string {
   const name = key === 'service.name' ? 'service' : (resolveKeyAlias(key) ?? key);
-  return /^[\w.-]+$/.test(name) ? name : quote(name);
+  return /^[\w.-]+$/.test(name) ? name : quoteQueryString(name);
 }
 
 const durationKeyPattern =
@@ -291,7 +291,7 @@ function formatCondition(key: string, operator: string, value: string | null): s
   const text = /^[\w.+-]+\*?$/.test(value)
     ? value
     : value.endsWith('*')
-      ? `${quote(value.slice(0, -1))}*`
-      : quote(value);
+      ? `${quoteQueryString(value.slice(0, -1))}*`
+      : quoteQueryString(value);
   return `${name}${operator === '=' && isField ? ':' : operator}${text}`;
 }

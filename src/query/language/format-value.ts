@@ -1,6 +1,6 @@
 /** Formats attributes, values and durations in query syntax, quoting only where necessary. */
 import type { StringTest, ValueTest } from './query.ts';
-import { fieldKeywords, mayBeNonString, resolveKeyAlias, quote, durationUnits } from './keywords.ts';
+import { fieldKeywords, mayBeNonString, resolveKeyAlias, quoteQueryString, durationUnits } from './keywords.ts';
 
 export function formatAttributeTest(key: string | null, operator: '=' | '!=', test: ValueTest): string {
   const isPlainKey =
@@ -8,7 +8,7 @@ export function formatAttributeTest(key: string | null, operator: '=' | '!=', te
     /^[\p{L}\p{N}_.][\p{L}\p{N}_./-]*$/u.test(key) &&
     !(fieldKeywords as readonly string[]).includes(key) &&
     resolveKeyAlias(key) === null;
-  const name = key === null ? '*' : isPlainKey ? key : quote(key);
+  const name = key === null ? '*' : isPlainKey ? key : quoteQueryString(key);
   return test.kind === 'compare'
     ? `${name}${test.operator}${test.value}`
     : `${name}${operator}${formatValueTest(test)}`;
@@ -17,7 +17,7 @@ export function formatAttributeTest(key: string | null, operator: '=' | '!=', te
 export function formatValueTest(test: Exclude<ValueTest, { kind: 'compare' }>): string {
   if (test.kind === 'exists') return '*';
   return test.kind === 'equals' && test.isString && mayBeNonString(test.text)
-    ? quote(test.text)
+    ? quoteQueryString(test.text)
     : formatStringTest(test);
 }
 
@@ -36,7 +36,9 @@ export function formatStringTest(test: StringTest): string {
 }
 
 const quoteIfNeeded = (text: string): string =>
-  /^[\p{L}\p{N}_.+-][\p{L}\p{N}_.+:=/@%?&,;-]*(?<![,;])$/u.test(text) && !text.includes('&&') ? text : quote(text);
+  /^[\p{L}\p{N}_.+-][\p{L}\p{N}_.+:=/@%?&,;-]*(?<![,;])$/u.test(text) && !text.includes('&&')
+    ? text
+    : quoteQueryString(text);
 
 export function formatQueryDuration(ns: bigint): string {
   const [unit, unitNs] = [...durationUnits].find(([, candidateNs]) => ns > 0n && ns % candidateNs === 0n) ?? ['s', 1n];

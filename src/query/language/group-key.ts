@@ -4,7 +4,7 @@
  */
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { SpanCondition } from './query.ts';
-import { escapes, quote, spanKinds, statuses } from './keywords.ts';
+import { escapes, quoteQueryString, spanKinds, statuses } from './keywords.ts';
 import { parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';
 
 const fieldConditions = {
@@ -36,7 +36,7 @@ export function parseGroupKey(text: string): GroupKey {
 }
 
 /** The inverse of `parseGroupKey`. */
-export const formatGroupKey = (key: GroupKey): string => ('field' in key ? key.field : quote(key.attribute));
+export const formatGroupKey = (key: GroupKey): string => ('field' in key ? key.field : quoteQueryString(key.attribute));
 
 /** Matches the spans in the group with the value `text`. */
 export function buildGroupCondition(key: GroupKey, text: string): SpanCondition {
@@ -56,11 +56,14 @@ export const buildMissingKeyCondition = (key: GroupKey): SpanCondition | null =>
 
 /** Matches spans that have the key but are in none of the groups in `values`. */
 export function buildOtherGroupsCondition(key: GroupKey, values: readonly string[]): SpanCondition {
-  const exists: readonly SpanCondition[] =
+  const existenceConditions: readonly SpanCondition[] =
     'field' in key ? [] : [{ kind: 'attribute', key: key.attribute, test: { kind: 'exists' } }];
   return {
     kind: 'and',
-    operands: [...exists, ...values.map((text) => ({ kind: 'not', of: buildGroupCondition(key, text) }) as const)],
+    operands: [
+      ...existenceConditions,
+      ...values.map((text) => ({ kind: 'not', operands: buildGroupCondition(key, text) }) as const),
+    ],
   };
 }
 

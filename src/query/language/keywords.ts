@@ -122,7 +122,7 @@ export const escapes: ReadonlyMap<string, string> = new Map([
   ['t', '\t'],
 ]);
 
-export const quote = (text: string): string =>
+export const quoteQueryString = (text: string): string =>
   `"${text.replaceAll(/[\\"\n\r\t]/g, (character) => {
     const letter = { '\n': 'n', '\r': 'r', '\t': 't' }[character];
     return `\\${letter ?? character}`;

@@ -117,9 +117,9 @@ class QueryParser {
     const [lookbackToken, duplicateToken] = this.#extractTopLevel('last');
     if (duplicateToken !== undefined)
       throw new ParseError(duplicateToken, 'Write `last:` only once.', [this.#source.removeRange(duplicateToken)]);
-    const { patternBytes } = this.#source;
+    const { minPatternBytes } = this.#source;
     const ast = { traces: this.#parseTraces(), lastMs: lookbackToken?.ms ?? null };
-    return patternBytes === Infinity ? ast : { ...ast, patternBytes };
+    return minPatternBytes === Infinity ? ast : { ...ast, patternBytes: minPatternBytes };
   }
 
   #parseTraces(): TraceCondition {

@@ -1,7 +1,7 @@
 /**
  * Compiles RE2 patterns. A simple pattern costs less than 0.1 µs per byte, and is tested against whole strings. The
- * cost of others can grow with the product of string length and pattern size, so both are limited and no test takes
- * seconds.
+ * cost of a complex pattern can grow with the product of string length and pattern size, so both are limited to keep a
+ * single test from taking seconds.
  */
 import { RE2JS } from 're2js';
 import { limits } from '../../common/limits.ts';
@@ -85,8 +85,9 @@ const isSimple = (pattern: string): boolean =>
 const maxBranchPoints = 12;
 
 /**
- * Returns an upper bound on the pattern's length with its repetitions expanded: a repeated group counts as everything
- * before its end. RE2 expands repetitions while compiling, so `((a{9}b{9}){9}c{9}){9}` must be rejected beforehand.
+ * Returns an upper bound on the pattern's length with its repetitions expanded. To keep this simple, a repeated group
+ * is assumed to include everything before its closing parenthesis. RE2 expands repetitions while compiling, so
+ * `((a{9}b{9}){9}c{9}){9}` must be rejected beforehand.
  */
 function estimateExpandedSize(pattern: string): number {
   let size = 0;

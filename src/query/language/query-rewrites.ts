@@ -42,8 +42,14 @@ export interface OutcomeSplit {
 export function splitByOutcome(query: TraceCondition): OutcomeSplit | null {
   if (query.kind === 'and') {
     const primaryIndex = query.operands.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
-    const split = query.operands[primaryIndex] === undefined ? null : splitByOutcome(query.operands[primaryIndex]);
-    return split && { ...split, calls: { kind: 'and', operands: query.operands.with(primaryIndex, split.calls) } };
+    const primarySplit =
+      query.operands[primaryIndex] === undefined ? null : splitByOutcome(query.operands[primaryIndex]);
+    return (
+      primarySplit && {
+        ...primarySplit,
+        calls: { kind: 'and', operands: query.operands.with(primaryIndex, primarySplit.calls) },
+      }
+    );
   }
   if (query.kind !== 'some') return null;
   const [outcome, calls] = [true, false].map((selectsOutcome) =>
@@ -62,13 +68,13 @@ const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] =>
 const isOutcome = ({ kind }: SpanCondition): boolean => kind === 'status' || kind === 'duration';
 
 /** A range of span durations. Null leaves that end unbounded. */
-export interface DurationRange {
+export interface DurationRangeNs {
   readonly exclusiveMinNs: bigint | null;
   readonly inclusiveMaxNs: bigint | null;
 }
 
 /** Returns null if the range is unbounded at both ends. */
-export function buildDurationCondition({ exclusiveMinNs, inclusiveMaxNs }: DurationRange): SpanCondition | null {
+export function buildDurationCondition({ exclusiveMinNs, inclusiveMaxNs }: DurationRangeNs): SpanCondition | null {
   const bounds: SpanCondition[] = [];
   if (exclusiveMinNs !== null) bounds.push({ kind: 'duration', operator: '>', ns: exclusiveMinNs });
   if (inclusiveMaxNs !== null) bounds.push({ kind: 'duration', operator: '<=', ns: inclusiveMaxNs });
@@ -108,7 +114,7 @@ export function negateQuery(query: TraceCondition): TraceCondition {
       const { ns } = query;
       const negations = { '<': '>=', '<=': '>', '>': '<=', '>=': '<' } as const;
       if (query.operator !== '=') return { kind: 'duration', operator: negations[query.operator], ns };
-      return { kind: 'or', operands: (['<', '>'] as const).map((compare) => ({ kind: 'duration', compare, ns })) };
+      return { kind: 'or', operands: (['<', '>'] as const).map((operator) => ({ kind: 'duration', operator, ns })) };
     }
     default:
       return { kind: query.kind === 'and' ? 'or' : 'and', operands: query.operands.map(negateQuery) };

@@ -4,7 +4,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import { compilePattern, PatternError, computePatternCost } from './pattern.ts';
-import { escapes, quote } from './keywords.ts';
+import { escapes, quoteQueryString } from './keywords.ts';
 
 /** A half-open range of the source, in UTF-16 code units. */
 export interface SourceRange {
@@ -57,7 +57,7 @@ export class QuerySource {
   readonly #validPatterns: Map<string, number>;
   #patternCharacters = 0;
   /** The lowest `maxBytes` among the patterns read so far. */
-  patternBytes = Infinity;
+  minPatternBytes = Infinity;
 
   /** `validPatterns` caches the `maxBytes` of the patterns that have compiled, across attempts to parse. */
   constructor(text: string, validPatterns: Map<string, number>) {
@@ -113,7 +113,7 @@ export class QuerySource {
         `Leave ${quoteForMessage(separator[0])} out between conditions, or put the text into quotes.`,
         [
           this.replaceRange(separatorRange, separator[0].length > 1 ? ` ${separator[0]} ` : ''),
-          this.replaceRange(bareValue, quote(text)),
+          this.replaceRange(bareValue, quoteQueryString(text)),
         ],
       );
     }
@@ -164,11 +164,11 @@ export class QuerySource {
     } catch (error) {
       if (!(error instanceof PatternError)) throw error;
       throw new ParseError(value, error.message, [
-        this.replaceRange(value, quote(this.text.slice(value.start, value.end))),
+        this.replaceRange(value, quoteQueryString(this.text.slice(value.start, value.end))),
       ]);
     }
     this.#validPatterns.set(value.text, maxBytes);
-    this.patternBytes = Math.min(this.patternBytes, maxBytes);
+    this.minPatternBytes = Math.min(this.minPatternBytes, maxBytes);
   }
 
   /** Reads the quoted string at `start`, or returns null if there is no quote. */

@@ -23,7 +23,7 @@ import {
   labelKeywords,
   mayBeNonString,
   resolveKeyAlias,
-  quote,
+  quoteQueryString,
   spanKinds,
   statuses,
   durationUnits,
@@ -163,7 +163,7 @@ export class TermParser {
         `\`${key.text}:\` takes no pattern. Put a text with slashes into quotes. For a pattern in any attribute, write \`*=/.../\`.`,
         [
           isPath
-            ? this.#source.replaceRange(value, quote(`/${text}/`))
+            ? this.#source.replaceRange(value, quoteQueryString(`/${text}/`))
             : this.#source.replaceRange({ start: key.start, end: value.start }, '*='),
         ],
       );
@@ -171,7 +171,7 @@ export class TermParser {
     throw new ParseError(
       value,
       `\`${key.text}:\` finds a text anywhere in a span, also inside of words. Write the text without a star.`,
-      text === '' ? [] : [this.#source.replaceRange(value, quote(text))],
+      text === '' ? [] : [this.#source.replaceRange(value, quoteQueryString(text))],
     );
   }
 
@@ -182,7 +182,7 @@ export class TermParser {
     return new ParseError(
       range,
       `\`${field}\` stands alone, without a value. An attribute of this name needs quotes: \`"${field}"=...\`.`,
-      [this.#source.replaceRange(word === null ? key : range, word ?? quote(field))],
+      [this.#source.replaceRange(word === null ? key : range, word ?? quoteQueryString(field))],
     );
   }
 
@@ -255,12 +255,12 @@ export class TermParser {
       fixes.push(
         this.#source.replaceRange(
           { start: previousValue.start, end: word.end },
-          quote(`${previousValue.text} ${word.text}`),
+          quoteQueryString(`${previousValue.text} ${word.text}`),
         ),
       );
     // A word with digits is more likely an order or customer ID than a service name.
     const field = word.isQuoted ? 'operation:' : /\d/.test(word.text) ? '*=' : 'service:';
-    fixes.push(this.#source.replaceRange(word, `${field}${word.isQuoted ? quote(word.text) : word.text}`));
+    fixes.push(this.#source.replaceRange(word, `${field}${word.isQuoted ? quoteQueryString(word.text) : word.text}`));
     throw new ParseError(
       range,
       `${quoteForMessage(word.text)} alone is not a condition. Say what it belongs to, as in \`service:checkout\`, or look in all attributes, as in \`*=4711\`. Text with spaces needs quotes.`,
@@ -274,7 +274,9 @@ export class TermParser {
    */
   #suggestQuotedKey(key: WordToken): string | null {
     const fullKey = this.#source.match(/[\w.@/-]+(?:[:~]+[\w.@-]+)+(?=[=<>]|!=)/y, key.start);
-    return key.isQuoted || fullKey.text === '' ? null : this.#source.replaceRange(fullKey, quote(fullKey.text));
+    return key.isQuoted || fullKey.text === ''
+      ? null
+      : this.#source.replaceRange(fullKey, quoteQueryString(fullKey.text));
   }
 
   #createForeignOperatorError(operator: WordToken, nativeOperator: string, withQuotedKey: string | null): ParseError {
@@ -324,7 +326,7 @@ export class TermParser {
       key.text === 'status' && /^[1-5]\d\d$/.test(value.text)
         ? [this.#source.replaceRange({ start: key.start, end: value.end }, formatHttpStatusQuery(value.text))]
         : nearestName === undefined
-          ? [this.#source.replaceRange({ start: key.start, end: value.start }, `${quote(key.text)}=`)]
+          ? [this.#source.replaceRange({ start: key.start, end: value.start }, `${quoteQueryString(key.text)}=`)]
           : [this.#source.replaceRange(value, nearestName)],
     );
   }

@@ -5,7 +5,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import type { BlockSource } from '../read-view.ts';
+import type { LogBlockSource } from '../read-view.ts';
 
 /** Measured after decompression. */
 const maxCachedBytes = 16 * 1024 * 1024;
@@ -69,7 +69,7 @@ export class OpenBlockCache {
   }
 
   /** Resolves with null if the entry has expired or is not a block. */
-  async open({ log, read }: BlockSource, index: LogIndex): Promise<OpenBlock | null> {
+  async open({ log, read }: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
     const key = `${log} ${index}`;
     let block = this.#blocks.get(key);
     if (block === undefined) {

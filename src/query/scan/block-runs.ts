@@ -19,7 +19,7 @@ export interface RunBlock {
   readonly index: LogIndex;
   readonly role: BlockRole;
   /** The log index at which the block's run starts. */
-  readonly runStart: number;
+  readonly runStartIndex: number;
 }
 
 /** If the blocks fit into this many runs, all of them are scanned as a single run. */
@@ -43,14 +43,14 @@ export function selectBlockRuns(windows: readonly RollupWindow[], runBytes: numb
   const blocks: RunBlock[] = [];
   for (const window of windows.toReversed()) {
     const { first, last } = window;
-    for (let runStart = Math.floor(first / stride) * stride; runStart <= last; runStart += stride)
-      for (let index = Math.max(first, runStart); index <= last && index - runStart < runLength; index += 1)
-        blocks.push({ window, index: asIndex(index), role: getRole(index - runStart), runStart });
+    for (let runStartIndex = Math.floor(first / stride) * stride; runStartIndex <= last; runStartIndex += stride)
+      for (let index = Math.max(first, runStartIndex); index <= last && index - runStartIndex < runLength; index += 1)
+        blocks.push({ window, index: asIndex(index), role: getRole(index - runStartIndex), runStartIndex });
   }
   if (isFullScan) return blocks;
   // Runs at the ends of the time range are often incomplete, and the newest one is still growing.
   const completeRuns = [
-    ...Map.groupBy(blocks, ({ window: { log }, runStart }) => `${log} ${runStart}`).values(),
+    ...Map.groupBy(blocks, ({ window: { log }, runStartIndex }) => `${log} ${runStartIndex}`).values(),
   ].filter((run) => run.length === runLength);
   return completeRuns.length === 0 ? blocks : completeRuns.flat();
 }
@@ -60,7 +60,7 @@ const floorPowerOfTwo = (value: number): number => 2 ** Math.max(0, Math.floor(M
 
 export interface BlockVisitor {
   /** After a failed read, the next `visitBlockRuns` resumes at this position. */
-  visitedBlocks: number;
+  visitedBlockCount: number;
   add(block: BlockReader, role: BlockRole, entry: Entry): Iterator<void, void, void>;
   finishRun(): void;
 }
@@ -72,15 +72,15 @@ export async function visitBlockRuns(
   visitor: BlockVisitor,
   shouldStop: () => boolean,
 ): Promise<void> {
-  while (visitor.visitedBlocks < blocks.length) {
-    const batch = blocks.slice(visitor.visitedBlocks, visitor.visitedBlocks + readConcurrency);
+  while (visitor.visitedBlockCount < blocks.length) {
+    const batch = blocks.slice(visitor.visitedBlockCount, visitor.visitedBlockCount + readConcurrency);
     const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
-    for (const [position, { role, runStart }] of batch.entries()) {
+    for (const [position, { role, runStartIndex }] of batch.entries()) {
       const entry = entries[position];
-      visitor.visitedBlocks += 1;
+      visitor.visitedBlockCount += 1;
       if (entry?.kind === 'block') await executor.run(visitor.add(new BlockReader(entry.payload, codec), role, entry));
       const isStopping = shouldStop();
-      if (runStart !== blocks[visitor.visitedBlocks]?.runStart || (isStopping && role === 'all')) {
+      if (runStartIndex !== blocks[visitor.visitedBlockCount]?.runStartIndex || (isStopping && role === 'all')) {
         visitor.finishRun();
         if (isStopping) return;
       }

@@ -32,11 +32,12 @@ export async function visitRollups(
       const cached = visitedHours.get(hour);
       if (cached === undefined) {
         const rollups = await hour.readRollups();
-        hasPartialHours = rollups && wholeHours.hasPartial(rollups);
+        hasPartialHours = rollups && wholeHours.hasPartialHourRows(rollups);
         visitedHours.set(hour, hasPartialHours);
-        if (rollups !== null && !(await runVisitor(wholeHours.selectWhole(rollups), window))) break;
+        if (rollups !== null && !(await runVisitor(wholeHours.selectWholeHourRows(rollups), window))) break;
       } else hasPartialHours = cached;
-      if (hasPartialHours === false || (hasPartialHours === true && !wholeHours.mayHavePartial(window.times))) continue;
+      if (hasPartialHours === false || (hasPartialHours === true && !wholeHours.mayOverlapPartialHour(window.times)))
+        continue;
     }
     const rollups = await window.readRollups();
     if (rollups === null) {
@@ -44,7 +45,7 @@ export async function visitRollups(
       if (!hasExpired) uncountedWindows.push(window);
     } else if (
       !(await runVisitor(
-        wholeHours !== null && hasPartialHours === true ? wholeHours.selectPartial(rollups) : rollups,
+        wholeHours !== null && hasPartialHours === true ? wholeHours.selectPartialHourRows(rollups) : rollups,
         window,
       ))
     )

@@ -53,7 +53,7 @@ async function visitSpread<Item>(
 /** A job that passes each visible span of a block to `visit`. */
 export type BlockSpans = (visit: (span: StoredSpan) => void) => Generator<void, void, void>;
 
-/** The work budget does not apply to the first blocks, so that the result for a small store is complete. */
+/** The CPU budget does not apply to the first blocks, so that the result for a small store is complete. */
 const minSampledBlocks = 8;
 
 /**
@@ -67,9 +67,9 @@ export async function sampleBlocks(
   visit: (spans: BlockSpans, timeMs: number) => Iterator<void, void, void>,
 ): Promise<Sample> {
   const deadlineMs = clock.monotonicMs() + limits.sampleMs;
-  let workMs = 0;
+  let cpuTimeMs = 0;
   const shouldStop = (visitedCount: number): boolean =>
-    (workMs >= limits.sampleWorkMs && visitedCount >= minSampledBlocks) || clock.monotonicMs() >= deadlineMs;
+    (cpuTimeMs >= limits.sampleWorkMs && visitedCount >= minSampledBlocks) || clock.monotonicMs() >= deadlineMs;
   const visitBlock = function* ({ payload, timeMs }: Entry): Generator<void, void, void> {
     const spans: BlockSpans = (visitSpan) =>
       visitBlockSpans(new BlockReader(payload, codec), visibility, (span) => {
@@ -80,7 +80,7 @@ export async function sampleBlocks(
     for (const job = visit(spans, timeMs); ; yield) {
       const startMs = clock.monotonicMs();
       const { done } = job.next();
-      workMs += clock.monotonicMs() - startMs;
+      cpuTimeMs += clock.monotonicMs() - startMs;
       if (done === true) return;
     }
   };
@@ -112,12 +112,12 @@ export async function sampleSpans(
   const isPastDeadline = (): boolean => view.clock.monotonicMs() >= view.deadlineMs;
   const windows = view.windows(time);
   const blocks: CandidateBlock[] = [];
-  const visitedWindows = await visitSpread(windows, maxSampledWindows, isPastDeadline, async (window) =>
+  const visitedWindowCount = await visitSpread(windows, maxSampledWindows, isPastDeadline, async (window) =>
     blocks.push(...(await scan.findCandidates(window))),
   );
   let sampledSpanCount = 0;
   const shouldStop = (): boolean => sampledSpanCount >= maxSpans || isPastDeadline();
-  const visitedBlocks = await visitSpread(blocks, blocks.length, shouldStop, async (block) => {
+  const visitedBlockCount = await visitSpread(blocks, blocks.length, shouldStop, async (block) => {
     const matches: SpanSlice[] = [];
     await scan.visit([block], (scope, bytes, { start, end }) => matches.push({ scope, bytes, start, end }));
     const count = Math.min(matches.length, maxSpansPerBlock);
@@ -125,7 +125,9 @@ export async function sampleSpans(
       visit(matches[Math.floor((index * matches.length) / count)] as SpanSlice, matches.length / count);
     sampledSpanCount += count;
   });
-  return (visitedWindows / Math.max(1, windows.length)) * (blocks.length === 0 ? 1 : visitedBlocks / blocks.length);
+  return (
+    (visitedWindowCount / Math.max(1, windows.length)) * (blocks.length === 0 ? 1 : visitedBlockCount / blocks.length)
+  );
 }
 
 export interface SampleRound {
@@ -149,7 +151,7 @@ const growthFactor = 4;
 export function planSample(blocks: readonly CandidateBlock[], spanCount: number): SampleRound[] {
   let blockFraction = 1;
   while (spanCount * frameFraction * blockFraction > limits.sampledSpansMax) blockFraction /= 2;
-  const totalFrames = countFrames(blocks);
+  const totalFrameCount = countFrames(blocks);
   const thinnedBlocks = blocks.map((block) => ({
     ...block,
     frameMask: block.frameMask & (quarterFrameMask << (block.index % growthFactor)),
@@ -158,17 +160,17 @@ export function planSample(blocks: readonly CandidateBlock[], spanCount: number)
   const byRound = Map.groupBy(thinnedBlocks, ({ index }) =>
     bounds.findIndex((bound) => (index * goldenRatio) % 1 < bound),
   );
-  let sampledFrames = 0;
+  let sampledFrameCount = 0;
   return bounds.map((_, round) => {
-    const selected = (byRound.get(round) ?? []).filter(({ frameMask }) => frameMask !== 0);
-    sampledFrames += countFrames(selected);
-    return { blocks: selected, sampledFraction: totalFrames === 0 ? 1 : sampledFrames / totalFrames };
+    const selectedBlocks = (byRound.get(round) ?? []).filter(({ frameMask }) => frameMask !== 0);
+    sampledFrameCount += countFrames(selectedBlocks);
+    return { blocks: selectedBlocks, sampledFraction: totalFrameCount === 0 ? 1 : sampledFrameCount / totalFrameCount };
   });
 }
 
 function countFrames(blocks: readonly CandidateBlock[]): number {
   let count = 0;
   for (const { frameMask } of blocks)
-    for (let remaining = frameMask; remaining !== 0; remaining &= remaining - 1) count += 1;
+    for (let remainingMask = frameMask; remainingMask !== 0; remainingMask &= remainingMask - 1) count += 1;
   return count;
 }

@@ -13,7 +13,7 @@ import { OpenBlock } from './block-cache.ts';
 
 /** The number of blocks that are read concurrently. */
 export const scanConcurrency = 4;
-/** The size of a small span in a block. */
+/** The size of a small span in a block, which gives an upper bound on the number of spans in a window. */
 const bytesPerSpan = 50;
 
 export class SpanScan {
@@ -48,12 +48,12 @@ export class SpanScan {
       if (candidates.length > 0)
         candidateWindows.push({ window, candidateFraction: candidates.length / (window.last - window.first + 1) });
     }
-    // This cheap upper bound suffices for nearly all queries for rare values, whose scan is faster than reading the
-    // rollups.
-    const upperBound = sumCounts(
+    // This cheap upper bound suffices for nearly all queries for rare values. Scanning their few candidate blocks is
+    // faster than reading the rollups.
+    const maxSpanCount = sumCounts(
       candidateWindows.map(({ window, candidateFraction }) => (candidateFraction * window.bytes) / bytesPerSpan),
     );
-    if (upperBound <= limits.countedSpansMax) return { blocks, estimatedSpanCount: upperBound };
+    if (maxSpanCount <= limits.countedSpansMax) return { blocks, estimatedSpanCount: maxSpanCount };
     let estimatedSpanCount = 0;
     for (const { window, candidateFraction } of candidateWindows)
       estimatedSpanCount += (await estimateSpanCount(window)) * candidateFraction;

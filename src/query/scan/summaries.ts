@@ -21,7 +21,7 @@ export function createAttributeNameReader({
   return visibility.isRestricted ? null : (window) => window.summary();
 }
 
-export interface ListingScope {
+export interface ListingFilter {
   readonly time: TimeRangeNs;
   /** Null selects all services. */
   readonly service: string | null;
@@ -29,10 +29,13 @@ export interface ListingScope {
   readonly key?: string;
 }
 
-/** Samples the spans in `scope`, as `sampleBlocks` does. The size of the sample reveals nothing about hidden spans. */
+/**
+ * Samples the spans that pass the filter, as `sampleBlocks` does. The size of the sample reveals nothing about hidden
+ * spans.
+ */
 export async function sampleListing(
   view: ReadView,
-  { time, service, key }: ListingScope,
+  { time, service, key }: ListingFilter,
   visit: Parameters<typeof sampleBlocks>[3],
 ): Promise<Sample> {
   const { isRestricted } = view.visibility;

@@ -22,8 +22,8 @@ const quantumMs = 1;
 /** The fraction of time that queries get on a busy node. */
 const busyTimeFraction = 0.08;
 /**
- * Slices are measured in elapsed time, and on an overloaded machine a 1 ms slice can take 50 ms. Without this cap,
- * queries would be charged for other processes and never finish.
+ * Maximum delay after a quantum. Quanta are measured in elapsed time, and on an overloaded machine a 1 ms quantum can
+ * take 50 ms. Without this cap, queries would be charged for other processes and never finish.
  */
 const maxDelayMs = 100;
 /** The delay after each quantum under light load. */
@@ -32,7 +32,10 @@ const lightLoadDelayMs = 2;
 const idleAfterMs = 250;
 /** The interval over which other work is counted. */
 const loadIntervalMs = 500;
-/** Units of other work per interval, equivalent to 20 exports or lookups per second. */
+/**
+ * The highest load that counts as light, in units of other work per interval. It is equivalent to 20 exports or lookups
+ * per second.
+ */
 const maxLightLoad = 10;
 
 export class QueryThrottle {
@@ -42,7 +45,7 @@ export class QueryThrottle {
   #lastRefillMs = 0;
   #lastActivity = { work: 0, atMs: -Infinity };
   /** The work counter and time at the start of the current interval, and the amount of work in the previous one. */
-  #interval = { work: 0, atMs: -Infinity, previousWork: 0 };
+  #interval = { work: 0, atMs: -Infinity, previousWorkCount: 0 };
 
   constructor(options: QueryThrottleOptions) {
     this.#options = options;
@@ -52,8 +55,8 @@ export class QueryThrottle {
   async run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
     const { clock, executor } = this.#options;
     for (;;) {
-      const { step, workedMs } = await executor.run(runQuantum(job, clock), { sliceMs: quantumMs });
-      this.#chargeTime(workedMs);
+      const { step, runTimeMs } = await executor.run(runQuantum(job, clock), { sliceMs: quantumMs });
+      this.#chargeTime(runTimeMs);
       if (step.done === true) return step.value;
       const load = this.#load;
       // Leave half of the time to other work even while there is credit.
@@ -66,10 +69,10 @@ export class QueryThrottle {
     }
   }
 
-  #chargeTime(workedMs: number): void {
+  #chargeTime(runTimeMs: number): void {
     const nowMs = this.#options.clock.monotonicMs();
     const earnedMs = (nowMs - this.#lastRefillMs) * busyTimeFraction;
-    const creditMs = Math.min(limits.searchFreeMs, this.#creditMs + earnedMs) - workedMs;
+    const creditMs = Math.min(limits.searchFreeMs, this.#creditMs + earnedMs) - runTimeMs;
     this.#creditMs = Math.max(creditMs, -maxDelayMs * busyTimeFraction);
     this.#lastRefillMs = nowMs;
   }
@@ -83,10 +86,12 @@ export class QueryThrottle {
       this.#interval = {
         work: workCount,
         atMs: nowMs,
-        previousWork: ((workCount - this.#interval.work) * loadIntervalMs) / elapsedMs,
+        previousWorkCount: ((workCount - this.#interval.work) * loadIntervalMs) / elapsedMs,
       };
     if (nowMs - this.#lastActivity.atMs >= idleAfterMs) return 'none';
-    return Math.max(workCount - this.#interval.work, this.#interval.previousWork) > maxLightLoad ? 'heavy' : 'light';
+    return Math.max(workCount - this.#interval.work, this.#interval.previousWorkCount) > maxLightLoad
+      ? 'heavy'
+      : 'light';
   }
 
   #sleep(delayMs: number): Promise<void> {
@@ -98,13 +103,13 @@ export class QueryThrottle {
 function* runQuantum<Result>(
   job: Iterator<void, Result, void>,
   clock: Pick<Clock, 'monotonicMs'>,
-): Generator<void, { readonly step: IteratorResult<void, Result>; readonly workedMs: number }, void> {
-  let workedMs = 0;
+): Generator<void, { readonly step: IteratorResult<void, Result>; readonly runTimeMs: number }, void> {
+  let runTimeMs = 0;
   for (;;) {
     const startMs = clock.monotonicMs();
     const step = job.next();
-    workedMs += clock.monotonicMs() - startMs;
-    if (step.done === true || workedMs >= quantumMs) return { step, workedMs };
+    runTimeMs += clock.monotonicMs() - startMs;
+    if (step.done === true || runTimeMs >= quantumMs) return { step, runTimeMs };
     yield;
   }
 }

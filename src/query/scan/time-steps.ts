@@ -16,7 +16,7 @@ export interface TimeSteps {
   readonly time: TimeRangeNs;
 }
 
-/** Approximate, because step lengths are rounded. */
+/** The actual number of steps can differ, because step lengths are rounded. */
 const defaultStepCount = 60;
 
 /**
@@ -50,8 +50,8 @@ export function createDefaultSteps(time: TimeRangeNs): TimeSteps {
   return createStepsWithin(time, stepMs, Math.floor(Number(time.fromNs / nsPerMs) / unitMs) * unitMs);
 }
 
-/** Returns a step length that covers a range of `lengthMs`, wherever within a minute the range starts. */
-export const computeCoveringStepMs = (lengthMs: number): number => minuteMs * Math.ceil(lengthMs / minuteMs + 1);
+/** Returns a step length that covers a range of `durationMs`, wherever within a minute the range starts. */
+export const computeCoveringStepMs = (durationMs: number): number => minuteMs * Math.ceil(durationMs / minuteMs + 1);
 
 export const createSingleStep = (fromMs: number, toMs: number): TimeSteps =>
   createStepsBetween(fromMs, toMs, computeCoveringStepMs(toMs - fromMs));
@@ -77,16 +77,16 @@ export class MinuteCoverage {
   readonly #edgeMinutes: readonly number[];
 
   constructor({ fromNs, toNs }: TimeRangeNs) {
-    const first = (fromNs + nsPerMinute - 1n) / nsPerMinute;
-    const end = (toNs + 1n) / nsPerMinute;
-    this.#firstMinute = Number(first);
-    this.#endMinute = Number(end);
+    const firstMinute = (fromNs + nsPerMinute - 1n) / nsPerMinute;
+    const endMinute = (toNs + 1n) / nsPerMinute;
+    this.#firstMinute = Number(firstMinute);
+    this.#endMinute = Number(endMinute);
     const edgeRanges =
-      first > end
+      firstMinute > endMinute
         ? [{ fromNs, toNs }]
         : [
-            { fromNs, toNs: first * nsPerMinute - 1n },
-            { fromNs: end * nsPerMinute, toNs },
+            { fromNs, toNs: firstMinute * nsPerMinute - 1n },
+            { fromNs: endMinute * nsPerMinute, toNs },
           ];
     this.edges = edgeRanges.filter((range) => range.fromNs <= range.toNs);
     this.#edgeMinutes = this.edges.map((range) => Number(range.fromNs / nsPerMinute));

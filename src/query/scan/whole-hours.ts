@@ -41,23 +41,23 @@ export class WholeHours {
   }
 
   /** Returns the rows that belong to whole hours. */
-  selectWhole({ labels, rows }: Rollups): Rollups {
+  selectWholeHourRows({ labels, rows }: Rollups): Rollups {
     return { labels, rows: filterRows(rows, ({ minute }) => !this.#isInPartialHour(minute)) };
   }
 
   /** Returns the rows that belong to partial hours. */
-  selectPartial({ labels, rows }: Rollups): Rollups {
+  selectPartialHourRows({ labels, rows }: Rollups): Rollups {
     return { labels, rows: filterRows(rows, ({ minute }) => this.#isInPartialHour(minute)) };
   }
 
   /** Whether any row belongs to a partial hour. */
-  hasPartial({ rows }: Rollups): boolean {
+  hasPartialHourRows({ rows }: Rollups): boolean {
     if (this.#partialHours.size > 0) for (const { minute } of rows) if (this.#isInPartialHour(minute)) return true;
     return false;
   }
 
   /** Whether a window with these span times may have spans in a partial hour. */
-  mayHavePartial(times: SpanTimes): boolean {
+  mayOverlapPartialHour(times: SpanTimes): boolean {
     return this.#partialRanges.some((time) => getStartUpperBound(times, time) !== null);
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Collects the spans of each result trace that meet the query's primary span condition, for a list of individual spans.
- * The list is complete because traces are ordered the same way: the top spans overall are in the top traces.
+ * Traces and spans use the same order, so the highest-ranked spans are always in the highest-ranked traces, and the
+ * list is complete.
  */
 import type { MatchingSpan, RankedTrace } from '../../common/api-types.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
@@ -21,11 +22,11 @@ const rankFunctions = {
 } as const;
 export type SpanOrder = keyof typeof rankFunctions;
 
-interface Ranked {
+interface RankedItem {
   readonly rank: bigint;
 }
-interface Matches {
-  readonly spans: readonly (Ranked & { readonly span: MatchingSpan })[];
+interface TraceMatches {
+  readonly spans: readonly (RankedItem & { readonly span: MatchingSpan })[];
   /** The total number of matching spans in the trace. */
   readonly count: number;
 }
@@ -46,8 +47,8 @@ export class MatchingSpanCollector {
   readonly #maxSpansPerTrace;
   readonly #readColumns;
   readonly #fields = new SpanFields();
-  readonly #matchesByTrace = new Map<string, Matches>();
-  #retainedSpans = 0;
+  readonly #matchesByTrace = new Map<string, TraceMatches>();
+  #retainedSpanCount = 0;
 
   /** Throws a PatternError if the query has an invalid or oversized pattern. */
   constructor(query: TraceCondition, { order, maxSpansPerTrace, columns }: MatchingSpanOptions) {
@@ -67,7 +68,7 @@ export class MatchingSpanCollector {
 
   *#collect(traceId: string, spans: readonly SpanSlice[], { fromNs, toNs }: TimeRangeNs): Generator<void, void, void> {
     const fields = this.#fields;
-    const topSpans: (Ranked & { readonly slice: SpanSlice })[] = [];
+    const topSpans: (RankedItem & { readonly slice: SpanSlice })[] = [];
     let count = 0;
     for (const [index, slice] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
@@ -99,29 +100,29 @@ export class MatchingSpanCollector {
     };
   }
 
-  #retain(traceId: string, matches: Matches): void {
-    this.#retainedSpans += matches.spans.length - (this.#matchesByTrace.get(traceId)?.spans.length ?? 0);
+  #retain(traceId: string, matches: TraceMatches): void {
+    this.#retainedSpanCount += matches.spans.length - (this.#matchesByTrace.get(traceId)?.spans.length ?? 0);
     this.#matchesByTrace.set(traceId, matches);
-    if (this.#retainedSpans <= 2 * maxRetainedSpans) return;
+    if (this.#retainedSpanCount <= 2 * maxRetainedSpans) return;
     const allSpans = [...this.#matchesByTrace.values()].flatMap(({ spans }) => spans);
     keepTop(allSpans, maxRetainedSpans);
     const retained = new Set(allSpans);
-    this.#retainedSpans = retained.size;
+    this.#retainedSpanCount = retained.size;
     for (const [id, { spans, count }] of this.#matchesByTrace)
       this.#matchesByTrace.set(id, { spans: spans.filter((entry) => retained.has(entry)), count });
   }
 
   /** Removes and returns the response fields for a trace. */
-  take(traceId: string): Required<Pick<RankedTrace, 'matching' | 'matches'>> {
+  takeMatches(traceId: string): Required<Pick<RankedTrace, 'matching' | 'matches'>> {
     const { spans, count } = this.#matchesByTrace.get(traceId) ?? { spans: [], count: 0 };
     this.#matchesByTrace.delete(traceId);
-    this.#retainedSpans -= spans.length;
+    this.#retainedSpanCount -= spans.length;
     return { matching: spans.map(({ span }) => span), matches: count };
   }
 }
 
 /** Sorts by descending rank and truncates to `count`, in place. */
-function keepTop(items: Ranked[], count: number): void {
+function keepTop(items: RankedItem[], count: number): void {
   items.sort((a, b) => (a.rank > b.rank ? -1 : a.rank < b.rank ? 1 : 0));
   items.length = Math.min(items.length, count);
 }

@@ -63,8 +63,8 @@ function planPredicate(
     }
     default: {
       const plans = getRankedOperands(condition).map((operand) => planPredicate(operand, estimateCost));
-      const cheapest = plans.reduce((best, plan) => (plan.cost < best.cost ? plan : best));
-      return { ...cheapest, operandIndexes: [plans.indexOf(cheapest), ...cheapest.operandIndexes] };
+      const cheapestPlan = plans.reduce((best, plan) => (plan.cost < best.cost ? plan : best));
+      return { ...cheapestPlan, operandIndexes: [plans.indexOf(cheapestPlan), ...cheapestPlan.operandIndexes] };
     }
   }
 }
@@ -74,13 +74,13 @@ export function restoreDrivingPredicate(
   condition: TraceCondition,
   operandIndexes: readonly number[],
 ): DrivingPredicate {
-  const remaining = [...operandIndexes];
+  const remainingIndexes = [...operandIndexes];
   const resolve = (traces: TraceCondition): SpanCondition => {
     if (traces.kind === 'some') return traces.spans;
     if (traces.kind === 'or') return { kind: 'or', operands: traces.operands.map(resolve) };
-    const chosen = getRankedOperands(traces)[remaining.shift() ?? -1];
-    if (chosen === undefined) throw new RangeError('the query has no such driver');
-    return resolve(chosen);
+    const chosenOperand = getRankedOperands(traces)[remainingIndexes.shift() ?? -1];
+    if (chosenOperand === undefined) throw new RangeError('the query has no such driver');
+    return resolve(chosenOperand);
   };
   return { spans: resolve(condition), operandIndexes };
 }

@@ -133,7 +133,7 @@ export async function* search(request: SearchRequest, options: SearchOptions): S
     request.after === null
       ? await chooseDrivingPredicate(condition, request.time, options)
       : restoreDrivingPredicate(condition, request.after.operandIndexes);
-  return yield* new Search(condition, drivingPredicate, request, options).run();
+  return yield* new SearchRun(condition, drivingPredicate, request, options).run();
 }
 
 /** Chooses the operand with the fewest candidate blocks in the newest windows. */
@@ -158,7 +158,7 @@ async function chooseDrivingPredicate(
     let blockCount = 0;
     for (const summary of summaries)
       if (summary !== null) blockCount += (await executor.run(pruner.findCandidates(summary, null))).length;
-    if (splitByTraceIds(spans).rest === null) blockCount = -1;
+    if (splitByTraceIds(spans).residual === null) blockCount = -1;
     // Break ties in favor of attributes, which are usually more selective than conditions such as `root`.
     costs.set(spans, requiresAttribute(spans) ? blockCount : blockCount + 0.5);
   }
@@ -175,14 +175,14 @@ function requiresAttribute(condition: SpanCondition): boolean {
 
 const noSpan: SpanCondition = { kind: 'or', operands: [] };
 
-class Search {
+class SearchRun {
   readonly #options: SearchOptions;
   readonly #request: SearchRequest;
   readonly #drivingPredicate: DrivingPredicate;
   /** The range that is scanned for the driving predicate. */
   readonly #scanTime: TimeRangeNs;
   readonly #pruner: Pruner;
-  readonly #scan: BlockScan;
+  readonly #blockScan: BlockScan;
   readonly #traceMatcher: TraceMatcher;
   readonly #blockCache: OpenBlockCache;
   readonly #queue = new BestFirstQueue<QueueItem>();
@@ -202,21 +202,21 @@ class Search {
     this.#drivingPredicate = drivingPredicate;
     this.#scanTime =
       after === null || after.scanToNs > scanTime.toNs ? scanTime : { ...scanTime, toNs: after.scanToNs };
-    const { ids, rest } =
+    const { ids, residual } =
       request.scanTime === undefined
         ? splitByTraceIds(drivingPredicate.spans)
         : { ids: [], rest: drivingPredicate.spans };
-    const spans = rest ?? noSpan;
+    const spans = residual ?? noSpan;
     this.#pruner = compilePruner(spans);
-    this.#scan = new BlockScan(spans, this.#scanTime);
+    this.#blockScan = new BlockScan(spans, this.#scanTime);
     this.#traceMatcher = new TraceMatcher(condition, time);
     this.#blockCache = new OpenBlockCache(options.codec);
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
-    if (rest === null) return;
+    if (residual === null) return;
     for (const window of options.windows(this.#scanTime))
       this.#queue.push({ kind: 'window', tieBreaker: kindOrder.window, boundNs: window.boundNs, window });
-    for (const find of options.remote?.finders ?? []) {
-      const pages = find(rest, this.#scanTime);
+    for (const findTraces of options.remote?.finders ?? []) {
+      const pages = findTraces(residual, this.#scanTime);
       this.#queue.push({ kind: 'remote', tieBreaker: kindOrder.remote, boundNs: this.#scanTime.toNs, pages });
     }
   }
@@ -230,12 +230,12 @@ class Search {
     let lastPosition = after;
     let resultCount = 0;
     let windowConcurrency = 1;
-    for (let top = queue.first; top !== undefined; top = queue.first) {
-      const endNs = this.#getReportableBound(top.boundNs, resultCount === 0 ? null : lastPosition);
+    for (let headItem = queue.first; headItem !== undefined; headItem = queue.first) {
+      const endNs = this.#getReportableBound(headItem.boundNs, resultCount === 0 ? null : lastPosition);
       const isTruncated = this.#isPastDeadline(resultCount > 0) && (resultCount > 0 || endNs < pageStartNs);
       if (resultCount === limit || isTruncated)
         return { ...this.#endPage(endNs, lastPosition), isTruncated: isTruncated && resultCount < limit };
-      switch (top.kind) {
+      switch (headItem.kind) {
         case 'window':
           // Most searches end in the first window. Longer ones would spend half their time waiting for sequential
           // reads.
@@ -254,8 +254,14 @@ class Search {
         default:
           queue.pop();
           resultCount += 1;
-          lastPosition = { rankNs: top.boundNs, traceId: top.summary.traceId, scanToNs: 0n, operandIndexes: [] };
-          if (!this.#options.isDeleted(top.summary.traceId)) yield { ...top.summary, rankNs: top.boundNs };
+          lastPosition = {
+            rankNs: headItem.boundNs,
+            traceId: headItem.summary.traceId,
+            scanToNs: 0n,
+            operandIndexes: [],
+          };
+          if (!this.#options.isDeleted(headItem.summary.traceId))
+            yield { ...headItem.summary, rankNs: headItem.boundNs };
       }
     }
     return { next: null, searchedToNs: null, isTruncated: false };
@@ -329,7 +335,7 @@ class Search {
   *#scanBlock(block: OpenBlock, frameMask: number): Generator<void, void, void> {
     const newestNsByTrace = new Map<string, bigint>();
     let id = '';
-    yield* this.#scan.scan(block, frameMask, (_, bytes, { traceIdOffset, startNs }) => {
+    yield* this.#blockScan.scan(block, frameMask, (_, bytes, { traceIdOffset, startNs }) => {
       // The spans of a trace are adjacent, so most of them can reuse the previous ID.
       if (!hasTraceIdAt(id, bytes, traceIdOffset))
         id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
@@ -347,14 +353,14 @@ class Search {
   /** Reads whole traces, and queues those that match as results. */
   async #expandTraces(items: readonly TraceItem[]): Promise<void> {
     // Skip stale items: a trace that was found again through a newer span was queued again with a higher bound.
-    const pending = items.filter(
+    const pendingItems = items.filter(
       ({ id, boundNs }) => !this.#evaluatedTraceIds.has(id) && this.#highestBounds.get(id) === boundNs,
     );
-    for (const { id } of pending) this.#evaluatedTraceIds.add(id);
+    for (const { id } of pendingItems) this.#evaluatedTraceIds.add(id);
     const spans = await Promise.all(
-      pending.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blockCache)),
+      pendingItems.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blockCache)),
     );
-    await this.#options.executor.run(this.#evaluateTraces(pending, spans));
+    await this.#options.executor.run(this.#evaluateTraces(pendingItems, spans));
   }
 
   *#evaluateTraces(

@@ -6,7 +6,7 @@ import { type GroupValueReader, createGroupValueReader } from '../aggregate/grou
 import type { SpanSlice } from '../scan/trace-spans.ts';
 
 /** The distinct values of each column, in span order. Columns without values are omitted. */
-export type ColumnValues = Readonly<Record<string, readonly string[]>>;
+export type ValuesByColumn = Readonly<Record<string, readonly string[]>>;
 
 /** Without a limit, a trace with a different value on every span would fill the page. */
 const maxValuesPerColumn = 5;
@@ -20,7 +20,7 @@ const createColumnReaders = (
 
 export function createSpanColumnReader(
   names: readonly string[],
-): (scope: Scope, bytes: Buffer, fields: SpanFields) => ColumnValues {
+): (scope: Scope, bytes: Buffer, fields: SpanFields) => ValuesByColumn {
   const readers = createColumnReaders(names);
   return (scope, bytes, fields) => {
     const columns = readers.map(({ name, reader }) => [name, reader.read(scope, bytes, fields) ?? []] as const);
@@ -32,9 +32,9 @@ export function createSpanColumnReader(
   };
 }
 
-export class TraceColumns {
+export class TraceColumnCollector {
   readonly #columns;
-  readonly #valuesByTrace = new Map<string, ColumnValues>();
+  readonly #valuesByTrace = new Map<string, ValuesByColumn>();
   readonly #fields = new SpanFields();
 
   constructor(names: readonly string[]) {
@@ -54,14 +54,14 @@ export class TraceColumns {
         if (values.size < maxValuesPerColumn)
           for (const value of reader.read(scope, bytes, this.#fields) ?? []) values.add(value);
     }
-    const nonEmpty = columns.filter(({ values }) => values.size > 0);
+    const nonEmptyColumns = columns.filter(({ values }) => values.size > 0);
     this.#valuesByTrace.set(
       traceId,
-      Object.fromEntries(nonEmpty.map(({ name, values }) => [name, [...values].slice(0, maxValuesPerColumn)])),
+      Object.fromEntries(nonEmptyColumns.map(({ name, values }) => [name, [...values].slice(0, maxValuesPerColumn)])),
     );
   }
 
-  get(traceId: string): ColumnValues {
+  get(traceId: string): ValuesByColumn {
     return this.#valuesByTrace.get(traceId) ?? {};
   }
 }

@@ -24,7 +24,7 @@ export interface TraceSampleRequest {
 
 /** The time range is divided into this many slices, which are searched round-robin. */
 export const sampleSliceCount = 16;
-/** The number of traces per slice and round. Small batches keep the sample even, however early it ends. */
+/** The number of traces per slice and round. Small batches keep the sample evenly spread even if it ends early. */
 const batchSize = 4;
 /**
  * Larger than `batchSize`, because each batch takes several requests to other clusters. It equals the concurrency of a
@@ -45,20 +45,20 @@ export async function sampleTraces(
   };
   const slices = splitTimeRange(time, options);
   const tracesPerRound = options.remote === undefined ? batchSize : remoteBatchSize;
-  const pending: { readonly scanTime: TimeRangeNs; readonly after: SearchPosition | null }[] = computeSpreadOrder(
+  const pendingSlices: { readonly scanTime: TimeRangeNs; readonly after: SearchPosition | null }[] = computeSpreadOrder(
     slices.length,
     slices.length,
   ).map((index) => ({ scanTime: slices[index] as TimeRangeNs, after: null }));
-  for (let slice = pending.shift(); slice !== undefined; slice = pending.shift()) {
+  for (let slice = pendingSlices.shift(); slice !== undefined; slice = pendingSlices.shift()) {
     // The remaining slices compensate for slices that have too few traces.
-    const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seenTraceIds.size) / (pending.length + 1)));
+    const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seenTraceIds.size) / (pendingSlices.length + 1)));
     if (limit <= 0 || options.clock.monotonicMs() >= options.deadlineMs)
       return { traces: seenTraceIds.size, isComplete: false };
     const results = search({ traces, time, limit, ...slice }, { ...options, visit: visitOnce });
     let step = await results.next();
     while (step.done !== true) step = await results.next();
     const { next } = step.value;
-    if (next !== null) pending.push({ ...slice, after: next });
+    if (next !== null) pendingSlices.push({ ...slice, after: next });
   }
   return { traces: seenTraceIds.size, isComplete: true };
 }

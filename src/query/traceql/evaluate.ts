@@ -178,7 +178,7 @@ export function toTraceqlValue(value: AttributeValue | undefined): TraceqlValue 
 }
 
 const createTreeFieldReader =
-  (name: 'left' | 'right' | 'parent' | 'children') =>
+  (name: 'left' | 'right' | 'parent' | 'childCount') =>
   ({ treeSpan }: EvalContext): TraceqlValue =>
     treeSpan === null ? undefined : BigInt(treeSpan[name]);
 
@@ -197,7 +197,7 @@ const intrinsicReaders: Readonly<Record<IntrinsicName, (context: EvalContext) =>
   'trace:id': ({ span }) => span.traceId,
   'span:id': ({ span }) => span.spanId,
   'span:parentID': ({ span }) => span.parentSpanId,
-  'span:childCount': createTreeFieldReader('children'),
+  'span:childCount': createTreeFieldReader('childCount'),
   'event:name': ({ event }) => event?.name,
   'event:timeSinceStart': ({ span, event }) => event?.timeUnixNano && event.timeUnixNano - span.startTimeUnixNano,
   'link:traceID': ({ link }) => link?.traceId,

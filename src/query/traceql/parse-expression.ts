@@ -84,7 +84,7 @@ export class ExpressionParser {
     return this.#tokens.slice(this.#position);
   }
 
-  protected next(): TraceqlToken {
+  protected consumeToken(): TraceqlToken {
     const token = this.token;
     if (token.kind !== 'end') this.#position += 1;
     return token;
@@ -100,11 +100,11 @@ export class ExpressionParser {
 
   protected expectSymbol(symbol: TokenSymbol): void {
     if (!this.isSymbol(symbol)) this.fail(`expected ${symbol}, found ${formatToken(this.token)}`);
-    this.next();
+    this.consumeToken();
   }
 
   protected expectWord(): string {
-    const token = this.next();
+    const token = this.consumeToken();
     return token.kind === 'word' ? token.word : this.fail(`unexpected ${formatToken(token)}`, token);
   }
 
@@ -119,7 +119,7 @@ export class ExpressionParser {
   protected parseList<Item>(parse: () => Item): Item[] {
     const items = [parse()];
     while (this.isSymbol(',')) {
-      this.next();
+      this.consumeToken();
       items.push(parse());
     }
     return items;
@@ -154,7 +154,7 @@ export class ExpressionParser {
       const token = this.token;
       const precedence = token.kind === 'symbol' ? (operatorPrecedence[token.symbol] ?? 0) : 0;
       if (token.kind !== 'symbol' || precedence <= minPrecedence) return left;
-      this.next();
+      this.consumeToken();
       // `^` is right-associative.
       const right = this.parseExpression(token.symbol === '^' ? precedence - 1 : precedence);
       left = this.#buildBinary(left, token, right);
@@ -162,7 +162,7 @@ export class ExpressionParser {
   }
 
   protected parseOperand(): Expression {
-    const token = this.next();
+    const token = this.consumeToken();
     switch (token.kind) {
       case 'constant':
         return token.constant;

@@ -52,7 +52,7 @@ class TraceqlParser extends ExpressionParser {
     let { metric } = parsed;
     let isMostRecent = false;
     if (this.isWord('with')) {
-      this.next();
+      this.consumeToken();
       this.parseParenthesized(() =>
         this.parseList(() => {
           const token = this.token;
@@ -75,7 +75,7 @@ class TraceqlParser extends ExpressionParser {
     const stages = [this.#parseStage()];
     let metric: Metric | CompareMetric | null = null;
     while (this.isSymbol('|')) {
-      this.next();
+      this.consumeToken();
       metric = this.#parseCompare() ?? this.#parseMetric();
       if (metric !== null) break;
       stages.push(this.#parseStage());
@@ -109,7 +109,7 @@ class TraceqlParser extends ExpressionParser {
       const token = this.token;
       const precedence = token.kind === 'symbol' ? (metricPrecedence[token.symbol] ?? 0) : 0;
       if (token.kind !== 'symbol' || precedence <= minPrecedence) break;
-      this.next();
+      this.consumeToken();
       const operator = token.symbol as ArithmeticOperator;
       const right = this.#parseCalculation(precedence);
       if (typeof left !== 'object' && typeof right !== 'object')
@@ -138,7 +138,7 @@ class TraceqlParser extends ExpressionParser {
   }
 
   #parseNumberOperand(): bigint | number {
-    const token = this.next();
+    const token = this.consumeToken();
     if (token.kind === 'symbol' && token.symbol === '-') {
       const operand = this.parseNested(() => this.#parseMetricOperand());
       return typeof operand === 'object' ? this.fail('only a number can be negative', token) : -operand;
@@ -154,12 +154,12 @@ class TraceqlParser extends ExpressionParser {
   #parseCompare(): CompareMetric | null {
     const token = this.token;
     if (!this.isWord('compare')) return null;
-    this.next();
+    this.consumeToken();
     const { selection, numbers } = this.parseParenthesized(() => {
       const filter = this.#parseFilter();
       const integers: bigint[] = [];
       while (this.isSymbol(',')) {
-        this.next();
+        this.consumeToken();
         integers.push(this.#parseInteger());
       }
       return { selection: filter.expression, numbers: integers };
@@ -191,13 +191,13 @@ class TraceqlParser extends ExpressionParser {
     const token = this.token;
     const kind = metricFunctions.find((candidate) => this.isWord(candidate));
     if (kind === undefined) return null;
-    this.next();
+    this.consumeToken();
     const hasNoField = kind === 'rate' || kind === 'count_over_time';
     const { measuredField, quantiles } = this.parseParenthesized(() => {
       const field = hasNoField ? null : this.parseField();
       const numbers: number[] = [];
       while (this.isSymbol(',')) {
-        this.next();
+        this.consumeToken();
         numbers.push(this.#parseNumber());
       }
       return { measuredField: field, quantiles: numbers };
@@ -207,7 +207,7 @@ class TraceqlParser extends ExpressionParser {
     if (quantiles.some((quantile) => quantile > 1)) this.fail('a quantile is a number from 0 to 1', token);
     let groupByFields: TraceqlField[] = [];
     if (this.isWord('by')) {
-      this.next();
+      this.consumeToken();
       groupByFields = this.parseParenthesized(() => this.parseList(() => this.parseField()));
     }
     return {
@@ -225,10 +225,10 @@ class TraceqlParser extends ExpressionParser {
     for (;;) {
       const token = this.token;
       if (token.kind === 'symbol' && compareOperators.includes(token.symbol)) {
-        this.next();
+        this.consumeToken();
         seriesFilters.push({ kind: 'compare', operator: token.symbol as CompareOperator, value: this.#parseNumber() });
       } else if (this.isSymbol('|')) {
-        this.next();
+        this.consumeToken();
         const kind = this.expectWord();
         if (kind !== 'topk' && kind !== 'bottomk') this.fail(`${kind} cannot follow a metric`, token);
         const count = this.parseParenthesized(() => this.#parseNumber());
@@ -274,7 +274,7 @@ class TraceqlParser extends ExpressionParser {
     const token = this.token;
     const expression = this.parseParenthesized(() => (fn === 'count' ? null : this.#parseFieldExpression()));
     if (expression !== null && !isNumericType(expression.type)) this.fail(`${fn}() needs a number`, token);
-    const operatorToken = this.next();
+    const operatorToken = this.consumeToken();
     if (operatorToken.kind !== 'symbol' || !compareOperators.includes(operatorToken.symbol))
       return this.fail(`compare ${fn}() with a number, for example ${fn}() > 1`, operatorToken);
     const valueToken = this.token;
@@ -304,7 +304,7 @@ class TraceqlParser extends ExpressionParser {
       const relation = parseRelation(symbol);
       const precedence = relation === null ? (symbol === '&&' || symbol === '||' ? 1 : 0) : relationPrecedence;
       if (precedence <= minPrecedence) return left;
-      this.next();
+      this.consumeToken();
       const right = this.#parseSpansetExpression(precedence);
       left =
         relation === null

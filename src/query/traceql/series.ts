@@ -181,7 +181,7 @@ export class MetricSeries {
   }
 
   /** Returns the final series. Omits the steps that start before `fromNs`, because their counts are incomplete. */
-  result(fromNs: bigint | null): TimeSeries[] {
+  toTimeSeries(fromNs: bigint | null): TimeSeries[] {
     const { kind, groupByFields: groupLabels, seriesFilters } = this.#metric;
     // Report zeros rather than no series if nothing matched.
     if (this.#series.size === 0 && groupLabels.length === 0 && (kind === 'rate' || kind === 'count_over_time'))

@@ -26,7 +26,7 @@ export interface TreeSpan {
   right: number;
   /** The `left` number of the parent, or -1 for a root. */
   parent: number;
-  children: number;
+  childCount: number;
 }
 
 interface TreeNode {
@@ -61,7 +61,7 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
       left: 0,
       right: 0,
       parent: 0,
-      children: 0,
+      childCount: 0,
     };
     if (index === 0 || treeSpan.startNs < trace.startNs) trace.startNs = treeSpan.startNs;
     if (treeSpan.endNs > endNs) endNs = treeSpan.endNs;
@@ -109,7 +109,7 @@ function* assignNestedSet(roots: TreeNode[]): Generator<void, void, void> {
   const visitNode = (node: TreeNode, parent: number): void => {
     node.treeSpan.left = counter;
     node.treeSpan.parent = parent;
-    node.treeSpan.children = node.children.length;
+    node.treeSpan.childCount = node.children.length;
     counter += 1;
     stack.push({ node, unvisited: node.children.sort(compareLatestFirst) });
   };

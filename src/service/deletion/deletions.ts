@@ -266,7 +266,7 @@ export class DeletionService {
   }
 
   /** The completed deletions known to this node, oldest first. */
-  get all(): readonly CompletedDeletion[] {
+  get completedDeletions(): readonly CompletedDeletion[] {
     const parts = this.#node.context.tombstoneJournal.entries;
     if (this.#listCache.parts !== parts) this.#listCache = { parts, deletions: listCompletedDeletions(parts) };
     return this.#listCache.deletions;
@@ -274,7 +274,7 @@ export class DeletionService {
 
   /** Returns the purge progress of each member. Throws `not-found` if the deletion is unknown to this node. */
   getNodeStatuses(deletionNumber: number): readonly NodeDeletionStatus[] {
-    const index = this.all.find((candidate) => candidate.deletion === deletionNumber)?.index;
+    const index = this.completedDeletions.find((candidate) => candidate.deletion === deletionNumber)?.index;
     if (index === undefined) throw new QuorateError('not-found', `there is no deletion ${deletionNumber}`);
     const group = this.#node.requireGroup();
     const { peers, self } = this.#node.context;

@@ -74,7 +74,7 @@ export async function* findTracesToDelete(
     yield {
       traceIds: traces.map(({ traceId }) => traceId),
       spans: traces.reduce((sum, { spans }) => sum + spans, 0),
-      matching: traces.reduce((sum, { traceId }) => sum + matchCollector.take(traceId).matches, 0),
+      matching: traces.reduce((sum, { traceId }) => sum + matchCollector.takeMatches(traceId).matches, 0),
       searchedToNs: end.searchedToNs,
       skippedFiles,
       hasExpired: end.hasExpired,

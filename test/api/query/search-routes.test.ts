@@ -27,7 +27,7 @@ test('ends the search if the client disconnects before the first trace is sent',
   })();
   const freshness = { applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
   const searches = {
-    stream: async () => {
+    streamPage: async () => {
       // The search holds its concurrency slot from the first iteration onward.
       await results.next();
       client.destroy();

@@ -77,7 +77,9 @@ test('restoring a backup that predates a deletion omits the trace, and keeps the
   const deletions = await deleteTraces(cluster, first, 2);
   const node = await restore(cluster, [oldBackup], { id: 'n7', deletions });
   expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 1]);
-  expect(node.runningStore.deletions.all).toMatchObject([{ deletion: 1, traces: 1, ticket: 'DSR-812', by: 'ada' }]);
+  expect(node.runningStore.deletions.completedDeletions).toMatchObject([
+    { deletion: 1, traces: 1, ticket: 'DSR-812', by: 'ada' },
+  ]);
   // The client sends the trace again, and another deletion follows.
   await cluster.write(node, [2, 4]).catch(() => undefined);
   const newDeletions = await deleteTraces(cluster, node, 3);
@@ -133,7 +135,7 @@ test('a deletion that has expired from the log stays in force after a restore or
     readRecoverySource(machine.disk, first.id).then((source) => recoverDirectory(machine, source)),
   );
   const recovered = await startSingleNode(cluster, first.id, first.disk);
-  expect(recovered.runningStore.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
+  expect(recovered.runningStore.deletions.completedDeletions).toMatchObject([{ deletion: 1, traces: 1 }]);
   await cluster.write(recovered, [2, 3]).catch(() => undefined);
   expect(await countSpans(cluster, recovered, [2, 3])).toEqual([0, 1]);
 });
@@ -156,7 +158,7 @@ test('a restored node has the deletions before it has replayed its log', async (
   expect({ ...verified, findings }).toMatchObject({ deletedTraces: 1, uncleanBlocks: 1, findings: [] });
   const node = new ClusterNode(asNodeId('n7'), cluster, [asNodeId('n7')], disk);
   await cluster.start(node);
-  expect(node.runningStore.deletions.all).toMatchObject([{ deletion: 1, traces: 1 }]);
+  expect(node.runningStore.deletions.completedDeletions).toMatchObject([{ deletion: 1, traces: 1 }]);
 });
 
 test('applies a deletion that is in the backup files but missing from the list after an interrupted backup', async () => {
@@ -171,7 +173,7 @@ test('applies a deletion that is in the backup files but missing from the list a
   await cluster.runUntil(() => node.runningStore.ready);
   await cluster.write(node, [3]).catch(() => undefined);
   expect(await countSpans(cluster, node, [1, 2, 3])).toEqual([1, 0, 0]);
-  expect(node.runningStore.deletions.all).toMatchObject([{ deletion: 1 }, { deletion: 2 }]);
+  expect(node.runningStore.deletions.completedDeletions).toMatchObject([{ deletion: 1 }, { deletion: 2 }]);
 });
 
 test('restoring a backup from before the format upgrade omits the trace, and a joining node receives the deletion', async () => {

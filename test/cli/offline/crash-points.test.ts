@@ -120,7 +120,7 @@ describe('verify still reports corruption that resembles a crash', () => {
   test('an applied and trimmed deletion is missing from the journal', async () => {
     const { cluster, leader } = await startFixture({ seed: 1, retentionBytes: 4_000 });
     await cluster.deleteTraces(leader, await cluster.writeTraces(leader, 1));
-    const index = leader.store?.deletions.all[0]?.index ?? expect.fail('nothing was deleted');
+    const index = leader.store?.deletions.completedDeletions[0]?.index ?? expect.fail('nothing was deleted');
     await cluster.writeTraces(leader, 12);
     await cluster.runUntil(() => leader.view.base > index && leader.reportsPurged);
     leader.disk.keyValue('log').contents.set(toByteKey(journalKey(index, 'erase')), undefined);

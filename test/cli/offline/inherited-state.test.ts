@@ -174,7 +174,7 @@ describe('the new cluster keeps the state, and changes the archive only after a 
     const before = [...cluster.location.files.keys()];
     expect(cluster.losses).toEqual([]);
     expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1)]);
-    expect(node.runningStore.deletions.all).toHaveLength(1);
+    expect(node.runningStore.deletions.completedDeletions).toHaveLength(1);
     await expect(cluster.deleteTrace(node, 1)).rejects.toMatchObject({ code: 'conflict' });
 
     await cluster.deleteTrace(node, 3);
@@ -202,7 +202,7 @@ test('holds and deletions after --until stay in force, and a released hold retur
   const saved = await cluster.backUp();
   const node = await cluster.restore({ ...saved, until });
   expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1), toHexTraceId(4)].toSorted());
-  expect(node.runningStore.deletions.all).toHaveLength(2);
+  expect(node.runningStore.deletions.completedDeletions).toHaveLength(2);
 });
 
 test('a deletion after --until stays in force although the list of deletions is out of date', async () => {
@@ -217,7 +217,7 @@ test('a deletion after --until stays in force although the list of deletions is 
   await cluster.deleteTrace(cluster.first, 5);
   const node = await cluster.restore({ ...(await cluster.backUp()), deletions: deletions ?? null, until });
   expect([await cluster.readSpanNames(node, 4), await cluster.readSpanNames(node, 5)]).toEqual([['span of 4'], []]);
-  expect(node.runningStore.deletions.all).toHaveLength(2);
+  expect(node.runningStore.deletions.completedDeletions).toHaveLength(2);
 });
 
 test('a backup that lacks the holds is restored only with --accept-loss', async () => {
@@ -240,7 +240,7 @@ test('a recovery that keeps a shorter log carries over the holds and deletions o
   await cluster.deleteTrace(ahead, 11);
   const node = await cluster.recover(behind, ahead);
   expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1), toHexTraceId(10)].toSorted());
-  expect(node.runningStore.deletions.all).toHaveLength(2);
+  expect(node.runningStore.deletions.completedDeletions).toHaveLength(2);
 });
 
 test('a recovery reports the holds as lost if their entry is corrupt, and the node still starts', async () => {
@@ -291,7 +291,7 @@ test('a take-over applies deletions made after the backup, including that of a t
   await cluster.takeOver(node);
   await cluster.runFor(4_000);
   expect(await cluster.listHeldTraces(node)).toEqual([]);
-  expect(node.runningStore.deletions.all).toHaveLength(3);
+  expect(node.runningStore.deletions.completedDeletions).toHaveLength(3);
   expect(cluster.filterArchived([1, 3, 4])).toEqual([3]);
 });
 

@@ -3,13 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { computeSpreadOrder } from '../../../src/query/scan/sample.ts';
 import {
-  byCall,
-  byOperation,
-  byService,
+  createCallGrouping,
+  createOperationGrouping,
+  serviceGrouping,
   type CallSeries,
   countCalls,
   type Grouping,
-  forWholeService,
+  createSingleServiceGrouping,
 } from '../../../src/query/aggregate/call-rates.ts';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
@@ -97,7 +97,7 @@ function naiveQuantile(spans: readonly NaiveSpan[], share: number): number | und
 
 describe('call rates', () => {
   test('counts calls, errors and durations per service', async () => {
-    const series = await getCallSeries(byService);
+    const series = await getCallSeries(serviceGrouping);
     expect(series.map(({ name }) => name).toSorted()).toEqual(
       [...new Set(spansInRange.map(getSpanService))].toSorted(),
     );
@@ -110,7 +110,7 @@ describe('call rates', () => {
   });
 
   test('counts calls and errors per operation of a service', async () => {
-    const series = await getCallSeries(byOperation('checkout'));
+    const series = await getCallSeries(createOperationGrouping('checkout'));
     expect(series.length).toBeGreaterThan(5);
     for (const callSeries of series) {
       const isCounted = (span: NaiveSpan): boolean =>
@@ -127,7 +127,7 @@ describe('call rates', () => {
 
   test('counts calls per operation and called address', async () => {
     for (const service of new Set(spansInRange.map(getSpanService)))
-      for (const callSeries of await getCallSeries(byCall(service))) {
+      for (const callSeries of await getCallSeries(createCallGrouping(service))) {
         const isCounted = (span: NaiveSpan): boolean =>
           getSpanService(span) === service &&
           span.name === callSeries.name &&
@@ -145,7 +145,7 @@ describe('call rates', () => {
       isOverflow: false,
     };
     const getAddress = (operation: string, to: string): string | undefined =>
-      byCall('loans').getSeries({ ...labels, operation, to })?.to;
+      createCallGrouping('loans').getSeries({ ...labels, operation, to })?.to;
     expect(getAddress('GET', 'bureau.example')).toBe('bureau.example');
     // IP addresses are ephemeral, and some operation names already contain the address.
     expect(getAddress('GET', '10.0.0.1')).toBe('');
@@ -153,7 +153,7 @@ describe('call rates', () => {
   });
 
   test('reports the exact maximum duration, and overestimates quantiles by at most 6.25%', async () => {
-    for (const { name, fineDurations } of await getCallSeries(byService))
+    for (const { name, fineDurations } of await getCallSeries(serviceGrouping))
       for (const [step, spans] of naiveSteps((span) => getSpanService(span) === name && isCall(span)).entries()) {
         const durations = fineDurations[step] ?? null;
         const longest = naiveQuantile(spans, 1);
@@ -184,11 +184,11 @@ describe('call rates', () => {
       },
     ];
     const window = { ...(windows[0] as RollupWindow), readRollups: async () => ({ labels, rows }) };
-    const byName = await countCalls(createTestView([window]), steps, byOperation('cart'));
+    const byName = await countCalls(createTestView([window]), steps, createOperationGrouping('cart'));
     expect(byName).toMatchObject({ series: [], hasMore: true });
-    const otherService = await countCalls(createTestView([window]), steps, byOperation('ads'));
+    const otherService = await countCalls(createTestView([window]), steps, createOperationGrouping('ads'));
     expect(otherService).toMatchObject({ series: [], hasMore: false });
-    const serviceTotal = await countCalls(createTestView([window]), steps, forWholeService('cart'));
+    const serviceTotal = await countCalls(createTestView([window]), steps, createSingleServiceGrouping('cart'));
     expect(serviceTotal.series.map(({ calls }) => sumAll(calls))).toEqual([7]);
   });
 });

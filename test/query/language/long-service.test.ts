@@ -1,6 +1,6 @@
 /** A service name that is too long for the index must not force aggregations to scan the spans of other services. */
 import { expect, test } from 'vitest';
-import { byService, countCalls, forWholeService } from '../../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping, countCalls, createSingleServiceGrouping } from '../../../src/query/aggregate/call-rates.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
@@ -67,7 +67,7 @@ test('reads only the blocks that contain a service with an overlong name', async
   // Blocks with names that are close to the limit may also be read.
   expect(readCounts.blocks).toBeLessThanOrEqual(countByService(longName) + countByService(fittingName));
 
-  const rates = await node.machine.wait(countCalls(createTestView(windows, platform), steps, byService));
+  const rates = await node.machine.wait(countCalls(createTestView(windows, platform), steps, serviceGrouping));
   expect(rates.series.map(({ name, calls, errors: failed }) => [name, sumCounts(calls), sumCounts(failed)])).toEqual(
     [...new Set(services)]
       .toSorted((a, b) => countByService(b) - countByService(a) || (a < b ? -1 : 1))
@@ -79,7 +79,7 @@ test('reads only the blocks that contain a service with an overlong name', async
   );
   expect(rates.hasMore).toBe(false);
   const longNameRates = await node.machine.wait(
-    countCalls(createTestView(windows, platform), steps, forWholeService(longName)),
+    countCalls(createTestView(windows, platform), steps, createSingleServiceGrouping(longName)),
   );
   expect(sumCounts(longNameRates.series.flatMap(({ calls }) => calls))).toBe(countByService(longName));
 

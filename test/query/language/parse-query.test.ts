@@ -22,7 +22,7 @@ const ms = 1_000_000n;
 
 const and = (...operands: SpanCondition[]): SpanCondition => ({ kind: 'and', operands });
 const or = (...operands: SpanCondition[]): SpanCondition => ({ kind: 'or', operands });
-const not = (operands: SpanCondition): SpanCondition => ({ kind: 'not', operands });
+const not = (operand: SpanCondition): SpanCondition => ({ kind: 'not', operands: operand });
 const service = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
 const spanDuration = (operator: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', operator, ns });
 const attribute = (key: string | null, value: ValueTest): SpanCondition => ({ kind: 'attribute', key, test: value });
@@ -365,21 +365,21 @@ const trees = ((): fc.Arbitrary<Query> => {
     }),
     fc.record({
       kind: fc.constant('compare' as const),
-      compare: fc.constantFrom('<', '<=', '>', '>='),
+      operator: fc.constantFrom('<', '<=', '>', '>='),
       value: comparisonValue,
     }),
     stringTest.filter((candidate) => candidate.kind !== 'equals'),
   );
   const duration = fc.record({
     kind: fc.constant('duration' as const),
-    compare: fc.constantFrom<ComparisonOperator[]>('<', '<=', '>', '>=', '='),
+    operator: fc.constantFrom<ComparisonOperator[]>('<', '<=', '>', '>=', '='),
     ns: fc.oneof(
       fc.bigInt({ min: 0n, max: 2n ** 64n }),
       fc.nat(5_000).map((count) => BigInt(count) * 1_000n * ms),
     ),
   });
-  const compound = <Part>(part: fc.Arbitrary<Part>): fc.Arbitrary<{ kind: 'and' | 'or'; of: Part[] }> =>
-    fc.record({ kind: fc.constantFrom('and', 'or'), of: fc.array(part, { minLength: 2, maxLength: 4 }) });
+  const compound = <Part>(part: fc.Arbitrary<Part>): fc.Arbitrary<{ kind: 'and' | 'or'; operands: Part[] }> =>
+    fc.record({ kind: fc.constantFrom('and', 'or'), operands: fc.array(part, { minLength: 2, maxLength: 4 }) });
   const { spans } = fc.letrec<{ spans: SpanCondition }>((tie) => ({
     spans: fc.oneof(
       { depthSize: 'small', withCrossShrink: true },

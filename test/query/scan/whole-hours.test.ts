@@ -1,6 +1,6 @@
 /** Long time ranges are aggregated from hourly rollups. The result must always equal that of a full scan. */
 import { expect, test } from 'vitest';
-import { byService, countCalls } from '../../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping, countCalls } from '../../../src/query/aggregate/call-rates.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
@@ -33,7 +33,7 @@ async function countWithTraceql(
   return (
     aggregator
       .result()
-      .result(null)[0]
+      .toTimeSeries(null)[0]
       ?.samples.map(({ value }) => value) ?? []
   );
 }
@@ -81,7 +81,7 @@ test('matches a full scan after late spans, trims, restarts and index rebuilds',
         const [fromHours, fromMinutes] = await machine.wait(
           Promise.all(
             [windows, withoutHours].map((source) =>
-              countCalls(createTestView(source, machine.platform), steps, byService),
+              countCalls(createTestView(source, machine.platform), steps, serviceGrouping),
             ),
           ),
         );

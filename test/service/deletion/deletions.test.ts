@@ -12,7 +12,7 @@ const createCommand = (...traces: readonly number[]): DeletionCommand => ({
   by: 'ada',
 });
 const listDeletionNumbers = ({ runningStore }: ClusterNode): number[] =>
-  runningStore.deletions.all.map(({ deletion }) => deletion);
+  runningStore.deletions.completedDeletions.map(({ deletion }) => deletion);
 
 /** Simulates the loss of a node's machine, which the other nodes detect only after a delay. */
 function loseMachine(cluster: StoreCluster, lost: ClusterNode): void {
@@ -35,7 +35,7 @@ test('accepts a deletion on any node, and lists it on all nodes', async () => {
   expect(await cluster.scheduler.complete(leader.runningStore.deletions.deleteTraces(createCommand(3)))).toBe(2);
   await cluster.runFor(500);
   for (const { runningStore } of cluster.nodes)
-    expect(runningStore.deletions.all).toMatchObject([
+    expect(runningStore.deletions.completedDeletions).toMatchObject([
       { deletion: 1, traces: 2, spans: 2, ticket: 'DSR-812', by: 'ada' },
       { deletion: 2, traces: 1 },
     ]);
@@ -60,7 +60,7 @@ test('applies concurrent deletions from all nodes, including one that needs two 
   const numbers = await cluster.scheduler.complete(Promise.all(deleted));
   await cluster.runFor(500);
   for (const { runningStore } of cluster.nodes) {
-    const traces = new Map(runningStore.deletions.all.map((record) => [record.deletion, record.traces]));
+    const traces = new Map(runningStore.deletions.completedDeletions.map((record) => [record.deletion, record.traces]));
     expect(numbers.map((number) => traces.get(number))).toEqual([limits.erasedTracesMax + 1, 1, 1]);
     expect(traces.size).toBe(3);
   }

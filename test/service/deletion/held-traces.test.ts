@@ -30,7 +30,7 @@ test("rejects the deletion of a held trace with the hold's ticket, hides nothing
       secondStore.deletions.deleteTraces(command).catch((error: unknown) => toError(error).message),
     );
   expect(await tryDelete()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);
-  expect(secondStore.deletions.all).toEqual([]);
+  expect(secondStore.deletions.completedDeletions).toEqual([]);
   expect((await cluster.read(cluster.nodes[0], 2)).trace).not.toBeNull();
 
   await cluster.scheduler.complete(secondStore.archive.requestChange({ what: 'release', traceId, ticket: null }));

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import type { Mode } from '../../../src/raft/types.ts';
-import { byService } from '../../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping } from '../../../src/query/aggregate/call-rates.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, createSingleSpanExport, StoreCluster } from '../store-cluster.ts';
@@ -39,7 +39,7 @@ const deleteTraces = (
   );
 
 async function countSpans({ scheduler }: StoreCluster, { runningStore }: ClusterNode): Promise<number> {
-  const rates = runningStore.statistics.computeCallRates('stale', createStepsBetween(0, 1e14, 1e14), byService);
+  const rates = runningStore.statistics.computeCallRates('stale', createStepsBetween(0, 1e14, 1e14), serviceGrouping);
   const { series } = (await scheduler.complete(rates)).result;
   return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
 }
@@ -56,7 +56,7 @@ test('in mode ap, hides unreplicated spans as soon as the node learns that their
   await cluster.runUntil(() => n1.runningStore.ready && n2.runningStore.ready);
   await deleteTraces(cluster, n1, [1, 4]);
   await cluster.start(n3);
-  await cluster.runUntil(() => n3.runningStore.deletions.all.length === 1);
+  await cluster.runUntil(() => n3.runningStore.deletions.completedDeletions.length === 1);
   const page = await cluster.scheduler.complete(n3.runningStore.read(makeTraceId(4), 'stale'));
   expect(page.trace).toBeNull();
   expect(await countSpans(cluster, n3)).toBe(3);
@@ -70,7 +70,7 @@ test('does not return deleted traces from a search that started before the delet
   const [n1] = cluster.nodes;
   const query = { traces: { kind: 'some', spans: { kind: 'and', operands: [] } }, lastMs: null } as const;
   const request = { query, time: { fromNs: 0n, toNs: 1_000n }, limit: 10, after: null, timeBudgetMs: 1_000 };
-  const { results } = await cluster.scheduler.complete(n1.runningStore.searches.stream(request, null));
+  const { results } = await cluster.scheduler.complete(n1.runningStore.searches.streamPage(request, null));
   const first = await cluster.scheduler.complete(results.next());
   expect(first.done).toBe(false);
   await deleteTraces(cluster, n1, [1, 2, 3]);
