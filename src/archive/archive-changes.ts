@@ -97,7 +97,10 @@ export async function proposeArchiveChange(
   const settings = archiveJournal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
   // The checks above are valid only if the journal has not advanced since, so the proposal is conditional on its latest
   // entry (rule J2 in docs/protocol.md).
-  const result = group.replica.control.proposeArchive({ ...step, ...links, epoch, settings }, latestEntry.index);
+  const result = group.replica.controlProposer.proposeArchive(
+    { ...step, ...links, epoch, settings },
+    latestEntry.index,
+  );
   if (result !== 'appended') return busyResult;
   if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, 'an operator gives up a part of the archive');
   archiver?.wake();

@@ -423,7 +423,7 @@ export class Archiver {
       epoch: this.#epoch,
       settings: hasProofs ? { ...settings, proofs } : settings,
     };
-    return replica.control.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
+    return replica.controlProposer.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
   }
 
   /** Feeds the entries applied since the last poll to the range splitter. */
@@ -520,7 +520,7 @@ export class Archiver {
   #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { nextIndex, awaitedTimeMs }: RangeSplitter): void {
     const { lastTimeMs } = this.#node.context.log;
     const isIdle = nextIndex > replica.status.last && awaitedTimeMs !== null && lastTimeMs < awaitedTimeMs;
-    if (isIdle && expiry.computeEntryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.control.proposeNoop();
+    if (isIdle && expiry.computeEntryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.controlProposer.proposeNoop();
   }
 
   /** Whether the log has never listed a file. */

@@ -126,7 +126,7 @@ export class TakeOverAttempt {
         deletion: (latestTombstone?.deletion ?? 0) + 1,
         isLast: true,
       };
-      return replica.control.proposeTombstone(encodeTombstoneRecord(record)) === 'appended';
+      return replica.controlProposer.proposeTombstone(encodeTombstoneRecord(record)) === 'appended';
     });
   }
 
@@ -224,7 +224,7 @@ export class TakeOverAttempt {
       const { isSnapshot = false, ...step } = buildStep(archive);
       const links = isSnapshot ? { previous: archiveJournal.links.previous } : archiveJournal.links;
       const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };
-      return this.#group.replica.control.proposeArchive(record, archive.newest.index) === 'appended';
+      return this.#group.replica.controlProposer.proposeArchive(record, archive.newest.index) === 'appended';
     });
   }
 

@@ -73,7 +73,7 @@ class FakeLeader {
         base,
         configuration: { index: emptyLog.index, configuration: base.configuration },
         status: { role: 'leader', applied: this.applied, formatLevel: 1 },
-        control: {
+        controlProposer: {
           proposeTrim: (next) => {
             this.base = next;
             return 'appended';

@@ -30,7 +30,7 @@ test("a new leader trims nothing until it has applied its predecessor's entries,
   const { applied, last, term } = newLeader.status;
   expect(applied).toBeLessThan(last);
   const base: LogBase = { ...newLeader.base, position: { ...emptyLog, index: applied, term } };
-  expect(newLeader.control.proposeTrim(base)).toBe('busy');
+  expect(newLeader.controlProposer.proposeTrim(base)).toBe('busy');
 });
 
 test('an archive whose next entries have expired resumes at the first remaining entry', async () => {
@@ -61,7 +61,7 @@ test('an archive whose next entries have expired resumes at the first remaining 
     previous,
     settings,
   } as const;
-  expect(leader.control.proposeArchive(record, emptyLog.index)).toBe('appended');
+  expect(leader.controlProposer.proposeArchive(record, emptyLog.index)).toBe('appended');
   await cluster.runFor(1_000);
   for (const node of cluster.nodes) {
     await cluster.scheduler.complete(node.stop());

@@ -61,7 +61,7 @@ export async function openCertificates(
         createServer: (serverOptions) => clientFiles.createServer(serverOptions),
         allowsPlaintext: tls.mode === 'prefer',
       },
-    peerTls: peerTls && peerFiles && new PeerTls({ ...peerTls, certificates: peerFiles }),
+    peerTls: peerTls && peerFiles && new PeerTls({ ...peerTls, certificateFiles: peerFiles }),
     files: certificates.map(({ files }) => files),
   };
 }

@@ -17,7 +17,7 @@ import type { TlsIdentity } from '../pipe.ts';
 import type { CertificateFiles } from './certificate-files.ts';
 
 export interface PeerTlsOptions {
-  readonly certificates: Pick<CertificateFiles, 'context' | 'createServer'>;
+  readonly certificateFiles: Pick<CertificateFiles, 'context' | 'createServer'>;
   /** `prefer` also accepts plaintext connections, and falls back to plaintext for nodes that do not use TLS yet. */
   readonly mode: 'require' | 'prefer';
   /** A certificate with a matching name is valid for any node. Null if each node must have its own certificate. */
@@ -43,7 +43,7 @@ export class PeerTls {
    * Returns a handler for accepted sockets, which passes each one to `onSocket` once the peer's identity is determined.
    */
   createAcceptor(onSocket: OnSocket): (socket: Socket) => void {
-    const { certificates } = this.#options;
+    const { certificateFiles } = this.#options;
     const handshakingSockets = new Set<Socket>();
     // A socket loses its remote address when its handshake fails, so track the address separately.
     const socketContext = new AsyncLocalStorage<{ readonly raw: Socket; readonly address: string }>();
@@ -52,7 +52,7 @@ export class PeerTls {
       if (socketInfo !== undefined) handshakingSockets.delete(socketInfo.raw);
       onSocket(socket, identity);
     };
-    const tlsServer = certificates.createServer({ handshakeTimeout: limits.connectTimeoutMs });
+    const tlsServer = certificateFiles.createServer({ handshakeTimeout: limits.connectTimeoutMs });
     tlsServer.on('secureConnection', (socket) => deliver(socket, this.#identify(socket)));
     tlsServer.on('tlsClientError', ({ code }: NodeJS.ErrnoException, socket) => {
       // Node.js leaves closing the socket to the caller. The transport closes the connections that it rejects.
@@ -95,7 +95,7 @@ export class PeerTls {
     socket: Socket,
     { timeoutMs }: { readonly timeoutMs: number },
   ): Promise<{ readonly socket: Socket; readonly identity: TlsIdentity }> {
-    const { context: secureContext } = this.#options.certificates;
+    const { context: secureContext } = this.#options.certificateFiles;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const tlsSocket = connect({
       socket,

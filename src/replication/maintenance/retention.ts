@@ -35,7 +35,7 @@ export interface RetentionEnforcerOptions {
   /** Rejects with `NotInLogError` for entries that have been trimmed. May wait for corrupt entries to be repaired. */
   readonly log: { readRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> };
   readonly replica: Pick<Replica, 'base' | 'configuration'> & {
-    readonly control: Pick<Replica['control'], 'proposeTrim'>;
+    readonly controlProposer: Pick<Replica['controlProposer'], 'proposeTrim'>;
     readonly status: Pick<ReplicaStatus, 'role' | 'applied' | 'formatLevel'>;
   };
   /** Returns the time against which age is measured, or null while the clock guard blocks expiry. */
@@ -172,7 +172,7 @@ export class RetentionEnforcer {
     if (!(await this.#wouldRemoveBlock(endIndex))) return null;
     const { base, configuration, status } = replica;
     const newBase = await buildBase(endIndex, { read, base, configuration, formatLevel: status.formatLevel });
-    if (!this.#isLeader || endIndex <= this.#baseIndex || replica.control.proposeTrim(newBase) !== 'appended')
+    if (!this.#isLeader || endIndex <= this.#baseIndex || replica.controlProposer.proposeTrim(newBase) !== 'appended')
       return null;
     this.#proposedAtMs = clock.monotonicMs();
     return endIndex;

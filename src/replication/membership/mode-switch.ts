@@ -82,7 +82,7 @@ export class ModeSwitch {
         sentence:
           'mode ap needs Quorate 0.3 or newer on every member: upgrade them first. `quorate cluster status` shows their versions',
       };
-    const result = replica.control.proposeMode(epoch + 1);
+    const result = replica.controlProposer.proposeMode(epoch + 1);
     if (result !== 'appended') return rejectAsUnavailable('the leader is busy, so the mode was not changed: retry');
     logger.info({ mode, epoch: epoch + 1 }, 'an operator switches the mode of the cluster');
     return { outcome: 'begun', epoch: epoch + 1 };

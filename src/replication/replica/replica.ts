@@ -68,7 +68,7 @@ export class Replica {
   /** The uncommitted blocks that this node has built. */
   readonly proposals: ProposalTracker;
   /** Proposes the entries that the leader originates itself. */
-  readonly control: ControlProposer;
+  readonly controlProposer: ControlProposer;
   readonly writeLatency: WriteLatencyTracker;
   readonly writeSampler: WriteSampler;
   readonly #options: ReplicaOptions;
@@ -129,7 +129,7 @@ export class Replica {
       },
       applied,
     );
-    this.control = new ControlProposer({ ...deps, applier: this.#applier });
+    this.controlProposer = new ControlProposer({ ...deps, applier: this.#applier });
   }
 
   /** Starts a replica of a bootstrapped cluster from an open log and hard state. */

@@ -44,7 +44,7 @@ export class ChangePublisher {
     const publishedChanges = [...previouslyPublished];
     for (const change of detectedChanges) {
       if (publishedChanges.some((other) => isSameChange(other, change))) continue;
-      if (replica.control.proposeChangeEvent(encodeChange(change), term) !== 'appended') return;
+      if (replica.controlProposer.proposeChangeEvent(encodeChange(change), term) !== 'appended') return;
       const { last: index } = replica.status;
       const { clock } = this.#node.context.platform;
       const isDone = (): boolean => replica.status.applied >= index || this.#node.stoppingError !== null;

@@ -199,7 +199,7 @@ export class DeletionService {
     const blockingHolds = findHolds([...earlierParts, traceIds], holds);
     if (blockingHolds.length > 0)
       return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(blockingHolds) };
-    const result = group.replica.control.proposeTombstone(payload);
+    const result = group.replica.controlProposer.proposeTombstone(payload);
     if (result !== 'appended') return busyResult;
     context.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
     return { outcome: 'begun' };

@@ -38,7 +38,7 @@ afterEach(async () => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-type TlsSettings = Partial<Omit<PeerTlsOptions, 'certificates'>> & {
+type TlsSettings = Partial<Omit<PeerTlsOptions, 'certificateFiles'>> & {
   readonly trusted?: string;
   /** With `clients`, the node does not validate its own certificate, so it can present an invalid one. */
   readonly trusts?: 'peers' | 'clients';
@@ -55,14 +55,14 @@ async function createNetwork(
   const path = join(directory, id);
   writeCertificates(path, certificate, trusted);
   const common = { clock: realClock, logger: silentLogger };
-  const certificates = await CertificateFiles.open({
+  const certificateFiles = await CertificateFiles.open({
     ...common,
     flag: '--peer-tls',
     directory: path,
     trustMode,
     node: null,
   });
-  return new RealPipeNetwork({ tls: new PeerTls({ certificates, mode, san }) });
+  return new RealPipeNetwork({ tls: new PeerTls({ certificateFiles, mode, san }) });
 }
 
 async function start(
