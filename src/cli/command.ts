@@ -52,7 +52,7 @@ export function defineCommand<Table extends Settings>(definition: CommandDefinit
   };
 }
 
-/** Values remain strings, because src/config/settings.ts validates them. */
+/** Converts a settings table to yargs options. Values remain strings, because src/config/settings.ts validates them. */
 export function toYargsOptions(table: Settings): Record<string, Options> {
   return Object.fromEntries(
     Object.entries(table).map(([name, setting]) => {
@@ -68,12 +68,12 @@ export function toYargsOptions(table: Settings): Record<string, Options> {
 
 function formatDefault({ placeholder, default: text = '<required>' }: Setting<unknown>): string {
   if (text === '<none>' || placeholder === '') return '';
-  const bare = /^<(.*)>$/.exec(text)?.[1] ?? text;
-  return bare.startsWith('required') ? `(${bare})` : `(default: ${bare})`;
+  const defaultText = /^<(.*)>$/.exec(text)?.[1] ?? text;
+  return defaultText.startsWith('required') ? `(${defaultText})` : `(default: ${defaultText})`;
 }
 
 /** The Unicode minus sign (U+2212), which stands in for a leading hyphen. */
-const minus = '\u2212';
+const unicodeMinus = '\u2212';
 
 /**
  * Escapes arguments for yargs. A leading single hyphen is replaced, because yargs would parse the query term
@@ -82,23 +82,23 @@ const minus = '\u2212';
  */
 export const escapeArguments = (args: readonly string[]): string[] =>
   args.map((arg, index) => {
-    if (/^-(?!-)/.test(arg)) return minus + arg.slice(1);
+    if (/^-(?!-)/.test(arg)) return unicodeMinus + arg.slice(1);
     return isBooleanFlag(arg, args[0]) && !args.slice(0, index).includes('--') ? `${arg}=` : arg;
   });
 
-const unescapeArgument = (arg: string): string => (arg.startsWith(minus) ? `-${arg.slice(1)}` : arg);
+const unescapeArgument = (arg: string): string => (arg.startsWith(unicodeMinus) ? `-${arg.slice(1)}` : arg);
 
 /**
  * Returns the flags that the user passed, without positional arguments or the keys that yargs adds. If a flag is
  * repeated, its last value wins.
  */
-export function extractFlags(argv: Argv, positional: readonly string[] = []): Argv {
-  const ignored = new Set(['_', '$0', 'help', 'version', ...positional]);
-  const flags = Object.entries(argv).filter(([name, value]) => !ignored.has(name) && value !== undefined);
+export function extractFlags(argv: Argv, positionalNames: readonly string[] = []): Argv {
+  const ignoredKeys = new Set(['_', '$0', 'help', 'version', ...positionalNames]);
+  const flags = Object.entries(argv).filter(([name, value]) => !ignoredKeys.has(name) && value !== undefined);
   return Object.fromEntries(
     flags.map(([name, value]) => {
-      const last: unknown = Array.isArray(value) ? value.at(-1) : value;
-      return [name, typeof last === 'string' ? unescapeArgument(last) : last];
+      const lastValue: unknown = Array.isArray(value) ? value.at(-1) : value;
+      return [name, typeof lastValue === 'string' ? unescapeArgument(lastValue) : lastValue];
     }),
   );
 }

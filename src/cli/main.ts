@@ -5,30 +5,30 @@
 import yargs, { type CommandModule } from 'yargs';
 import { listVariableWarnings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
-import { archive } from './commands/archive/archive.ts';
-import { backup } from './commands/data/backup.ts';
+import { archiveCommand } from './commands/archive/archive.ts';
+import { backupCommand } from './commands/data/backup.ts';
 import { certificatesCreate } from './commands/auth/certificates-create.ts';
-import { checkpoint } from './commands/archive/checkpoint.ts';
-import { clusterStatus } from './commands/cluster/cluster-status.ts';
+import { checkpointCommand } from './commands/archive/checkpoint.ts';
+import { clusterStatusCommand } from './commands/cluster/cluster-status.ts';
 import { clusterAdd, clusterRemove, clusterReplace } from './commands/cluster/cluster-members.ts';
 import { CommandError, escapeArguments } from './command.ts';
 import { clusterMode } from './commands/cluster/cluster-mode.ts';
 import { clusterOkToStop } from './commands/cluster/cluster-ok-to-stop.ts';
 import { clusterTransfer } from './commands/cluster/cluster-transfer.ts';
-import { deletions } from './commands/trace/deletions.ts';
-import { dev } from './commands/server/dev.ts';
+import { deletionsCommand } from './commands/trace/deletions.ts';
+import { devCommand } from './commands/server/dev.ts';
 import { exportSpans } from './commands/data/export.ts';
-import { gateway } from './commands/server/gateway.ts';
+import { gatewayCommand } from './commands/server/gateway.ts';
 import { importTraces } from './commands/data/import.ts';
-import { login, logout } from './commands/auth/login.ts';
+import { loginCommand, logoutCommand } from './commands/auth/login.ts';
 import { registerCredentialFlags } from './client/credentials.ts';
 import { proofVerify } from './commands/archive/proof-verify.ts';
-import { ready } from './commands/cluster/ready.ts';
-import { recover } from './commands/data/recover.ts';
-import { reindex } from './commands/data/reindex.ts';
-import { restore } from './commands/data/restore.ts';
-import { services } from './commands/trace/services.ts';
-import { start } from './commands/server/start.ts';
+import { readyCommand } from './commands/cluster/ready.ts';
+import { recoverCommand } from './commands/data/recover.ts';
+import { reindexCommand } from './commands/data/reindex.ts';
+import { restoreCommand } from './commands/data/restore.ts';
+import { servicesCommand } from './commands/trace/services.ts';
+import { startCommand } from './commands/server/start.ts';
 import { tokenCreate } from './commands/auth/token-create.ts';
 import { traceDelete } from './commands/trace/trace-delete.ts';
 import { traceGet } from './commands/trace/trace-get.ts';
@@ -36,7 +36,7 @@ import { traceHold, traceHolds, traceRelease } from './commands/trace/trace-hold
 import { traceProve } from './commands/trace/trace-prove.ts';
 import { traceSearch } from './commands/trace/trace-search.ts';
 import { traceTail } from './commands/trace/trace-tail.ts';
-import { verify } from './commands/data/verify.ts';
+import { verifyCommand } from './commands/data/verify.ts';
 import { version } from '../common/version.ts';
 
 /** Methods of yargs that are missing from its type declarations. */
@@ -52,7 +52,7 @@ const toPluralForms = (message: string) => ({ one: message, other: message });
 
 const traceCommands = [traceSearch, traceTail, traceGet, traceDelete, traceHold, traceRelease, traceHolds, traceProve];
 const clusterCommands = [
-  clusterStatus,
+  clusterStatusCommand,
   clusterMode,
   clusterTransfer,
   clusterOkToStop,
@@ -101,10 +101,10 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
     'Unknown command: %s': toPluralForms('%s is not known here. Add --help to see the arguments of this command.'),
   })
   .usageConfiguration({ 'hide-types': true })
-  .command(dev)
-  .command(start)
-  .command(gateway)
-  .command(ready)
+  .command(devCommand)
+  .command(startCommand)
+  .command(gatewayCommand)
+  .command(readyCommand)
   .command(
     defineGroup(
       'trace',
@@ -113,8 +113,8 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
       'To find traces, run `quorate trace search`. To show one, run `quorate trace get TRACE_ID`.',
     ),
   )
-  .command(deletions)
-  .command(services)
+  .command(deletionsCommand)
+  .command(servicesCommand)
   .command(
     defineGroup(
       'cluster',
@@ -123,8 +123,8 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
       `Use \`quorate cluster\` with ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(listCommandNames(clusterCommands))}; --help explains them.`,
     ),
   )
-  .command(login)
-  .command(logout)
+  .command(loginCommand)
+  .command(logoutCommand)
   .command(
     defineGroup(
       'token',
@@ -141,13 +141,13 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
       'To make certificates, run `quorate certificates create --ca DIR --node ID=HOST,...`.',
     ),
   )
-  .command(verify)
-  .command(reindex)
-  .command(recover)
+  .command(verifyCommand)
+  .command(reindexCommand)
+  .command(recoverCommand)
   .command(exportSpans)
   .command(importTraces)
-  .command(archive)
-  .command(checkpoint)
+  .command(archiveCommand)
+  .command(checkpointCommand)
   .command(
     defineGroup(
       'proof',
@@ -156,8 +156,8 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
       'To check a proof, run `quorate proof verify FILE --checkpoint FILE`.',
     ),
   )
-  .command(backup)
-  .command(restore)
+  .command(backupCommand)
+  .command(restoreCommand)
   .demandCommand(1, 'A command is missing. `quorate --help` lists them.')
   .middleware(registerCredentialFlags)
   .strictCommands()

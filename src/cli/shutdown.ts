@@ -43,14 +43,18 @@ export function waitForStopSignal(name: string, log: Logger, reload: (() => void
   );
 }
 
-/** Stops `running`, and exits the process. `name` is used in log messages, for example `this node`. */
+/** Stops the node or gateway, and exits the process. `name` is used in log messages, for example `this node`. */
 export async function stopAndExit(
   name: string,
-  { running, signal, log }: { readonly running: Stoppable; readonly signal: NodeJS.Signals; readonly log: Logger },
+  {
+    running: server,
+    signal,
+    log,
+  }: { readonly running: Stoppable; readonly signal: NodeJS.Signals; readonly log: Logger },
 ): Promise<void> {
   log.info({ signal }, `${name} is stopping: it answers the requests in progress first`);
   try {
-    await running.stop();
+    await server.stop();
     log.info(`${name} has stopped`);
     process.exit(0);
   } catch (error) {

@@ -5,7 +5,7 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import {
   createAuthority,
   issueCertificate,
-  type KeyPair,
+  type CertificateWithKey,
   type CertificateRequest,
 } from '../../src/cli/commands/auth/certificate-authority.ts';
 
@@ -15,9 +15,9 @@ const currentValidity = { from: hoursFromNow(-48), to: hoursFromNow(24) };
 export const expiredValidity = { from: hoursFromNow(-48), to: hoursFromNow(-24) };
 
 export class TestAuthority {
-  readonly #keyPair: KeyPair;
+  readonly #keyPair: CertificateWithKey;
 
-  private constructor(keyPair: KeyPair) {
+  private constructor(keyPair: CertificateWithKey) {
     this.#keyPair = keyPair;
   }
 
@@ -31,7 +31,7 @@ export class TestAuthority {
   }
 
   /** Issues a certificate for node `id` on the loopback interface. `request` overrides the defaults. */
-  issueNodeCertificate(id: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
+  issueNodeCertificate(id: string, request: Partial<CertificateRequest> = {}): Promise<CertificateWithKey> {
     const names = [id, 'localhost', '127.0.0.1', '::1'];
     return issueCertificate(this.#keyPair, {
       names,
@@ -41,13 +41,17 @@ export class TestAuthority {
     });
   }
 
-  issueClientCertificate(name: string, request: Partial<CertificateRequest> = {}): Promise<KeyPair> {
+  issueClientCertificate(name: string, request: Partial<CertificateRequest> = {}): Promise<CertificateWithKey> {
     return this.issueNodeCertificate(name, { names: [name], purposes: ['client'], ...request });
   }
 }
 
 /** Writes the certificate directory for `--tls` or `--peer-tls`. */
-export function writeCertificates(directory: string, { certificate, key }: KeyPair, caCertificate: string): void {
+export function writeCertificates(
+  directory: string,
+  { certificate, key }: CertificateWithKey,
+  caCertificate: string,
+): void {
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'ca.crt'), caCertificate);
   writeFileSync(join(directory, 'tls.key'), key);

@@ -3,7 +3,7 @@
  */
 import { getCACertificates } from 'node:tls';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
-import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
+import type { CertificateWithKey } from '../../src/cli/commands/auth/certificate-authority.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
 const identity = (bytes: Buffer): Buffer => bytes;
@@ -31,7 +31,10 @@ export class GrpcClient {
    * @param address `HOST:PORT`
    * @param options.keyPair the client certificate and key, or null to connect without TLS
    */
-  constructor(address: string, { gzip = false, keyPair = null }: { gzip?: boolean; keyPair?: KeyPair | null } = {}) {
+  constructor(
+    address: string,
+    { gzip = false, keyPair = null }: { gzip?: boolean; keyPair?: CertificateWithKey | null } = {},
+  ) {
     const getTrustedCertificates = (): Buffer => Buffer.from(getCACertificates('default').join('\n'));
     const channelCredentials =
       keyPair === null

@@ -1,7 +1,7 @@
 /** A small keep-alive HTTP client for one node, with a timeout for each request. */
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { Agent as TlsAgent, request as requestTls } from 'node:https';
-import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
+import type { CertificateWithKey } from '../../src/cli/commands/auth/certificate-authority.ts';
 
 export interface BufferedResponse {
   readonly status: number;
@@ -26,7 +26,7 @@ export class HttpClient {
    * @param url `http://HOST:PORT` or `https://HOST:PORT`
    * @param keyPair the client certificate and key, if any
    */
-  constructor(url: string, keyPair: KeyPair | null = null) {
+  constructor(url: string, keyPair: CertificateWithKey | null = null) {
     this.#url = new URL(url);
     const options = { keepAlive: true, scheduling: 'lifo' } as const;
     const tlsOptions = keyPair === null ? {} : { cert: keyPair.certificate, key: keyPair.key };

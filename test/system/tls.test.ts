@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
-import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
+import type { CertificateWithKey } from '../../src/cli/commands/auth/certificate-authority.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
 import { type NodeEnvironment, TestCluster } from '../support/cluster.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -20,7 +20,7 @@ const ids = ['n1', 'n2', 'n3'];
 /** Manages a certificate directory for each node. */
 class Certificates {
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-certificates-'));
-  readonly #pairs = new Map<string, KeyPair>();
+  readonly #pairs = new Map<string, CertificateWithKey>();
 
   remove(): void {
     rmSync(this.#directory, { recursive: true });

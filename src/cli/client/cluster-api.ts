@@ -12,7 +12,7 @@ import { fetchJson } from './fetch-json.ts';
  */
 export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logWrites' | 'queues'>> {
   readonly id: string;
-  /** null until the node belongs to a cluster. */
+  /** Null until the node belongs to a cluster. */
   readonly clusterId: string | null;
   readonly mode: string;
   readonly modeEpoch: number;
@@ -39,7 +39,7 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
 }
 
 /** Throws CommandError. */
-export const requestCluster = async (url: string): Promise<ClusterStatus> =>
+export const fetchClusterStatus = async (url: string): Promise<ClusterStatus> =>
   (await fetchJson(url, '/api/v1/cluster')) as ClusterStatus;
 
 /** A different node responded at the address of a member. */
@@ -50,16 +50,16 @@ export class WrongNodeError extends CommandError {}
  * members advertise 127.0.0.1, one node would respond for all of them. Throws CommandError.
  * @param clusterId the cluster ID of the node that listed the member
  */
-export async function requestMemberStatus(
-  { id, http }: { readonly id: string; readonly http: string },
+export async function fetchMemberStatus(
+  { id, http: httpUrl }: { readonly id: string; readonly http: string },
   clusterId: string | null,
 ): Promise<ClusterStatus> {
-  const status = await requestCluster(http);
+  const status = await fetchClusterStatus(httpUrl);
   const isOtherNode = status.id !== id;
   const isOtherCluster = clusterId !== null && status.clusterId !== null && status.clusterId !== clusterId;
   if (!isOtherNode && !isOtherCluster) return status;
   const responder = `${status.id}${isOtherCluster ? ' of another cluster' : ''}`;
   throw new WrongNodeError(
-    `${id} cannot be asked: ${http} is answered by ${responder}. Start ${id} with --advertise HOST, an address at which every machine reaches it.`,
+    `${id} cannot be asked: ${httpUrl} is answered by ${responder}. Start ${id} with --advertise HOST, an address at which every machine reaches it.`,
   );
 }

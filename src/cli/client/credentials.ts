@@ -31,8 +31,8 @@ export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>)
 export async function getAuthHeaders(url: string): Promise<Readonly<Record<string, string>>> {
   initialUrl ??= url;
   const { token } = await (cachedCredentials ??= configureTls(readCredentials()));
-  const bearer = token ?? (findSession(url) ?? (isSecureTransport(url) ? findSession(initialUrl) : null))?.session;
-  if (bearer !== undefined) return { authorization: `Bearer ${bearer}` };
+  const bearerToken = token ?? (findSession(url) ?? (isSecureTransport(url) ? findSession(initialUrl) : null))?.session;
+  if (bearerToken !== undefined) return { authorization: `Bearer ${bearerToken}` };
   if (findSession(initialUrl) !== null) sessionWithheldUrls.add(url);
   return {};
 }

@@ -4,7 +4,7 @@ import { toError } from '../../common/errors.ts';
 import { describeCertificateError } from '../../platform/certificates.ts';
 import { getAuthHeaders } from './credentials.ts';
 import { CommandError, isOperatorError } from '../command.ts';
-import { sanitize } from '../output/terminal-text.ts';
+import { sanitizeForTerminal } from '../output/terminal-text.ts';
 
 /** Longer than a node's own read deadline, so that the node's error message arrives first. */
 export const clientTimeoutMs = limits.readDeadlineMs + 5_000;
@@ -206,11 +206,11 @@ export async function fetchJson(url: string, path: string, options: FetchOptions
   return parseJsonBody(url, decodeUtf8(body), 'JSON');
 }
 
-function parseJsonBody(url: string, text: string, expected: string): unknown {
+function parseJsonBody(url: string, text: string, expectedContent: string): unknown {
   try {
     return JSON.parse(text) as unknown;
   } catch {
-    throw createNotANodeError(url, expected);
+    throw createNotANodeError(url, expectedContent);
   }
 }
 
@@ -236,10 +236,13 @@ export async function* fetchLines(
   }
 }
 
-/** `expected` describes what a Quorate node would have returned. */
-export function createNotANodeError(url: string, expected: string): CommandError {
+/**
+ * Creates the error for a server that is not a Quorate node. `expectedContent` describes what a node would have
+ * returned.
+ */
+export function createNotANodeError(url: string, expectedContent: string): CommandError {
   return new CommandError(
-    `The server at ${url} is not a Quorate node: it did not answer with ${expected}. Give --url the HTTP address of a Quorate node.`,
+    `The server at ${url} is not a Quorate node: it did not answer with ${expectedContent}. Give --url the HTTP address of a Quorate node.`,
   );
 }
 
@@ -260,15 +263,15 @@ function describeFetchError(error: unknown): string {
 function parseErrorBody(body: string): ErrorBody {
   try {
     const { waiting, error = { message: waiting } } = JSON.parse(body) as Record<string, Record<string, unknown>>;
-    const { message, ...rest } = error;
-    return { ...rest, ...(typeof message === 'string' && { message: normalizeMessage(message) }) };
+    const { message, ...otherFields } = error;
+    return { ...otherFields, ...(typeof message === 'string' && { message: normalizeMessage(message) }) };
   } catch {
     // The gRPC port responds with one line of plain text. An HTML page from another server is ignored.
     return /^[^<>\r\n]{1,300}\s*$/.test(body) ? { message: normalizeMessage(body) } : {};
   }
 }
 
-const normalizeMessage = (text: string): string => sanitize(text).trim().replace(/\.$/, '');
+const normalizeMessage = (text: string): string => sanitizeForTerminal(text).trim().replace(/\.$/, '');
 
 function decodeUtf8(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);

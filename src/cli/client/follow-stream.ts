@@ -1,7 +1,7 @@
 /** Reads a stream of server-sent events, with failover: any node can resume the stream after the last event ID. */
 import { limits } from '../../common/limits.ts';
 import { readServerSentEvents } from '../../common/server-sent-events.ts';
-import { requestCluster } from './cluster-api.ts';
+import { fetchClusterStatus } from './cluster-api.ts';
 import { CommandError } from '../command.ts';
 import { openResponse, ApiRequestError } from './fetch-json.ts';
 import { formatQueryString, type SearchParameters } from './trace-pages.ts';
@@ -62,7 +62,7 @@ const isTransient = (code: unknown): boolean => code === 'not-ready' || code ===
 /** Returns `url`, followed by the URLs of the other members. */
 async function listNodeUrls(url: string): Promise<string[]> {
   try {
-    const { id, members } = await requestCluster(url);
+    const { id, members } = await fetchClusterStatus(url);
     return [url, ...members.flatMap((member) => (member.id === id || member.http === null ? [] : [member.http]))];
   } catch (error) {
     if (error instanceof CommandError) return [url];

@@ -16,7 +16,7 @@ export interface Session {
   readonly until: string;
 }
 
-type Sessions = Readonly<Record<string, Session>>;
+type SessionsByUrl = Readonly<Record<string, Session>>;
 
 /** The key includes the path, because another path on the same host may lead to another cluster. */
 const toSessionKey = (url: string): string => new URL(url).href.replace(/\/+$/, '');
@@ -27,9 +27,9 @@ function getSessionFilePath(): string {
 }
 
 /** A missing or corrupt file counts as empty. */
-function readSessions(): Sessions {
+function readSessions(): SessionsByUrl {
   try {
-    return JSON.parse(readFileSync(getSessionFilePath(), 'utf8')) as Sessions;
+    return JSON.parse(readFileSync(getSessionFilePath(), 'utf8')) as SessionsByUrl;
   } catch {
     return {};
   }
@@ -43,17 +43,17 @@ export function findSession(url: string): Session | null {
 
 /** Stores the session, or removes it if `session` is null. Throws CommandError. */
 export function saveSession(url: string, session: Session | null): void {
-  const { [toSessionKey(url)]: _, ...others } = readSessions();
-  const sessions = session === null ? others : { ...others, [toSessionKey(url)]: session };
-  const file = getSessionFilePath();
+  const { [toSessionKey(url)]: _, ...otherSessions } = readSessions();
+  const sessions = session === null ? otherSessions : { ...otherSessions, [toSessionKey(url)]: session };
+  const filePath = getSessionFilePath();
   try {
-    mkdirSync(join(file, '..'), { recursive: true, mode: 0o700 });
+    mkdirSync(join(filePath, '..'), { recursive: true, mode: 0o700 });
     // Create a new file, so that its permissions apply before any data is written.
-    writeFileSync(`${file}.${process.pid}`, JSON.stringify(sessions), { mode: 0o600, flag: 'wx' });
-    renameSync(`${file}.${process.pid}`, file);
+    writeFileSync(`${filePath}.${process.pid}`, JSON.stringify(sessions), { mode: 0o600, flag: 'wx' });
+    renameSync(`${filePath}.${process.pid}`, filePath);
   } catch (error) {
     throw new CommandError(
-      `The session cannot be written to ${file} (${toError(error).message}). Set XDG_STATE_HOME to a directory of yours.`,
+      `The session cannot be written to ${filePath} (${toError(error).message}). Set XDG_STATE_HOME to a directory of yours.`,
     );
   }
 }

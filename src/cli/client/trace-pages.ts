@@ -21,19 +21,19 @@ interface PageTrailer {
 /** The query parameters that are the same for all pages. */
 export type SearchParameters = Readonly<Record<string, string | null>>;
 
-/** Usually more than a node finds within its time limit. */
+/** The page size, which is usually more than a node finds within its time limit. */
 const maxTracesPerPage = 100;
 
-export class TracePages {
+export class TracePager {
   readonly #url: string;
   readonly #parameters: SearchParameters;
   /** The cursor of the next page. Null before the first page and after the last. */
   #cursor: string | null = null;
-  #searchedToNs: string | null = null;
+  #searchedBackToNs: string | null = null;
   /** If set, a pattern was matched against only this many leading bytes of each value. */
   patternBytes: number | null = null;
   /** What happened to the traces that are too old for the search to cover, or null if there are none. */
-  olderTraces: 'expired' | 'archived' | null = null;
+  olderTracesState: 'expired' | 'archived' | null = null;
   /** The archive files that any page so far could not read. */
   skippedFiles: readonly FileFault[] = [];
 
@@ -51,23 +51,23 @@ export class TracePages {
     return this.#cursor !== null;
   }
 
-  /** All traces that started after this time have been searched. Null if the whole range has been. */
-  get searchedToMs(): number | null {
-    return this.#searchedToNs === null ? null : Number(BigInt(this.#searchedToNs) / nsPerMs);
+  /** All traces that started after this time have been searched. Null if the whole time range has been searched. */
+  get searchedBackToMs(): number | null {
+    return this.#searchedBackToNs === null ? null : Number(BigInt(this.#searchedBackToNs) / nsPerMs);
   }
 
-  /** Yields up to `count` more traces. Calls `onContinue` before each follow-up request. */
-  async *fetchNext(count: number, onContinue: () => void): AsyncGenerator<TraceOverview, void, undefined> {
-    let remaining = count;
+  /** Yields up to `maxTraces` more traces. Calls `onContinue` before each follow-up request. */
+  async *fetchNext(maxTraces: number, onContinue: () => void): AsyncGenerator<TraceOverview, void, undefined> {
+    let remainingCount = maxTraces;
     for (;;) {
-      const limit = String(Math.min(remaining, maxTracesPerPage));
+      const limit = String(Math.min(remainingCount, maxTracesPerPage));
       const path = `/api/v1/traces${formatQueryString({ ...this.#parameters, limit, after: this.#cursor })}`;
       let trailer: PageTrailer | undefined;
       for await (const line of fetchLines(this.#url, path, { idleTimeoutMs: this.#idleTimeoutMs })) {
         if (isTrailer(line)) {
           trailer = line;
         } else {
-          remaining -= 1;
+          remainingCount -= 1;
           yield line as TraceOverview;
         }
       }
@@ -78,17 +78,17 @@ export class TracePages {
         );
       }
       this.#cursor = trailer.next;
-      this.#searchedToNs = trailer.searchedTo;
+      this.#searchedBackToNs = trailer.searchedTo;
       this.patternBytes = trailer.patternBytes ?? null;
       this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...(trailer.skippedFiles ?? [])]);
-      if (trailer.expired === true) this.olderTraces = (await this.#isArchived()) ? 'archived' : 'expired';
-      if (remaining <= 0 || trailer.next === null) return;
+      if (trailer.expired === true) this.olderTracesState = (await this.#hasArchivedTraces()) ? 'archived' : 'expired';
+      if (remainingCount <= 0 || trailer.next === null) return;
       onContinue();
     }
   }
 
-  /** Whether a search with `--archive` would cover more. */
-  async #isArchived(): Promise<boolean> {
+  /** Whether a search with `--archive` would cover traces that this search does not. */
+  async #hasArchivedTraces(): Promise<boolean> {
     if (this.#parameters['archive'] === 'true') return false;
     // Older nodes lack this route.
     const estimate = await fetchArchiveScanEstimate(this.#url, this.#parameters).catch(() => null);

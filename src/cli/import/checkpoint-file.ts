@@ -17,11 +17,11 @@ export class CheckpointFile<Position extends object> {
   #position: Position | null = null;
 
   /** Nothing is persisted if `clusterId` is null, which means that the cluster did not report it. */
-  constructor(source: string, clusterId: string | null) {
+  constructor(sourceName: string, clusterId: string | null) {
     const { XDG_STATE_HOME: stateHome = '' } = process.env;
     const directory = join(stateHome === '' ? join(homedir(), '.local/state') : stateHome, 'quorate/imports');
     const name = createHash('sha256')
-      .update(JSON.stringify([source, clusterId]))
+      .update(JSON.stringify([sourceName, clusterId]))
       .digest('hex')
       .slice(0, 32);
     this.#path = clusterId === null ? '' : join(directory, `${name}.json`);

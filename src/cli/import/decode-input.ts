@@ -13,9 +13,9 @@ export class SourceError extends Error {
 
 type Chunks = AsyncIterable<Uint8Array>;
 
-/** Enough to detect the format, even after leading whitespace. */
+/** This many leading bytes are enough to detect the format, even after leading whitespace. */
 const prefixBytes = 4_096;
-/** Files do get compressed twice, but deeper nesting indicates an error. */
+/** Files are sometimes compressed twice, but deeper nesting indicates an error. */
 const maxCompressionDepth = 3;
 
 const compressions: readonly (readonly [magic: string, open: () => Transform])[] = [
@@ -36,15 +36,15 @@ const unsupportedFormats: readonly (readonly [magic: string, message: string])[]
 const startsWith = (bytes: Uint8Array, hex: string): boolean =>
   Buffer.from(hex, 'hex').equals(bytes.subarray(0, hex.length / 2));
 
-export async function* decodeInput(raw: Chunks, depth = 0): AsyncGenerator<Buffer, void, undefined> {
-  const { prefix, stream } = await peek(raw);
+export async function* decodeInput(rawChunks: Chunks, depth = 0): AsyncGenerator<Buffer, void, undefined> {
+  const { prefix, stream } = await peek(rawChunks);
   const compression = compressions.find(([magic]) => startsWith(prefix, magic));
   if (compression !== undefined && depth < maxCompressionDepth) {
     yield* decodeInput(decompress(stream, compression[1]()), depth + 1);
     return;
   }
-  const unsupported = unsupportedFormats.find(([magic]) => startsWith(prefix, magic));
-  if (unsupported !== undefined) throw new SourceError(unsupported[1]);
+  const unsupportedFormat = unsupportedFormats.find(([magic]) => startsWith(prefix, magic));
+  if (unsupportedFormat !== undefined) throw new SourceError(unsupportedFormat[1]);
   if (prefix.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: unpack it first');
   const encoding = detectUtf16(prefix);
   if (encoding === null) {

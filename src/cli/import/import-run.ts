@@ -8,11 +8,11 @@ import { crc32 } from 'node:zlib';
 import { hourMs, MiB } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
-import { sanitize } from '../output/terminal-text.ts';
-import type { Period } from './store-adapters.ts';
+import { sanitizeForTerminal } from '../output/terminal-text.ts';
+import type { TimeRangeMs } from './store-adapters.ts';
 import { CheckpointFile } from './checkpoint-file.ts';
 import { type InputRecord, readRecords } from './read-records.ts';
-import { getRemainingPeriods, type StoreReader } from './store-reader.ts';
+import { getRemainingPeriods, type SourceReader } from './source-reader.ts';
 import { SpanSender } from './send-spans.ts';
 import { incrementCount, RecordError, translateRecords, type TranslatedRecords } from './to-otlp.ts';
 import { SourceError, decodeInput } from './decode-input.ts';
@@ -38,7 +38,7 @@ export interface InputFile {
 interface FilePosition {
   /** The number of acknowledged records. */
   readonly pieces: number;
-  /** The CRC-32 of these records concatenated, which detects that the file was replaced. */
+  /** The CRC-32 of the concatenated acknowledged records, which detects that the file was replaced. */
   readonly checksum: number;
   /** The file's size and modification time, set once it has been read to its end. */
   readonly bytes?: number;
@@ -46,11 +46,11 @@ interface FilePosition {
 }
 const startPosition: FilePosition = { pieces: 0, checksum: 0 };
 
-/** `hasLosses` makes a resumed import fail if the interrupted one skipped data. */
+/** `hasLosses` records that data was skipped, so that a resumed import still exits with an error. */
 type Checkpoint<Position> = Position & { readonly hasLosses?: boolean };
 
-const formatCount = (number: number | string, noun: string): string =>
-  `${number} ${noun}${String(number) === '1' ? '' : 's'}`;
+const formatCount = (count: number | string, noun: string): string =>
+  `${count} ${noun}${String(count) === '1' ? '' : 's'}`;
 
 export class ImportRun {
   readonly #url: string;
@@ -62,8 +62,8 @@ export class ImportRun {
   readonly #checkpointFiles: { write(): void; remove(): void }[] = [];
   #problemCount = 0;
   /** The number of records that could not be translated. */
-  #unreadableCount = 0;
-  #source: StoreReader | null = null;
+  #unreadableRecordCount = 0;
+  #sourceReader: SourceReader | null = null;
   #hadLosses = false;
   #isResumed = false;
   /** When a wait for the cluster was last reported. */
@@ -72,7 +72,7 @@ export class ImportRun {
   constructor(url: string, clusterId: string | null) {
     this.#url = url;
     this.#clusterId = clusterId;
-    this.#sender = new SpanSender({ url, maxOutageMs, onWait: (reason) => this.#reportWait(reason) });
+    this.#sender = new SpanSender({ url, maxOutageMs, onRetry: (reason) => this.#reportWait(reason) });
   }
 
   async importFiles(files: readonly InputFile[]): Promise<void> {
@@ -85,13 +85,13 @@ export class ImportRun {
     await this.#sender.flush();
   }
 
-  async #importFile(file: InputFile, progress: (bytes: number) => void): Promise<void> {
+  async #importFile(file: InputFile, onProgress: (bytes: number) => void): Promise<void> {
     const { path, bytes, changedAtMs, isFile } = file;
     const name = path === '-' ? 'The standard input' : path;
     const checkpointFile = this.#openCheckpointFile<Checkpoint<FilePosition>>(path === '-' ? path : resolve(path));
     const checkpoint: Checkpoint<FilePosition> = checkpointFile.read() ?? startPosition;
     if (isFile && checkpoint.bytes === bytes && checkpoint.changedAtMs === changedAtMs) {
-      this.#resume(checkpoint);
+      this.#markResumed(checkpoint);
       return;
     }
     let position = startPosition;
@@ -102,7 +102,7 @@ export class ImportRun {
       const readChunks = async function* (): AsyncGenerator<Buffer, void, undefined> {
         for await (const chunk of stream as AsyncIterable<Buffer>) {
           yield chunk;
-          progress((bytesRead += chunk.length));
+          onProgress((bytesRead += chunk.length));
         }
       };
       yield* readRecords(decodeInput(readChunks()));
@@ -125,7 +125,7 @@ export class ImportRun {
           await batcher.add(record, () => checkpointFile.advance(this.#createCheckpoint(nextPosition)));
         else if (nextPosition.pieces === checkpoint.pieces) {
           if (nextPosition.checksum !== checkpoint.checksum) break;
-          this.#resume(checkpoint);
+          this.#markResumed(checkpoint);
         }
       }
     } catch (error) {
@@ -137,7 +137,7 @@ export class ImportRun {
       (position.pieces === checkpoint.pieces && position.checksum !== checkpoint.checksum);
     if (hasChanged) {
       checkpointFile.remove();
-      if (isFile) return this.#importFile(file, progress);
+      if (isFile) return this.#importFile(file, onProgress);
       throw new CommandError(
         `${name} is not what it was when its import was stopped. Run the command again: it begins with the first trace.`,
       );
@@ -150,17 +150,17 @@ export class ImportRun {
     });
   }
 
-  async importStore(store: StoreReader, sourceUrl: string, lastMs: number): Promise<void> {
-    const { name } = store;
-    const checkpointFile = this.#openCheckpointFile<Checkpoint<Period>>(sourceUrl);
+  async importStore(sourceReader: SourceReader, sourceUrl: string, lookbackMs: number): Promise<void> {
+    const { name } = sourceReader;
+    const checkpointFile = this.#openCheckpointFile<Checkpoint<TimeRangeMs>>(sourceUrl);
     const checkpoint = checkpointFile.read();
     const nowMs = Date.now();
     // Allow for clocks that run ahead.
-    const fullPeriod = { fromMs: nowMs - lastMs, toMs: nowMs + hourMs };
+    const fullPeriod = { fromMs: nowMs - lookbackMs, toMs: nowMs + hourMs };
     // Newer traces may still receive spans, so a resumed import fetches them again.
     const completeBeforeMs = nowMs - hourMs;
-    this.#source = store;
-    if (checkpoint !== null) this.#resume(checkpoint);
+    this.#sourceReader = sourceReader;
+    if (checkpoint !== null) this.#markResumed(checkpoint);
     const reportProblem = this.#createProblemReporter(name);
     const batcher = new RecordBatcher(async (records, onAcknowledged) =>
       this.#send(records, reportProblem, onAcknowledged),
@@ -168,26 +168,27 @@ export class ImportRun {
     let reportedGapCount = 0;
     for (const period of getRemainingPeriods(fullPeriod, checkpoint)) {
       const isAfterCheckpoint = checkpoint !== null && period.toMs === fullPeriod.toMs;
-      const onProgress = async (downToMs: number): Promise<void> => {
+      const onProgress = async (importedBackToMs: number): Promise<void> => {
         await batcher.flush();
         await this.#sender.flush();
         this.#showProgress(
-          `${name}, down to ${new Date(downToMs).toISOString()}`,
-          fullPeriod.toMs - downToMs,
+          `${name}, down to ${new Date(importedBackToMs).toISOString()}`,
+          fullPeriod.toMs - importedBackToMs,
           fullPeriod.toMs - fullPeriod.fromMs,
         );
-        for (const gap of [...store.gaps].slice(reportedGapCount)) reportProblem('', gap);
-        reportedGapCount = store.gaps.size;
+        for (const gap of [...sourceReader.gaps].slice(reportedGapCount)) reportProblem('', gap);
+        reportedGapCount = sourceReader.gaps.size;
         if (!isAfterCheckpoint)
-          checkpointFile.advance(this.#createCheckpoint({ fromMs: downToMs, toMs: completeBeforeMs }));
-        else if (downToMs === period.fromMs)
+          checkpointFile.advance(this.#createCheckpoint({ fromMs: importedBackToMs, toMs: completeBeforeMs }));
+        else if (importedBackToMs === period.fromMs)
           checkpointFile.advance(this.#createCheckpoint({ fromMs: checkpoint.fromMs, toMs: completeBeforeMs }));
       };
-      for await (const record of store.readTraces(period, onProgress)) await batcher.add(record, () => undefined);
+      for await (const record of sourceReader.readTraces(period, onProgress))
+        await batcher.add(record, () => undefined);
     }
   }
 
-  #resume({ hasLosses = false }: Checkpoint<object>): void {
+  #markResumed({ hasLosses = false }: Checkpoint<object>): void {
     this.#isResumed = true;
     this.#hadLosses ||= hasLosses;
   }
@@ -223,9 +224,9 @@ export class ImportRun {
         ? `Nothing was sent to ${this.#url}.${resumeNote}\n`
         : `${formatCount(acknowledgedSpanCount, 'span')} of ${formatCount(traceCountText, 'trace')} ${acknowledgedSpanCount === 1 ? 'was' : 'were'} sent to ${this.#url}.${resumeNote}\n`,
     );
-    if (this.#source !== null) {
-      const { name, counts } = this.#source;
-      const skippedCount = counts.missing + this.#unreadableCount;
+    if (this.#sourceReader !== null) {
+      const { name, counts } = this.#sourceReader;
+      const skippedCount = counts.missing + this.#unreadableRecordCount;
       process.stdout.write(
         `Found ${formatCount(counts.found, 'trace')} in ${name}: ${counts.found - skippedCount} imported, ${skippedCount} skipped.\n`,
       );
@@ -237,7 +238,9 @@ export class ImportRun {
     for (const [warning, spanCount] of this.#warningCounts)
       process.stdout.write(`Warning: ${formatCount(spanCount, 'span')} had ${warning}.\n`);
     for (const [reason, rejectedSpans] of rejected)
-      process.stdout.write(`Rejected: ${formatCount(rejectedSpans, 'span')}, because ${sanitize(reason)}.\n`);
+      process.stdout.write(
+        `Rejected: ${formatCount(rejectedSpans, 'span')}, because ${sanitizeForTerminal(reason)}.\n`,
+      );
     for (const [signal, exportCount] of this.#otherSignalCounts)
       process.stdout.write(`Left out: ${formatCount(exportCount, 'export')} with ${signal}. Quorate stores traces.\n`);
     if (this.#hasLosses) process.exitCode = 1;
@@ -254,23 +257,23 @@ export class ImportRun {
     reportProblem: (location: string, problem: string) => void,
     onAcknowledged: () => void,
   ): Promise<void> {
-    const translated: TranslatedRecords[] = [];
+    const translatedBatches: TranslatedRecords[] = [];
     try {
-      translated.push(translateRecords(records));
+      translatedBatches.push(translateRecords(records));
     } catch (error) {
       if (!(error instanceof RecordError)) throw error;
       // Retry the records individually, to find the invalid ones.
       for (const record of records) {
         try {
-          translated.push(translateRecords([record]));
+          translatedBatches.push(translateRecords([record]));
         } catch (reason) {
           if (!(reason instanceof RecordError)) throw reason;
-          this.#unreadableCount += 1;
+          this.#unreadableRecordCount += 1;
           reportProblem(record.location, reason.message);
         }
       }
     }
-    for (const { rejected, otherSignalCounts, warnings, truncated } of translated) {
+    for (const { rejected, otherSignalCounts, warnings, truncated } of translatedBatches) {
       for (const traceId of truncated)
         reportProblem(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
       for (const [warning, spans] of warnings) incrementCount(this.#warningCounts, warning, spans);
@@ -279,7 +282,7 @@ export class ImportRun {
         incrementCount(this.#otherSignalCounts, signal, exportCount);
     }
     await this.#sender.add(
-      translated.flatMap(({ requests }) => requests),
+      translatedBatches.flatMap(({ requests }) => requests),
       onAcknowledged,
     );
   }
@@ -300,7 +303,7 @@ export class ImportRun {
 
   #warn(message: string): void {
     this.#bar.clear();
-    process.stderr.write(`${sanitize(message)}\n`);
+    process.stderr.write(`${sanitizeForTerminal(message)}\n`);
   }
 
   #reportWait(reason: string): void {
@@ -311,7 +314,7 @@ export class ImportRun {
   }
 
   #showProgress(label: string, done: number, total: number): void {
-    const text = `${this.#sender.acknowledgedSpanCount} spans sent: ${sanitize(label)}`;
+    const text = `${this.#sender.acknowledgedSpanCount} spans sent: ${sanitizeForTerminal(label)}`;
     if (total > 0) this.#bar.show(text, done, total);
     else this.#bar.showStatus(text);
   }

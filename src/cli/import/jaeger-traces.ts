@@ -13,12 +13,12 @@ interface Tag {
   readonly type?: string;
   readonly value?: unknown;
 }
-interface Tagged {
+interface TagHolder {
   readonly tags?: readonly Tag[] | null;
   /** With `--es.tags-as-fields`, Jaeger stores tags here, with `@` in place of each dot. */
   readonly tag?: Readonly<Record<string, unknown>> | null;
 }
-interface Process extends Tagged {
+interface Process extends TagHolder {
   readonly serviceName?: string;
 }
 interface Reference {
@@ -26,7 +26,7 @@ interface Reference {
   readonly traceID: string;
   readonly spanID: string;
 }
-export interface JaegerSpan extends Tagged {
+export interface JaegerSpan extends TagHolder {
   readonly traceID: string;
   readonly spanID: string;
   readonly parentSpanID?: string;
@@ -80,7 +80,7 @@ export function convertJaegerTrace({ spans, processes }: JaegerTrace): JsonObjec
   }));
 }
 
-const listTags = ({ tags, tag }: Tagged): Tag[] => [
+const listTags = ({ tags, tag }: TagHolder): Tag[] => [
   ...(tags ?? []),
   ...Object.entries(tag ?? {}).map(([key, value]) => ({ key: key.replaceAll('@', '.'), value })),
 ];
@@ -213,8 +213,8 @@ function parseMicrosToNs(us: string | number): bigint {
 /** Jaeger writes the duration of a span that ends before it starts as an unsigned 64-bit integer. */
 function parseDurationNs(us: string | number): bigint {
   const text = String(us);
-  const signed = /^-?\d{1,20}$/.test(text) ? BigInt.asIntN(64, BigInt(text)) : 0n;
-  return signed < 0n ? signed * nsPerUs : parseMicrosToNs(us);
+  const signedUs = /^-?\d{1,20}$/.test(text) ? BigInt.asIntN(64, BigInt(text)) : 0n;
+  return signedUs < 0n ? signedUs * nsPerUs : parseMicrosToNs(us);
 }
 
 /** A number without a declared type becomes an integer if it has no fraction. */

@@ -22,7 +22,10 @@ export interface InputRecord {
 }
 
 const lengthPrefixBytes = 4;
-/** Smaller than the value of four newlines or tabs read as a length prefix, because JSON may start with those. */
+/**
+ * Four newlines or tabs, with which JSON may start, exceed this limit when read as a length prefix, so they are not
+ * mistaken for one.
+ */
 const maxMessageBytes = 128 * MiB;
 const zstdMagic = Buffer.from('28b52ffd', 'hex');
 const jsonStartPattern = /^[\s\0\u001E]*(\{\s*["}]|\[\s*["{}[\]])/;
@@ -77,13 +80,14 @@ async function* readFramedMessages(reader: ChunkReader): AsyncGenerator<InputRec
   for (let messageNumber = 1; ; messageNumber += 1) {
     const prefix = await reader.read(lengthPrefixBytes);
     if (prefix.length === 0) return;
-    const size = prefix.length === lengthPrefixBytes ? prefix.readUInt32BE(0) : Number.NaN;
-    if (size > maxMessageBytes) throw new SourceError(`is damaged: message ${messageNumber} cannot have ${size} bytes`);
-    const message = Number.isNaN(size) ? prefix : await reader.read(size);
+    const sizeBytes = prefix.length === lengthPrefixBytes ? prefix.readUInt32BE(0) : Number.NaN;
+    if (sizeBytes > maxMessageBytes)
+      throw new SourceError(`is damaged: message ${messageNumber} cannot have ${sizeBytes} bytes`);
+    const message = Number.isNaN(sizeBytes) ? prefix : await reader.read(sizeBytes);
     const location = `message ${messageNumber}`;
-    if (message.length !== size)
+    if (message.length !== sizeBytes)
       yield { format: 'protobuf', bytes: message, location, problem: 'the file ends in the middle of it' };
-    else if (size > 0) yield decompressMessage(message, location);
+    else if (sizeBytes > 0) yield decompressMessage(message, location);
   }
 }
 
@@ -109,13 +113,14 @@ async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputReco
     const tag = await reader.readVarint();
     if (tag === null) return;
     const wireType = tag % 8;
-    const size = wireType === wireTypes.bytes ? await reader.readVarint() : { 0: 0, 1: 8, 5: 4 }[wireType];
+    const sizeBytes = wireType === wireTypes.bytes ? await reader.readVarint() : { 0: 0, 1: 8, 5: 4 }[wireType];
     const value = wireType === wireTypes.varint ? await reader.readVarint() : null;
     if (tag === tempoStatusTag && value === 1)
       yield { format: 'protobuf', bytes: Buffer.alloc(0), location, problem: tempoTruncationMessage };
-    if (size == null || size > maxRecordBytes) throw new SourceError(`has no traces in a known form (${location})`);
-    const content = await reader.read(size);
-    const problem = content.length < size ? 'the file ends in the middle of a message' : null;
+    if (sizeBytes == null || sizeBytes > maxRecordBytes)
+      throw new SourceError(`has no traces in a known form (${location})`);
+    const content = await reader.read(sizeBytes);
+    const problem = content.length < sizeBytes ? 'the file ends in the middle of a message' : null;
     if (tag === recordTag)
       yield { format: 'protobuf', bytes: Buffer.from(encodeBytesField(1, content)), location, problem };
   }
@@ -132,10 +137,10 @@ class ChunkReader {
     this.#chunks = chunks[Symbol.asyncIterator]();
   }
 
-  /** Returns the next `count` bytes, or fewer at the end of the stream. */
-  async read(count: number): Promise<Buffer> {
+  /** Returns the next `byteCount` bytes, or fewer at the end of the stream. */
+  async read(byteCount: number): Promise<Buffer> {
     const parts: Buffer[] = [];
-    let remaining = count;
+    let remaining = byteCount;
     while (remaining > 0) {
       if (this.#chunk.length === 0) {
         const step = await this.#chunks.next();
@@ -147,7 +152,7 @@ class ChunkReader {
       remaining -= part.length;
       this.#chunk = this.#chunk.subarray(part.length);
     }
-    this.offset += count - remaining;
+    this.offset += byteCount - remaining;
     return parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
   }
 

@@ -29,11 +29,11 @@ export interface SenderOptions {
   /** How long to keep retrying while the cluster is unavailable. */
   readonly maxOutageMs: number;
   /** Called with the reason before an export is retried. */
-  readonly onWait: (reason: string) => void;
+  readonly onRetry: (reason: string) => void;
 }
 
 interface InFlightBatch {
-  readonly acknowledged: Promise<void>;
+  readonly acknowledgment: Promise<void>;
   /** Called in order, once the batch is acknowledged. */
   readonly callbacks: readonly (() => void)[];
 }
@@ -41,11 +41,10 @@ interface InFlightBatch {
 export class SpanSender {
   readonly #options: SenderOptions;
   readonly #traceIds = new Set<string>();
-  readonly #inFlight: InFlightBatch[] = [];
-  #buffered: Uint8Array[] = [];
+  readonly #inFlightBatches: InFlightBatch[] = [];
+  #bufferedRequests: Uint8Array[] = [];
   #bufferedBytes = 0;
   #callbacks: (() => void)[] = [];
-  /** The number of acknowledged spans. */
   acknowledgedSpanCount = 0;
   /** The number of permanently rejected spans, by reason. */
   readonly rejected = new Map<string, number>();
@@ -66,41 +65,41 @@ export class SpanSender {
   async add(requests: readonly Uint8Array[], onAcknowledged: () => void): Promise<void> {
     this.#callbacks.push(onAcknowledged);
     for (const request of requests) {
-      this.#buffered.push(request);
+      this.#bufferedRequests.push(request);
       this.#bufferedBytes += request.length;
     }
-    if (this.#bufferedBytes >= targetRequestBytes) await this.#send();
+    if (this.#bufferedBytes >= targetRequestBytes) await this.#sendBuffered();
   }
 
   /** Resolves when everything is acknowledged. */
   async flush(): Promise<void> {
-    await this.#send();
-    while (this.#inFlight.length > 0) await this.#awaitOldest();
+    await this.#sendBuffered();
+    while (this.#inFlightBatches.length > 0) await this.#awaitOldestBatch();
   }
 
-  async #send(): Promise<void> {
-    const [exports, callbacks] = [this.#buffered, this.#callbacks];
-    this.#buffered = [];
+  async #sendBuffered(): Promise<void> {
+    const [exports, callbacks] = [this.#bufferedRequests, this.#callbacks];
+    this.#bufferedRequests = [];
     this.#callbacks = [];
     this.#bufferedBytes = 0;
-    const acknowledged = this.#deliver(exports);
+    const acknowledgment = this.#deliverExports(exports);
     // Prevents an unhandled rejection, because the promise is awaited only later.
-    acknowledged.catch(() => undefined);
-    this.#inFlight.push({ acknowledged, callbacks });
-    if (this.#inFlight.length >= concurrency) await this.#awaitOldest();
+    acknowledgment.catch(() => undefined);
+    this.#inFlightBatches.push({ acknowledgment, callbacks });
+    if (this.#inFlightBatches.length >= concurrency) await this.#awaitOldestBatch();
   }
 
-  async #awaitOldest(): Promise<void> {
-    const oldest = this.#inFlight.shift();
-    await oldest?.acknowledged;
-    for (const callback of oldest?.callbacks ?? []) callback();
+  async #awaitOldestBatch(): Promise<void> {
+    const oldestBatch = this.#inFlightBatches.shift();
+    await oldestBatch?.acknowledgment;
+    for (const callback of oldestBatch?.callbacks ?? []) callback();
   }
 
-  async #deliver(exports: readonly Uint8Array[]): Promise<void> {
+  async #deliverExports(exports: readonly Uint8Array[]): Promise<void> {
     if (exports.length === 0) return;
     // Concatenated protobuf messages form a single message.
-    const merged = exports.length === 1 ? (exports[0] as Uint8Array) : Buffer.concat(exports);
-    for (const request of runSync(splitTraces(merged, maxRequestBytes))) {
+    const mergedRequest = exports.length === 1 ? (exports[0] as Uint8Array) : Buffer.concat(exports);
+    for (const request of runSync(splitTraces(mergedRequest, maxRequestBytes))) {
       const rejection = await this.#post(request);
       if (rejection === null) continue;
       const spanCount = this.#countSpans(request);
@@ -108,18 +107,19 @@ export class SpanSender {
       const halves = runSync(splitTraces(request, request.length / 2));
       if (spanCount <= 1) incrementCount(this.rejected, rejection, spanCount);
       else
-        for (const part of halves.length > 1 ? halves : runSync(splitTraces(request, 1))) await this.#deliver([part]);
+        for (const part of halves.length > 1 ? halves : runSync(splitTraces(request, 1)))
+          await this.#deliverExports([part]);
     }
   }
 
   #countSpans(request: Uint8Array): number {
-    const walked = tryWalkExport(request);
-    return walked === null ? 1 : walked.spanCount + walked.rejected.count;
+    const walkedExport = tryWalkExport(request);
+    return walkedExport === null ? 1 : walkedExport.spanCount + walkedExport.rejected.count;
   }
 
   /** Returns null once the request is acknowledged, or the reason for a permanent rejection. Throws CommandError. */
   async #post(request: Uint8Array): Promise<string | null> {
-    const { url, maxOutageMs, onWait } = this.#options;
+    const { url, maxOutageMs, onRetry } = this.#options;
     const startMs = performance.now();
     const backoff = new Backoff(minBackoffMs, maxBackoffMs);
     for (;;) {
@@ -151,16 +151,16 @@ export class SpanSender {
       }
       if (performance.now() - startMs > maxOutageMs)
         throw new CommandError(`${reason.replace(/\.$/, '')}. Run the same command again later: it goes on here.`);
-      onWait(reason);
+      onRetry(reason);
       await delay(backoff.nextDelayMs());
     }
   }
 
   #recordAcknowledged(request: Uint8Array, responseBody: Uint8Array): void {
     const { rejectedSpans, message } = readExportResponse(responseBody);
-    const walked = tryWalkExport(request);
-    if (walked === null) return;
-    const { spanCount, spans, rejected } = walked;
+    const walkedExport = tryWalkExport(request);
+    if (walkedExport === null) return;
+    const { spanCount, spans, rejected } = walkedExport;
     this.acknowledgedSpanCount += spanCount + rejected.count - rejectedSpans;
     if (rejectedSpans > 0) incrementCount(this.rejected, message.replace(/^span \d+: /, ''), rejectedSpans);
     for (let row = 0; row < spanCount && this.#traceIds.size < maxCountedTraces; row += 1) {

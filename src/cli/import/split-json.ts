@@ -44,7 +44,7 @@ export class JsonSplitter {
   #records: JsonRecord[] = [];
   /** The tail of the previous chunk, held back because an export prefix may straddle two chunks. */
   #carryOver: Buffer = Buffer.alloc(0);
-  #line = 1;
+  #lineNumber = 1;
   /** The stack of trace lists and wrapper objects that enclose the cursor. */
   #containers: ('list' | 'object')[] = [];
   /** The number of open brackets within a record, or within another value that is not a container. */
@@ -55,9 +55,9 @@ export class JsonSplitter {
   /** Set after invalid JSON, until the end of the line. */
   #isSkippingLine = false;
   /** The text of the current record so far. */
-  #record = new RecordBuffer();
+  #recordBuffer = new RecordBuffer();
   /** The text of the outermost value, excluding its records. */
-  #envelope = new RecordBuffer();
+  #envelopeBuffer = new RecordBuffer();
   #hasRecords = false;
   /** The last string outside any record, which is the key of the next value. */
   #lastKey = '';
@@ -76,23 +76,23 @@ export class JsonSplitter {
   /** Returns the remaining records at the end of the input. */
   end(): readonly JsonRecord[] {
     const records = [...this.#consume(this.#carryOver, this.#carryOver.length)];
-    if (this.#isOpen) records.push(this.#discardOpenValue('the file ends in the middle of a value'));
+    if (this.#isInsideValue) records.push(this.#discardOpenValue('the file ends in the middle of a value'));
     return records;
   }
 
   /** Scans `bytes[0, end)`, and returns the completed records. */
   #consume(bytes: Buffer, end: number): readonly JsonRecord[] {
     for (let offset = 0; offset < end;) {
-      const next = bytes.indexOf(exportPrefix, offset + 1);
-      const segmentEnd = next === -1 || next > end ? end : next;
-      const scanned = bytes.subarray(offset, segmentEnd);
-      this.#scan(scanned);
+      const nextExportOffset = bytes.indexOf(exportPrefix, offset + 1);
+      const segmentEnd = nextExportOffset === -1 || nextExportOffset > end ? end : nextExportOffset;
+      const segment = bytes.subarray(offset, segmentEnd);
+      this.#scan(segment);
       this.#lastCharacter =
-        /\S(?=\s*$)/.exec(scanned.toString('latin1', scanned.length - lookBackBytes))?.[0] ?? this.#lastCharacter;
+        /\S(?=\s*$)/.exec(segment.toString('latin1', segment.length - lookBackBytes))?.[0] ?? this.#lastCharacter;
       offset = segmentEnd;
-      if (segmentEnd === next) this.#isSkippingLine = false;
+      if (segmentEnd === nextExportOffset) this.#isSkippingLine = false;
       // An export may also be nested as a member's value, as in Tempo's responses.
-      if (segmentEnd === next && (this.#isInString || (this.#depth > 0 && this.#lastCharacter !== ':')))
+      if (segmentEnd === nextExportOffset && (this.#isInString || (this.#depth > 0 && this.#lastCharacter !== ':')))
         this.#records.push(this.#discardOpenValue('the value breaks off, and another one begins'));
     }
     const records = this.#records;
@@ -100,20 +100,20 @@ export class JsonSplitter {
     return records;
   }
 
-  get #isOpen(): boolean {
+  get #isInsideValue(): boolean {
     return this.#containers.length > 0 || this.#depth > 0 || this.#isInString;
   }
 
   /** Discards the incomplete value, and returns a record that reports the problem. */
   #discardOpenValue(problem: string): JsonRecord {
-    const { line } = this.#isInRecord ? this.#record : this.#envelope;
+    const { line } = this.#isInRecord ? this.#recordBuffer : this.#envelopeBuffer;
     this.#containers = [];
     this.#depth = 0;
     this.#isInRecord = false;
     this.#isInString = false;
     this.#isEscaped = false;
-    this.#record = new RecordBuffer();
-    this.#envelope = new RecordBuffer();
+    this.#recordBuffer = new RecordBuffer();
+    this.#envelopeBuffer = new RecordBuffer();
     this.#hasRecords = false;
     return { text: Buffer.alloc(0), line, problem };
   }
@@ -134,14 +134,14 @@ export class JsonSplitter {
       }
       const byte = bytes[offset] as number;
       if (byte === newline) {
-        this.#line += 1;
+        this.#lineNumber += 1;
         this.#isSkippingLine = false;
       } else if (this.#isSkippingLine) {
         const lineEnd = bytes.indexOf(newline, offset);
         offset = (lineEnd === -1 ? bytes.length : lineEnd) - 1;
       } else if (separatorTable[byte] === 1) {
         while (offset + 1 < bytes.length && bytes[offset + 1] === byte) offset += 1;
-      } else if (byte === quote && this.#isOpen) {
+      } else if (byte === quote && this.#isInsideValue) {
         this.#isInString = true;
         this.#keyChunks = [];
       } else if (byte === openBrace || byte === openBracket) {
@@ -152,11 +152,11 @@ export class JsonSplitter {
         else startOffset = this.#handleClosingBracket(bytes, offset, startOffset);
       } else if (this.#containers.length === 0) {
         this.#isSkippingLine = true;
-        this.#records.push({ text: Buffer.alloc(0), line: this.#line, problem: 'this is no trace in JSON' });
+        this.#records.push({ text: Buffer.alloc(0), line: this.#lineNumber, problem: 'this is no trace in JSON' });
       }
     }
-    if (this.#isInRecord) this.#record.add(bytes.subarray(startOffset));
-    else if (this.#containers.at(-1) === 'object') this.#envelope.add(bytes.subarray(startOffset));
+    if (this.#isInRecord) this.#recordBuffer.add(bytes.subarray(startOffset));
+    else if (this.#containers.at(-1) === 'object') this.#envelopeBuffer.add(bytes.subarray(startOffset));
   }
 
   /**
@@ -184,7 +184,7 @@ export class JsonSplitter {
     const isList = bytes[offset] === openBracket;
     const parent = this.#containers.at(-1);
     if (parent === undefined) {
-      this.#envelope = new RecordBuffer(this.#line);
+      this.#envelopeBuffer = new RecordBuffer(this.#lineNumber);
       this.#hasRecords = false;
     }
     const isContainer =
@@ -192,14 +192,15 @@ export class JsonSplitter {
     if (isContainer && this.#containers.length < maxEnvelopeDepth) {
       this.#containers.push(isList ? 'list' : 'object');
       if (!isList) return parent === 'object' ? startOffset : offset;
-      if (parent !== 'list') this.#envelope.add(bytes.subarray(parent === 'object' ? startOffset : offset, offset + 1));
+      if (parent !== 'list')
+        this.#envelopeBuffer.add(bytes.subarray(parent === 'object' ? startOffset : offset, offset + 1));
       return offset + 1;
     }
     this.#depth = 1;
     if (parent !== 'list') return startOffset;
     this.#isInRecord = true;
     this.#hasRecords = true;
-    this.#record = new RecordBuffer(this.#line);
+    this.#recordBuffer = new RecordBuffer(this.#lineNumber);
     return offset;
   }
 
@@ -208,21 +209,22 @@ export class JsonSplitter {
       this.#depth = 0;
       if (!this.#isInRecord) return startOffset;
       this.#isInRecord = false;
-      this.#record.add(bytes.subarray(startOffset, offset + 1));
-      this.#records.push(this.#record.record);
+      this.#recordBuffer.add(bytes.subarray(startOffset, offset + 1));
+      this.#records.push(this.#recordBuffer.record);
       return offset + 1;
     }
-    const closed = this.#containers.pop();
-    if (closed === undefined) return startOffset;
+    const closedContainer = this.#containers.pop();
+    if (closedContainer === undefined) return startOffset;
     const parent = this.#containers.at(-1);
-    if (closed === 'object' && parent !== undefined) return startOffset;
-    if (parent !== 'list') this.#envelope.add(bytes.subarray(closed === 'list' ? offset : startOffset, offset + 1));
+    if (closedContainer === 'object' && parent !== undefined) return startOffset;
+    if (parent !== 'list')
+      this.#envelopeBuffer.add(bytes.subarray(closedContainer === 'list' ? offset : startOffset, offset + 1));
     if (parent !== undefined) return offset + 1;
-    const envelope = this.#envelope.record;
+    const envelope = this.#envelopeBuffer.record;
     const problem = this.#hasRecords ? findIncompleteMarker(envelope.text) : null;
     if (!this.#hasRecords) this.#records.push(envelope);
     else if (problem !== null) this.#records.push({ text: Buffer.alloc(0), line: envelope.line, problem });
-    this.#envelope = new RecordBuffer();
+    this.#envelopeBuffer = new RecordBuffer();
     return offset + 1;
   }
 }

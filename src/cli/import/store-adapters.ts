@@ -3,11 +3,11 @@ import { z } from 'zod';
 import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { InputRecord } from './read-records.ts';
 import { JsonSplitter } from './split-json.ts';
-import { tryParseJson, type StoreClient } from './store-client.ts';
+import { tryParseJson, type SourceClient } from './source-client.ts';
 import { tryWalkExport } from './to-otlp.ts';
 
 /** A time range in Unix milliseconds. */
-export interface Period {
+export interface TimeRangeMs {
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -18,12 +18,12 @@ export interface ListedTrace {
   readonly read: () => Promise<InputRecord | null>;
 }
 
-export interface StoreAdapter {
+export interface SourceAdapter {
   readonly name: string;
   /** Returns the services that must be searched separately. A null element stands for all services. */
   readonly listServices: () => Promise<readonly (string | null)[]>;
   /** Returns traces with spans in the period: at most `limit`, unless the store paginates. */
-  readonly search: (service: string | null, period: Period, limit: number) => Promise<readonly ListedTrace[]>;
+  readonly search: (service: string | null, period: TimeRangeMs, limit: number) => Promise<readonly ListedTrace[]>;
   readonly isPaginated: boolean;
   /** The shortest period that can be searched. */
   readonly minPeriodMs: number;
@@ -32,7 +32,7 @@ export interface StoreAdapter {
 /**
  * Reports data that the store does not return. The description completes a sentence that starts with the store's name.
  */
-type OnGap = (description: string) => void;
+type GapListener = (description: string) => void;
 
 const quoratePageSize = 1_000;
 const protobufContentType = 'application/protobuf';
@@ -56,7 +56,7 @@ const createJaegerResultSchema = <Item>(item: z.ZodType<Item>) =>
  * Returns the adapter for the server, or null if it is none of the four. Quorate is probed first, because it also
  * serves the other APIs.
  */
-export async function detectStore(client: StoreClient, onGap: OnGap): Promise<StoreAdapter | null> {
+export async function detectSource(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
   for (const probe of [probeQuorate, probeTempo, probeZipkin, probeJaeger]) {
     const store = await probe(client, onGap);
     if (store !== null) return store;
@@ -64,7 +64,7 @@ export async function detectStore(client: StoreClient, onGap: OnGap): Promise<St
   return null;
 }
 
-async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAdapter | null> {
+async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
   const status = tryParseJson((await client.request('/api/v1/cluster')).body) as {
     readonly clusterId?: string;
     readonly archive?: { readonly files: number } | null;
@@ -75,7 +75,7 @@ async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAda
   const readTrace = async (id: string): Promise<InputRecord | null> => {
     const pages: Buffer[] = [];
     for (let path: string | undefined = `/api/v1/traces/${id}`; path !== undefined;) {
-      const response = await client.get(path, 'application/x-protobuf');
+      const response = await client.getOrNull(path, 'application/x-protobuf');
       if (response === null) return null;
       pages.push(response.body);
       const partialReasons = (response.headers.get('quorate-partial')?.split(/\s*,\s*/) ?? []).filter(
@@ -92,7 +92,7 @@ async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAda
     isPaginated: true,
     minPeriodMs: 1,
     search: async (_, { fromMs, toMs }) => {
-      const listed: ListedTrace[] = [];
+      const listedTraces: ListedTrace[] = [];
       const range = {
         from: new Date(fromMs).toISOString(),
         to: new Date(toMs).toISOString(),
@@ -100,29 +100,29 @@ async function probeQuorate(client: StoreClient, onGap: OnGap): Promise<StoreAda
       };
       for (let cursor: string | null = ''; cursor !== null;) {
         const query = new URLSearchParams({ ...range, ...(cursor === '' ? {} : { after: cursor }) });
-        const { value: page } = await client.list(`/api/v1/traces?${String(query)}`, quoratePageSchema);
+        const { value: page } = await client.fetchList(`/api/v1/traces?${String(query)}`, quoratePageSchema);
         if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
-        listed.push(...page.traces.map(({ traceId: id }) => ({ id, read: () => readTrace(id) })));
+        listedTraces.push(...page.traces.map(({ traceId: id }) => ({ id, read: () => readTrace(id) })));
         cursor = page.next;
       }
-      return listed;
+      return listedTraces;
     },
   };
 }
 
-async function probeTempo(client: StoreClient, onGap: OnGap): Promise<StoreAdapter | null> {
+async function probeTempo(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
   const { status, body } = await client.request('/api/echo');
   if (status !== 200 || body.toString().trim() !== 'echo') return null;
   const readTrace = async (id: string): Promise<InputRecord | null> => {
-    const v2Response = await client.get(`/api/v2/traces/${id}`, protobufContentType);
-    const response = v2Response ?? (await client.get(`/api/traces/${id}`, protobufContentType));
+    const v2Response = await client.getOrNull(`/api/v2/traces/${id}`, protobufContentType);
+    const response = v2Response ?? (await client.getOrNull(`/api/traces/${id}`, protobufContentType));
     if (response === null) return null;
     const { trace, isPartial } =
       v2Response === null ? { trace: response.body, isPartial: false } : unwrapTrace(v2Response.body);
     if (isPartial || response.status === 206) onGap(`returned only part of trace ${id}`);
     // Tempo can list a trace and then return it without spans.
-    const walked = tryWalkExport(trace);
-    return walked?.spanCount === 0 && walked.rejected.count === 0 ? null : toRecord(id, 'protobuf', trace);
+    const walkedExport = tryWalkExport(trace);
+    return walkedExport?.spanCount === 0 && walkedExport.rejected.count === 0 ? null : toRecord(id, 'protobuf', trace);
   };
   return {
     name: 'Tempo',
@@ -132,13 +132,13 @@ async function probeTempo(client: StoreClient, onGap: OnGap): Promise<StoreAdapt
     search: async (_, { fromMs, toMs }, limit) => {
       const period = { start: String(Math.floor(fromMs / 1_000)), end: String(Math.ceil(toMs / 1_000)) };
       const query = new URLSearchParams({ q: '{}', ...period, limit: String(limit), spss: '1' });
-      const { value } = await client.list(`/api/search?${String(query)}`, tempoResultSchema);
+      const { value } = await client.fetchList(`/api/search?${String(query)}`, tempoResultSchema);
       return (value.traces ?? []).map(({ traceID: id }) => ({ id, read: () => readTrace(id) }));
     },
   };
 }
 
-async function probeZipkin(client: StoreClient): Promise<StoreAdapter | null> {
+async function probeZipkin(client: SourceClient): Promise<SourceAdapter | null> {
   if (!Array.isArray(tryParseJson((await client.request('/api/v2/services')).body))) return null;
   return {
     name: 'Zipkin',
@@ -146,24 +146,24 @@ async function probeZipkin(client: StoreClient): Promise<StoreAdapter | null> {
     isPaginated: false,
     minPeriodMs: 1,
     search: async (_, { fromMs, toMs }, limit) => {
-      const { body } = await client.list(
+      const { body } = await client.fetchList(
         `/api/v2/traces?endTs=${toMs}&lookback=${toMs - fromMs}&limit=${limit}`,
         zipkinResultSchema,
       );
-      // The schema drops the fields that it does not name.
+      // Parse the body again, because the validated value lacks the fields that the schema does not name.
       const traces = tryParseJson(body) as z.infer<typeof zipkinResultSchema>;
       return traces.map((spans) => toInlineTrace(spans[0]?.traceId ?? '', Buffer.from(JSON.stringify(spans))));
     },
   };
 }
 
-async function probeJaeger(client: StoreClient): Promise<StoreAdapter | null> {
+async function probeJaeger(client: SourceClient): Promise<SourceAdapter | null> {
   const result = tryParseJson((await client.request('/api/services')).body);
   if (result === null || typeof result !== 'object' || !('data' in result)) return null;
   return {
     name: 'Jaeger',
     listServices: async () =>
-      (await client.list('/api/services', createJaegerResultSchema(z.string()))).value.data ?? [],
+      (await client.fetchList('/api/services', createJaegerResultSchema(z.string()))).value.data ?? [],
     isPaginated: false,
     minPeriodMs: 1,
     search: async (service, { fromMs, toMs }, limit) => {
@@ -175,7 +175,7 @@ async function probeJaeger(client: StoreClient): Promise<StoreAdapter | null> {
         // Disables Jaeger's clock skew adjustment, which would shift spans.
         raw: 'true',
       });
-      const { body, value } = await client.list(
+      const { body, value } = await client.fetchList(
         `/api/traces?${String(query)}`,
         createJaegerResultSchema(z.object({ traceID: z.string() })),
       );
@@ -197,7 +197,7 @@ const toRecord = (id: string, format: InputRecord['format'], bytes: Buffer): Inp
   problem: null,
 });
 
-/** For a trace that the search result already contains in full. */
+/** Wraps a trace that the search result already contains in full, so that reading it needs no further request. */
 const toInlineTrace = (id: string, json: Buffer): ListedTrace => ({ id, read: async () => toRecord(id, 'json', json) });
 
 /** Reads Tempo's TraceByIDResponse: field 1 is the trace, and field 3 is 1 if it was truncated. */

@@ -18,7 +18,7 @@ export class RecordError extends Error {
 }
 
 export interface TranslatedRecords {
-  /** ExportTraceServiceRequests. */
+  /** The encoded ExportTraceServiceRequest messages. */
   readonly requests: readonly Uint8Array[];
   /** The number of spans that cannot be sent, by reason. */
   readonly rejected: ReadonlyMap<string, number>;
@@ -36,8 +36,8 @@ const resourceStartPattern = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibr
 
 /** Translates records that have the same source and format. Throws RecordError. */
 export function translateRecords(records: readonly InputRecord[]): TranslatedRecords {
-  const [first] = records;
-  const collected: CollectedSpans = {
+  const [firstRecord] = records;
+  const collectedSpans: CollectedSpans = {
     otlp: [],
     zipkin: [],
     rejected: new Map(),
@@ -45,8 +45,9 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
     warnings: new Map(),
     truncated: new Set(),
   };
-  const toTranslation = (requests: readonly Uint8Array[]): TranslatedRecords => ({ ...collected, requests });
-  if (first?.format === 'protobuf') return toTranslation(records.map(({ bytes }) => fromProtobuf(bytes, collected)));
+  const toTranslation = (requests: readonly Uint8Array[]): TranslatedRecords => ({ ...collectedSpans, requests });
+  if (firstRecord?.format === 'protobuf')
+    return toTranslation(records.map(({ bytes }) => fromProtobuf(bytes, collectedSpans)));
   if (records.every(({ bytes }) => exportStartPattern.test(bytes.toString('latin1', 0, 64)))) {
     const exports = records.map(({ bytes }) => fromOtlpJson(bytes)).filter((request) => request !== null);
     if (exports.length === records.length) return toTranslation(exports);
@@ -58,7 +59,7 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
     ? fromOtlpJson(Buffer.concat([Buffer.from('{"resourceSpans":['), text, Buffer.from(']}')]))
     : null;
   return toTranslation(
-    otlp === null ? fromValues(parseJsonLossless(`[${text.toString()}]`) as JsonValue[], collected) : [otlp],
+    otlp === null ? fromValues(parseJsonLossless(`[${text.toString()}]`) as JsonValue[], collectedSpans) : [otlp],
   );
 }
 
@@ -73,7 +74,7 @@ function fromOtlpJson(text: Buffer): Uint8Array | null {
   }
 }
 
-/** Keeps integers that JavaScript would round as strings. */
+/** Parses JSON, but returns integers that JavaScript would round as strings. */
 function parseJsonLossless(text: string): unknown {
   const hasOnlySafeIntegers = !/[\s:[,]-?(?:9\d{15}|\d{17})/.test(text);
   const reviveLargeInteger = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
@@ -92,18 +93,18 @@ function parseJsonLossless(text: string): unknown {
 
 const otherSignals = { resourceMetrics: 'metrics', resourceLogs: 'log lines', resourceProfiles: 'profiles' };
 
-function fromValues(values: readonly JsonValue[], collected: CollectedSpans): Uint8Array[] {
-  for (const value of values) collectValue(value, collected);
+function fromValues(values: readonly JsonValue[], collectedSpans: CollectedSpans): Uint8Array[] {
+  for (const value of values) collectValue(value, collectedSpans);
   const requests: Uint8Array[] = [];
-  if (collected.otlp.length > 0) requests.push(encodeTraces({ resourceSpans: collected.otlp }));
-  if (collected.zipkin.length > 0) requests.push(...fromZipkin(collected.zipkin, collected.rejected));
-  for (const span of collected.zipkin)
-    for (const change of listZipkinChanges(span)) incrementCount(collected.warnings, change);
+  if (collectedSpans.otlp.length > 0) requests.push(encodeTraces({ resourceSpans: collectedSpans.otlp }));
+  if (collectedSpans.zipkin.length > 0) requests.push(...fromZipkin(collectedSpans.zipkin, collectedSpans.rejected));
+  for (const span of collectedSpans.zipkin)
+    for (const change of listZipkinChanges(span)) incrementCount(collectedSpans.warnings, change);
   return requests;
 }
 
 interface CollectedSpans {
-  /** ResourceSpans. */
+  /** ResourceSpans messages in OTLP JSON. */
   readonly otlp: JsonValue[];
   readonly zipkin: JsonObject[];
   readonly rejected: Map<string, number>;
@@ -115,23 +116,26 @@ interface CollectedSpans {
 export const incrementCount = (counts: Map<string, number>, name: string, amount = 1): unknown =>
   counts.set(name, (counts.get(name) ?? 0) + amount);
 
-function collectValue(value: JsonValue | null, collected: CollectedSpans): void {
+function collectValue(value: JsonValue | null, collectedSpans: CollectedSpans): void {
   if (Array.isArray(value)) {
-    for (const item of value) collectValue(item, collected);
+    for (const item of value) collectValue(item, collectedSpans);
     return;
   }
   if (typeof value !== 'object' || value === null) throw new RecordError('this is no trace');
   const list = value['resourceSpans'] ?? value['resource_spans'] ?? value['batches'];
-  const wrapped = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
-  if (Array.isArray(list)) collected.otlp.push(...list.map((item) => canonicalize(resourceSpans, item, collected)));
+  const wrappedValue = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
+  if (Array.isArray(list))
+    collectedSpans.otlp.push(...list.map((item) => canonicalize(resourceSpans, item, collectedSpans)));
   else if (Array.isArray(value['spans']) && ('traceID' in value || 'processes' in value))
-    addJaeger(value as unknown as JaegerTrace, collected);
-  else if ('spanID' in value && 'traceID' in value) addJaeger({ spans: [value as unknown as JaegerSpan] }, collected);
+    addJaegerTrace(value as unknown as JaegerTrace, collectedSpans);
+  else if ('spanID' in value && 'traceID' in value)
+    addJaegerTrace({ spans: [value as unknown as JaegerSpan] }, collectedSpans);
   else if (['scopeSpans', 'scope_spans', 'instrumentationLibrarySpans'].some((name) => name in value))
-    collected.otlp.push(canonicalize(resourceSpans, value, collected));
-  else if ('traceId' in value && 'id' in value) collected.zipkin.push(value);
-  else if (typeof wrapped === 'object' && wrapped !== null && !('schema' in value)) collectValue(wrapped, collected);
-  else handleValueWithoutSpans(value, collected);
+    collectedSpans.otlp.push(canonicalize(resourceSpans, value, collectedSpans));
+  else if ('traceId' in value && 'id' in value) collectedSpans.zipkin.push(value);
+  else if (typeof wrappedValue === 'object' && wrappedValue !== null && !('schema' in value))
+    collectValue(wrappedValue, collectedSpans);
+  else handleValueWithoutSpans(value, collectedSpans);
 }
 
 /** Counts another signal, ignores an empty response, and throws RecordError for anything else. */
@@ -154,20 +158,20 @@ function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: Colle
   throw new RecordError(describeUnsupported(value));
 }
 
-function addJaeger(trace: JaegerTrace, collected: CollectedSpans): void {
+function addJaegerTrace(trace: JaegerTrace, collectedSpans: CollectedSpans): void {
   try {
-    collected.otlp.push(...convertJaegerTrace(trace));
-    for (const span of trace.spans) if (isMarkedTruncated(span)) collected.truncated.add(span.traceID);
+    collectedSpans.otlp.push(...convertJaegerTrace(trace));
+    for (const span of trace.spans) if (isMarkedTruncated(span)) collectedSpans.truncated.add(span.traceID);
   } catch (error) {
     // Retry the spans individually, so that only the invalid ones are rejected.
     if (trace.spans.length === 1) {
       incrementCount(
-        collected.rejected,
+        collectedSpans.rejected,
         error instanceof SyntaxError ? error.message : 'a span of Jaeger lacks an id or a time',
       );
       return;
     }
-    for (const span of trace.spans) addJaeger({ ...trace, spans: [span] }, collected);
+    for (const span of trace.spans) addJaegerTrace({ ...trace, spans: [span] }, collectedSpans);
   }
 }
 
@@ -194,14 +198,14 @@ function listZipkinChanges({ kind, timestamp, duration, shared }: JsonObject): s
 }
 
 function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>): Uint8Array[] {
-  const traceStarts = new Map<JsonValue | undefined, JsonValue>();
+  const startTimesByTrace = new Map<JsonValue | undefined, JsonValue>();
   for (const { traceId, timestamp } of spans)
-    if (timestamp !== undefined && Number(timestamp) < Number(traceStarts.get(traceId) ?? Infinity))
-      traceStarts.set(traceId, timestamp);
+    if (timestamp !== undefined && Number(timestamp) < Number(startTimesByTrace.get(traceId) ?? Infinity))
+      startTimesByTrace.set(traceId, timestamp);
   // A shared server span may lack a timestamp, so use the start of its trace.
   const timestampedSpans = spans.map((span) =>
-    span['timestamp'] == null && traceStarts.has(span['traceId']) && !Array.isArray(span['annotations'])
-      ? { ...span, timestamp: traceStarts.get(span['traceId']) as JsonValue }
+    span['timestamp'] == null && startTimesByTrace.has(span['traceId']) && !Array.isArray(span['annotations'])
+      ? { ...span, timestamp: startTimesByTrace.get(span['traceId']) as JsonValue }
       : span,
   );
   try {
@@ -218,17 +222,17 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
 }
 
 /** Accepts an OTLP message, a Tempo response that wraps one, or a Zipkin span list. All three use field 1. */
-function fromProtobuf(bytes: Buffer, collected: CollectedSpans): Uint8Array {
+function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array {
   if (hasSpans(bytes)) return bytes;
   const reader = new WireReader(bytes);
   reader.readTag();
   const length = reader.readLength();
-  const inner = bytes.subarray(reader.offset, reader.offset + length);
-  if (hasSpans(inner)) return inner;
+  const innerMessage = bytes.subarray(reader.offset, reader.offset + length);
+  if (hasSpans(innerMessage)) return innerMessage;
   try {
     const { request, rejected } = runSync(translateZipkinSpans(bytes, true, 0));
     if (rejected.firstMessage !== null)
-      incrementCount(collected.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
+      incrementCount(collectedSpans.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
     return request;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -237,8 +241,8 @@ function fromProtobuf(bytes: Buffer, collected: CollectedSpans): Uint8Array {
 }
 
 function hasSpans(bytes: Uint8Array): boolean {
-  const walked = tryWalkExport(bytes);
-  return walked !== null && walked.spanCount > 0;
+  const walkedExport = tryWalkExport(bytes);
+  return walkedExport !== null && walkedExport.spanCount > 0;
 }
 
 /** Returns null if the bytes are not an OTLP export. The returned columns are valid only until the next call. */
@@ -260,38 +264,38 @@ const legacyFieldNames = new Map([
  * Converts standard protobuf JSON, which Tempo writes, to OTLP JSON. The standard mapping has base64 IDs and named
  * enums.
  */
-function canonicalize(message: MessageSchema, value: JsonValue | null, collected: CollectedSpans): JsonObject {
+function canonicalize(message: MessageSchema, value: JsonValue | null, collectedSpans: CollectedSpans): JsonObject {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new RecordError(`${message.name} must be an object`);
   const object: JsonObject = {};
-  for (const [key, inner] of Object.entries(value) as [string, JsonValue | null][]) {
+  for (const [key, fieldValue] of Object.entries(value) as [string, JsonValue | null][]) {
     const camelCaseKey = key.replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
     const mayHaveLegacyNames = message === resourceSpans || message === scopeSpans;
     const name = (mayHaveLegacyNames ? legacyFieldNames.get(camelCaseKey) : undefined) ?? camelCaseKey;
     const field = message.fields.find((candidate) => candidate.name === name);
-    if (field === undefined || inner === null) continue;
+    if (field === undefined || fieldValue === null) continue;
     const convert = (item: JsonValue): JsonValue => {
-      if (field.message !== null) return canonicalize(field.message, item, collected);
+      if (field.message !== null) return canonicalize(field.message, item, collectedSpans);
       // Grafana's download puts maps and arrays into stringValue.
       if (field.type === 'string' && typeof item !== 'string') return JSON.stringify(item);
       if (field.type === 'id') return toHexId(item as string, name === 'traceId' ? 32 : 16);
       return field.type === 'enum' ? (enumValuesByName.get(item as string) ?? item) : item;
     };
     if (field.message === spanSchema)
-      object[name] = [inner].flat().flatMap((item) => canonicalizeSpan(item, collected) ?? []);
-    else object[name] = field.repeated && Array.isArray(inner) ? inner.map(convert) : convert(inner);
+      object[name] = [fieldValue].flat().flatMap((item) => canonicalizeSpan(item, collectedSpans) ?? []);
+    else object[name] = field.repeated && Array.isArray(fieldValue) ? fieldValue.map(convert) : convert(fieldValue);
   }
   return object;
 }
 
 /** Returns null for a span with an invalid value, so that the other spans are still imported. */
-function canonicalizeSpan(value: JsonValue | null, collected: CollectedSpans): JsonObject | null {
+function canonicalizeSpan(value: JsonValue | null, collectedSpans: CollectedSpans): JsonObject | null {
   try {
-    const span = canonicalize(spanSchema, value, collected);
+    const span = canonicalize(spanSchema, value, collectedSpans);
     writeObject(spanSchema, span);
     return span;
   } catch {
-    incrementCount(collected.rejected, 'a field has a value of the wrong type for OTLP');
+    incrementCount(collectedSpans.rejected, 'a field has a value of the wrong type for OTLP');
     return null;
   }
 }
@@ -311,7 +315,7 @@ const logLineHint =
   'this is a log line: extract the OTLP JSON from it, or write traces with the file exporter of the Collector';
 
 /** The fields that identify each unsupported format, and the hint to show for it. */
-const unsupportedFormats: readonly (readonly [fields: readonly string[], advice: string])[] = [
+const unsupportedFormats: readonly (readonly [fields: readonly string[], hint: string])[] = [
   [['rootServiceName'], traceListHint],
   [['startNs'], traceListHint],
   [

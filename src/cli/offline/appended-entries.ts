@@ -3,19 +3,19 @@ import { asIndex, emptyLog, type Entry, type EntryKind, type LogPosition, type E
 import { hashPayload, sealEntry } from '../../store/log/entry.ts';
 import { encodeTombstoneRecord, type TombstoneRecord } from '../../store/log/tombstone-record.ts';
 
-export class AppendedEntries {
-  readonly #end: LogPosition;
+export class RecoveryEntryBuilder {
+  readonly #previousLogEnd: LogPosition;
   readonly #header: Pick<Entry, 'term' | 'timeMs'>;
   readonly #entries: Entry[] = [];
 
   constructor(end: LogPosition, header: Pick<Entry, 'term' | 'timeMs'>) {
-    this.#end = end;
+    this.#previousLogEnd = end;
     this.#header = header;
   }
 
   /** The last entry of the previous cluster. */
-  get end(): LogPosition {
-    return this.#end;
+  get previousLogEnd(): LogPosition {
+    return this.#previousLogEnd;
   }
 
   get entries(): readonly Entry[] {
@@ -23,7 +23,7 @@ export class AppendedEntries {
   }
 
   append(kind: EntryKind, payload: Uint8Array): Entry {
-    const { index, hash } = this.#entries.at(-1) ?? this.#end;
+    const { index, hash } = this.#entries.at(-1) ?? this.#previousLogEnd;
     const position = { index: asIndex(index + 1), previousHash: hash };
     const entry = sealEntry({ ...this.#header, ...position, kind, payload, payloadHash: hashPayload(payload) });
     this.#entries.push(entry);
@@ -35,7 +35,8 @@ export class AppendedEntries {
    * that it may lack.
    */
   appendDeletions(parts: readonly TombstoneRecord[]): void {
-    let previous: EntryRef = emptyLog;
-    for (const part of parts) previous = this.append('erase', encodeTombstoneRecord({ ...part, previous }));
+    let previousEntry: EntryRef = emptyLog;
+    for (const part of parts)
+      previousEntry = this.append('erase', encodeTombstoneRecord({ ...part, previous: previousEntry }));
   }
 }

@@ -10,14 +10,14 @@ import { entryPrefixBytes } from '../../store/log/entry.ts';
 import { readSegment } from '../../store/log/log-segment.ts';
 
 /** The fields of a backup file's name. */
-export interface FileRange {
+export interface BackupFileRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
   /** The hash of the last entry. */
   readonly hash: EntryHash;
 }
 
-export interface BackupFile extends FileRange {
+export interface BackupFile extends BackupFileRange {
   readonly name: string;
   /** Streams the file. Each call starts from the beginning. */
   readonly read: () => AsyncIterable<Uint8Array>;
@@ -25,11 +25,11 @@ export interface BackupFile extends FileRange {
 
 const padIndex = (index: LogIndex): string => String(index).padStart(12, '0');
 
-export const formatBackupFileName = ({ first, last, hash }: FileRange): string =>
+export const formatBackupFileName = ({ first, last, hash }: BackupFileRange): string =>
   `${padIndex(first)}-${padIndex(last)}.${hash}.log`;
 
 /** Returns null if the name is not that of a backup file. */
-export function parseBackupFileName(name: string): FileRange | null {
+export function parseBackupFileName(name: string): BackupFileRange | null {
   const [, first, last, hash = ''] = /^(\d{12,16})-(\d{12,16})\.([\da-f]{32})\.log$/.exec(name) ?? [];
   return first === undefined
     ? null
@@ -37,16 +37,18 @@ export function parseBackupFileName(name: string): FileRange | null {
 }
 
 /** Sorts the files into log order. Throws if there is a gap between two of them. */
-export function sortBackupFiles<File extends FileRange & { readonly name: string }>(files: readonly File[]): File[] {
-  const sorted = files.toSorted((a, b) => a.first - b.first || a.last - b.last);
-  for (const [index, file] of sorted.entries()) {
-    const previous = sorted[index - 1];
-    if (previous !== undefined && file.first !== previous.last + 1)
+export function sortBackupFiles<File extends BackupFileRange & { readonly name: string }>(
+  files: readonly File[],
+): File[] {
+  const sortedFiles = files.toSorted((a, b) => a.first - b.first || a.last - b.last);
+  for (const [index, file] of sortedFiles.entries()) {
+    const previousFile = sortedFiles[index - 1];
+    if (previousFile !== undefined && file.first !== previousFile.last + 1)
       throw new Error(
-        `the backup is not whole: ${file.name} does not follow ${previous.name}. Put the missing file back, or begin another backup in an empty directory`,
+        `the backup is not whole: ${file.name} does not follow ${previousFile.name}. Put the missing file back, or begin another backup in an empty directory`,
       );
   }
-  return sorted;
+  return sortedFiles;
 }
 
 export interface OpenedFile {
@@ -55,12 +57,12 @@ export interface OpenedFile {
 }
 
 /** Opens a file, and verifies it as it is read. Throws `CorruptionError`, which names the file and the entry. */
-export async function openBackupFile(file: BackupFile, previous: FileRange | null): Promise<OpenedFile> {
+export async function openBackupFile(file: BackupFile, previousFile: BackupFileRange | null): Promise<OpenedFile> {
   const { base, entries } = await readSegment(file.read()).catch((error: unknown) => {
     throw error instanceof CorruptionError ? new CorruptionError(`the beginning of ${file.name}`, error.reason) : error;
   });
   const { index, hash } = base.position;
-  if (index + 1 !== file.first || (previous !== null && hash !== previous.hash))
+  if (index + 1 !== file.first || (previousFile !== null && hash !== previousFile.hash))
     throw new CorruptionError(`the beginning of ${file.name}`, 'it does not follow the file before it');
   return { base, entries: readFileEntries(file, entries) };
 }
@@ -99,9 +101,9 @@ export interface CheckedFile {
 }
 
 /** Reads and verifies a whole file. Throws `CorruptionError`. */
-export async function checkBackupFile(file: BackupFile, previous: FileRange | null): Promise<CheckedFile> {
+export async function checkBackupFile(file: BackupFile, previousFile: BackupFileRange | null): Promise<CheckedFile> {
   let [entryCount, bytes, endTimeMs] = [0, 0, 0];
-  for await (const entry of (await openBackupFile(file, previous)).entries) {
+  for await (const entry of (await openBackupFile(file, previousFile)).entries) {
     entryCount += 1;
     bytes += entry.payload.length + entryPrefixBytes;
     endTimeMs = entry.timeMs;

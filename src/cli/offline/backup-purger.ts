@@ -12,34 +12,37 @@ import { encodeSegmentHeader } from '../../store/log/log-segment.ts';
 import { type BackupFile, openBackupFile } from './backup-file.ts';
 
 export class BackupPurger {
-  readonly #traces: TraceSet;
-  readonly #purgedTo;
+  readonly #deletedTraces: TraceSet;
+  readonly #purgedThrough;
   readonly #codec: Codec;
 
   constructor({ parts }: DeletionList, codec: Codec) {
-    this.#traces = toTraceSet(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
-    this.#purgedTo = parts.at(-1)?.index ?? asIndex(0);
+    this.#deletedTraces = toTraceSet(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
+    this.#purgedThrough = parts.at(-1)?.index ?? asIndex(0);
     this.#codec = codec;
   }
 
   /** Whether the file contains spans of deleted traces. Throws `CorruptionError`. */
-  async needsPurge(file: BackupFile, previous: BackupFile | null): Promise<boolean> {
-    for await (const entry of (await openBackupFile(file, previous)).entries)
-      if (this.#purge(entry) !== entry) return true;
+  async needsPurge(file: BackupFile, previousFile: BackupFile | null): Promise<boolean> {
+    for await (const entry of (await openBackupFile(file, previousFile)).entries)
+      if (this.#purgeEntry(entry) !== entry) return true;
     return false;
   }
 
   /** Streams the contents of the file without the deleted traces. */
-  async *readPurged(file: BackupFile, previous: BackupFile | null): AsyncGenerator<Uint8Array, void, undefined> {
-    const { base, entries } = await openBackupFile(file, previous);
+  async *streamPurgedFile(
+    file: BackupFile,
+    previousFile: BackupFile | null,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
+    const { base, entries } = await openBackupFile(file, previousFile);
     yield encodeSegmentHeader(base);
-    for await (const entry of entries) yield encodeEntry(this.#purge(entry));
+    for await (const entry of entries) yield encodeEntry(this.#purgeEntry(entry));
   }
 
   /** Returns the same object if the entry contains no deleted trace. */
-  #purge(entry: Entry): Entry {
+  #purgeEntry(entry: Entry): Entry {
     if (entry.kind !== 'block') return entry;
-    const payload = withoutTraces(entry.payload, this.#traces, this.#codec);
-    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, this.#purgedTo);
+    const payload = withoutTraces(entry.payload, this.#deletedTraces, this.#codec);
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, this.#purgedThrough);
   }
 }

@@ -12,11 +12,11 @@ import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombs
 import type { FindEntry } from '../../store/log/journal-chain.ts';
 import { type BackupFile, openBackupFile } from './backup-file.ts';
 import { type CarriedState, incompleteJournalMessage } from './compliance-state.ts';
-import { filterHolds, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
+import { dropHoldsOnDeletedTraces, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
 
 export interface BackupStateOptions {
   readonly files: readonly BackupFile[];
-  /** The entries after `base`, up to and including `end`, are restored. */
+  /** The entries after `base`, up to and including `endIndex`, are restored. */
   readonly base: BaseRecord;
   readonly end: LogIndex;
   /** The entries in the backup's `archive` file. */
@@ -24,7 +24,7 @@ export interface BackupStateOptions {
   readonly deletions: DeletionList | null;
 }
 
-export class BackupState {
+export class BackupStateCollector {
   readonly #options: BackupStateOptions;
   /** Keyed by entry hash. */
   readonly #archiveEntries = new Map<string, Entry>();
@@ -45,16 +45,20 @@ export class BackupState {
     if (kind === 'erase') this.#tombstones.set(index, { ...decodeTombstoneRecord(copyPayload()), index, hash });
   }
 
-  /** `losses` describes what cannot be preserved, except for an incomplete list of holds. */
+  /**
+   * Returns the state to carry over. `losses` describes what cannot be preserved. An incomplete list of holds is
+   * reported by `archive.hasAllHolds` instead.
+   */
   async finish(): Promise<CarriedState & { readonly losses: readonly string[] }> {
     const { base, end, deletions: deletionList } = this.#options;
-    await this.#scan(({ last }) => last > end);
+    await this.#scanFiles(({ last }) => last > end);
     let archive = await this.#readArchive();
-    const tombstonedTo = base.facts?.erased?.newest.index ?? 0;
+    const tombstonedThrough = base.facts?.erased?.newest.index ?? 0;
     const hasTrimmedTombstones =
-      this.#tombstones.has(tombstonedTo as LogIndex) || (deletionList?.parts.at(-1)?.index ?? 0) >= tombstonedTo;
+      this.#tombstones.has(tombstonedThrough as LogIndex) ||
+      (deletionList?.parts.at(-1)?.index ?? 0) >= tombstonedThrough;
     if (!hasTrimmedTombstones || (archive !== null && !(archive.hasAllHolds && archive.chain?.isComplete === true))) {
-      await this.#scan(({ first }) => first <= base.position.index);
+      await this.#scanFiles(({ first }) => first <= base.position.index);
       archive = await this.#readArchive();
     }
     const tombstones = [...this.#tombstones.values()].toSorted((a, b) => a.index - b.index);
@@ -65,17 +69,17 @@ export class BackupState {
     const needsNewJournal = (deletionList?.parts.length ?? 0) > 0 || tombstones.some(({ index }) => index > end);
     if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournalMessage);
     return {
-      archive: archive && { ...archive, holds: filterHolds(archive.holds, parts) },
+      archive: archive && { ...archive, holds: dropHoldsOnDeletedTraces(archive.holds, parts) },
       deletions: needsNewJournal ? parts : null,
       losses: this.#losses,
     };
   }
 
   /**
-   * Corruption outside the restored range does not prevent a restore, because `--until` is how operators work around
-   * it.
+   * Adds the entries of the matching files. Corruption outside the restored range does not prevent a restore, because
+   * operators use `--until` to work around corruption.
    */
-  async #scan(predicate: (file: BackupFile) => boolean): Promise<void> {
+  async #scanFiles(predicate: (file: BackupFile) => boolean): Promise<void> {
     for (const file of this.#options.files.filter(predicate))
       try {
         for await (const entry of (await openBackupFile(file, null)).entries) this.add(entry);
@@ -87,10 +91,10 @@ export class BackupState {
 
   #readArchive(): Promise<InheritedArchive | null> {
     const { base, end } = this.#options;
-    const stored = base.facts?.archive;
+    const baseArchiveState = base.facts?.archive;
     const states = [
       ...[...this.#archiveEntries.values()].map(toArchiveState),
-      ...(stored === undefined ? [] : [stored]),
+      ...(baseArchiveState === undefined ? [] : [baseArchiveState]),
     ];
     const findEntry: FindEntry = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
     return readInheritedArchive(states, { base: base.position.index, end }, findEntry);

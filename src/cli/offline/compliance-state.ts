@@ -11,7 +11,7 @@ import { mergeDeletionLists } from '../../store/log/deletion-list.ts';
 import { type TombstonePart, type TombstoneRecord, groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
 import type { FindEntry } from '../../store/log/journal-chain.ts';
 import { entryKey, parseJournalKey, journalKey } from '../../store/log/log-keys.ts';
-import { filterHolds, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
+import { dropHoldsOnDeletedTraces, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
 import { readStoredEntry, readStoredTombstones } from './stored-deletions.ts';
 
 export interface ComplianceState {
@@ -29,28 +29,31 @@ export interface CarriedState {
   readonly deletions: readonly TombstoneRecord[] | null;
 }
 
-/** `end` is the last index of the log. A base that came from the leader may refer to an `archive` entry after it. */
+/**
+ * `endIndex` is the last index of the log. A base that came from the leader may refer to an `archive` entry after that
+ * index.
+ */
 export async function readComplianceState(
   log: KeyValueStore,
   base: BaseRecord,
-  end: LogIndex,
+  endIndex: LogIndex,
 ): Promise<ComplianceState> {
   const findEntry: FindEntry = async ({ index, hash }) => {
-    const copy = await readStoredEntry(log, journalKey(index));
-    return copy?.hash === hash ? copy : readStoredEntry(log, entryKey(index));
+    const journalCopy = await readStoredEntry(log, journalKey(index));
+    return journalCopy?.hash === hash ? journalCopy : readStoredEntry(log, entryKey(index));
   };
   const states = [await findNewestArchiveState(log, base), base.facts?.archive].filter((state) => state != null);
   const { parts, missing: missingIndex } = await readStoredTombstones(log, base);
   return {
-    archive: await readInheritedArchive(states, { base: base.position.index, end }, findEntry),
+    archive: await readInheritedArchive(states, { base: base.position.index, end: endIndex }, findEntry),
     deletions: groupCompleteDeletions(parts).flat(),
     hasAllDeletions: missingIndex === null,
   };
 }
 
 /**
- * The keys of the journal show at which indexes the log has had `archive` entries, some of which may since have been
- * truncated.
+ * Returns the state of the newest `archive` entry in the log, or null. The journal's keys list every index at which the
+ * log has had an `archive` entry, but the entry may since have been truncated.
  */
 async function findNewestArchiveState(log: KeyValueStore, base: BaseRecord): Promise<ArchiveState | null> {
   const range = { gte: journalKey(asIndex(base.position.index + 1)), lt: journalKey(asIndex(Number.MAX_SAFE_INTEGER)) };
@@ -66,24 +69,24 @@ interface Source {
   readonly compliance: ComplianceState;
 }
 
-export interface CarryOver extends CarriedState {
+export interface CarryOverPlan extends CarriedState {
   readonly deletionCount: number;
   /** Messages that describe what cannot be preserved. */
   readonly losses: readonly string[];
 }
 
-/** Starts from the state of `chosen`, and adds the deletions and holds that only the other directories have. */
-export function planCarryOver(sources: readonly Source[], chosen: Source): CarryOver {
-  const chosenState = chosen.compliance;
-  const others = sources.filter((source) => source !== chosen);
+/** Starts from the state of `chosenSource`, and adds the deletions and holds that only the other directories have. */
+export function planCarryOver(sources: readonly Source[], chosenSource: Source): CarryOverPlan {
+  const chosenState = chosenSource.compliance;
+  const otherSources = sources.filter((source) => source !== chosenSource);
   const upToDateStates = [
     chosenState,
-    ...others.filter(({ end }) => RaftLog.isUpToDate(end, chosen.end)).map((item) => item.compliance),
+    ...otherSources.filter(({ end }) => RaftLog.isUpToDate(end, chosenSource.end)).map((item) => item.compliance),
   ];
   // An older log may contain holds that were later released, or deletions that were never committed. It is therefore
   // used only if the up-to-date logs are incomplete.
   const selectStates = (isComplete: boolean): readonly ComplianceState[] =>
-    isComplete ? upToDateStates : [chosenState, ...others.map(({ compliance }) => compliance)];
+    isComplete ? upToDateStates : [chosenState, ...otherSources.map(({ compliance }) => compliance)];
   const hasAllDeletions = upToDateStates.some((state) => state.hasAllDeletions);
   const hasAllHolds = upToDateStates.some(({ archive }) => archive?.hasAllHolds ?? true);
 
@@ -91,10 +94,11 @@ export function planCarryOver(sources: readonly Source[], chosen: Source): Carry
   const deletions = mergeDeletionLists(lists)?.parts ?? [];
   const needsNewJournal = !chosenState.hasAllDeletions || deletions.length > chosenState.deletions.length;
   const archives = selectStates(hasAllHolds).flatMap(({ archive }) => archive ?? []);
-  const [first] = archives;
+  const [firstArchive] = archives;
   // If the archive began after the end of the chosen log, none of that log is known to be archived.
-  const archive = chosenState.archive ?? (first === undefined ? null : { ...first, chain: null, to: asIndex(0) });
-  const holds = filterHolds(
+  const archive =
+    chosenState.archive ?? (firstArchive === undefined ? null : { ...firstArchive, chain: null, to: asIndex(0) });
+  const holds = dropHoldsOnDeletedTraces(
     archives.flatMap((item) => item.holds),
     deletions,
   );

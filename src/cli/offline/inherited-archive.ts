@@ -18,7 +18,7 @@ import {
 import type { TombstoneRecord } from '../../store/log/tombstone-record.ts';
 import { findMissingHolds } from '../../store/log/hold-list.ts';
 import { type FindEntry, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
-import type { AppendedEntries } from './appended-entries.ts';
+import type { RecoveryEntryBuilder } from './appended-entries.ts';
 
 export interface InheritedArchive extends Pick<ArchiveState, 'to' | 'holdsBack'> {
   /** The journal as of the end of the log, or null if not even its newest entry is available. */
@@ -41,19 +41,19 @@ export async function readInheritedArchive(
   { base, end }: { readonly base: LogIndex; readonly end: LogIndex },
   findEntry: FindEntry,
 ): Promise<InheritedArchive | null> {
-  const sorted = states.toSorted((a, b) => a.newest.index - b.newest.index);
-  const [newestState, stateAtEnd] = [sorted.at(-1), sorted.findLast((state) => state.newest.index <= end)];
+  const sortedStates = states.toSorted((a, b) => a.newest.index - b.newest.index);
+  const [newestState, stateAtEnd] = [sortedStates.at(-1), sortedStates.findLast((state) => state.newest.index <= end)];
   if (newestState === undefined) return null;
-  const newestArchive = await readArchiveAt(newestState, findEntry);
+  const newestArchive = await readArchiveAtState(newestState, findEntry);
   // The archive began later, or its earlier entries are not available.
   if (stateAtEnd === undefined) return { ...newestArchive, chain: null, to: base };
   if (stateAtEnd === newestState) return newestArchive;
-  const archiveAtEnd = await readArchiveAt(stateAtEnd, findEntry);
+  const archiveAtEnd = await readArchiveAtState(stateAtEnd, findEntry);
   const holds = [...archiveAtEnd.holds, ...findMissingHolds(archiveAtEnd.holds, newestArchive.holds)];
   return { ...archiveAtEnd, holds, hasAllHolds: newestArchive.hasAllHolds };
 }
 
-async function readArchiveAt(state: ArchiveState, findEntry: FindEntry): Promise<InheritedArchive> {
+async function readArchiveAtState(state: ArchiveState, findEntry: FindEntry): Promise<InheritedArchive> {
   const newestEntry = await findEntry(state.newest);
   if (newestEntry?.hash !== state.newest.hash) {
     const { to, holdsBack } = state;
@@ -66,38 +66,47 @@ async function readArchiveAt(state: ArchiveState, findEntry: FindEntry): Promise
 }
 
 /**
- * Returns the distinct holds whose traces are not deleted. Any other hold stays in force even if it was released after
- * the end of the log: releasing it again is easy, but an expired trace cannot be recovered.
+ * Returns the distinct holds whose traces are not deleted. These holds stay in force even if they were released after
+ * the end of the log: releasing a hold again is easy, but an expired trace cannot be recovered.
  */
-export function filterHolds(holds: readonly Hold[], deletions: readonly TombstoneRecord[]): readonly Hold[] {
-  const deleted = toTraceSet(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
-  return findMissingHolds([], holds).filter(({ traceId }) => !deleted.has(Buffer.from(traceId, 'hex')));
+export function dropHoldsOnDeletedTraces(
+  holds: readonly Hold[],
+  deletions: readonly TombstoneRecord[],
+): readonly Hold[] {
+  const deletedTraces = toTraceSet(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
+  return findMissingHolds([], holds).filter(({ traceId }) => !deletedTraces.has(Buffer.from(traceId, 'hex')));
 }
 
 export const listInheritedFiles = ({ chain }: InheritedArchive): readonly ArchivedFile[] =>
   listLiveFiles((chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchiveRecord(payload), index })));
 
-export function appendInheritance(
-  appended: AppendedEntries,
+export function appendInheritedArchive(
+  entryBuilder: RecoveryEntryBuilder,
   archive: InheritedArchive,
   { previousCluster, cluster, nowMs }: { previousCluster: string; cluster: string; nowMs: number },
 ): void {
   const { chain, to, holdsBack, settings, holds } = archive;
   const commonFields = { epoch: getClusterEpoch(cluster), to, holdsBack, settings };
   const isContinued = chain?.isComplete === true;
-  let previous: EntryRef = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
-  const { term, index } = appended.end;
+  let previousEntry: EntryRef = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
+  const { term, index } = entryBuilder.previousLogEnd;
   const holdsAsOf = archive.hasAllHolds ? { holdsAsOf: { term, index } } : {};
   const inheritRecord = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;
-  previous = appended.append('archive', encodeArchiveRecord({ ...commonFields, ...inheritRecord, previous }));
+  previousEntry = entryBuilder.append(
+    'archive',
+    encodeArchiveRecord({ ...commonFields, ...inheritRecord, previous: previousEntry }),
+  );
   const files = isContinued ? [] : listInheritedFiles(archive);
   for (let offset = 0; offset < files.length; offset += filesPerEntry) {
     const adoptRecord = { what: 'adopt', names: [], files: files.slice(offset, offset + filesPerEntry) } as const;
-    previous = appended.append('archive', encodeArchiveRecord({ ...commonFields, ...adoptRecord, previous }));
+    previousEntry = entryBuilder.append(
+      'archive',
+      encodeArchiveRecord({ ...commonFields, ...adoptRecord, previous: previousEntry }),
+    );
   }
   if (holds.length > 0 || (chain?.holdsEntries.length ?? 0) > 0)
-    appended.append(
+    entryBuilder.append(
       'archive',
-      encodeArchiveRecord({ ...commonFields, what: 'holds', added: holds, ended: [], previous }),
+      encodeArchiveRecord({ ...commonFields, what: 'holds', added: holds, ended: [], previous: previousEntry }),
     );
 }

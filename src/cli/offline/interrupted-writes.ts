@@ -18,13 +18,14 @@ import { readStoredEntry } from './stored-deletions.ts';
 
 export interface StoredNode {
   /** The key-value store that holds the log. */
-  readonly keyValue: KeyValueStore;
+  readonly kvStore: KeyValueStore;
   readonly log: Pick<LogVerifier, 'base' | 'last'>;
   readonly state: HardState | null;
 }
 
 /**
- * Bootstrap writes the base record before it stores the cluster ID in the hard state, and appends no entry in between.
+ * Whether a crash interrupted the bootstrap. Bootstrap writes the base record before it stores the cluster ID in the
+ * hard state, and appends no entry in between.
  */
 export const isBootstrapInterrupted = ({ log, state }: StoredNode): boolean =>
   state?.clusterId === null && log.last === 0;
@@ -34,17 +35,17 @@ export const isBootstrapInterrupted = ({ log, state }: StoredNode): boolean =>
  * state briefly records the old tail. Only uncommitted entries can be replaced.
  */
 export async function isDurableTailReplaced(node: StoredNode): Promise<boolean> {
-  const { keyValue, log, state } = node;
+  const { kvStore, log, state } = node;
   if (state === null || state.promised.index <= state.commit || (await containsEntry(node, state.promised)))
     return false;
   const { promised: durableTail, commit } = state;
-  const logTail = log.last === log.base.position.index ? log.base.position : await readEntry(keyValue, log.last);
+  const logTail = log.last === log.base.position.index ? log.base.position : await readEntry(kvStore, log.last);
   if (logTail === null) return false;
   if (logTail.term > durableTail.term) return true;
   // A leader can also replace entries with entries of an older term (figure 8 of the Raft paper). The batch that does
   // so records the replaced range, and ends with an entry or a base. A log that was truncated because of corruption
   // also has such a record, but nothing replaces its entries.
-  const replacedRanges = (await listReplacedMarkers(keyValue).catch(ignoreCorruption)) ?? [];
+  const replacedRanges = (await listReplacedMarkers(kvStore).catch(ignoreCorruption)) ?? [];
   return replacedRanges.some(
     ({ first, last }) =>
       first > commit &&
@@ -65,15 +66,16 @@ export async function isIndexAhead(node: StoredNode, { applied, hash }: FlushRec
 }
 
 /**
- * Whether the node has yet to finish purging the traces that were deleted up to this entry. It rewrites blocks first
- * and their index windows afterward, so until then the index may describe a block's previous contents.
+ * Whether the node has yet to finish purging the traces that were deleted through the entry `tombstonedThrough`. A
+ * purge rewrites blocks first and their index windows afterward, so until it finishes, the index may describe a block's
+ * previous contents.
  */
-export async function isPurgePending({ keyValue }: StoredNode, tombstonedTo: LogIndex): Promise<boolean> {
-  const record = await keyValue
+export async function isPurgePending({ kvStore }: StoredNode, tombstonedThrough: LogIndex): Promise<boolean> {
+  const record = await kvStore
     .get(purgeKey)
     .then((stored) => (stored === undefined ? null : decodePurgeRecord(stored)))
     .catch(ignoreCorruption);
-  return getPurgedIndex(record) < tombstonedTo;
+  return getPurgedIndex(record) < tombstonedThrough;
 }
 
 /**
@@ -81,22 +83,22 @@ export async function isPurgePending({ keyValue }: StoredNode, tombstonedTo: Log
  * leader's base first, and then requests the trimmed entries that the base refers to.
  */
 export async function isTombstoneUnfetched(node: StoredNode, index: LogIndex): Promise<boolean> {
-  const { keyValue, log } = node;
+  const { kvStore, log } = node;
   if (index > log.base.position.index || !(await isPurgePending(node, index))) return false;
   const key = journalKey(index, 'erase');
   // An intact copy with a different hash belongs to a replaced entry.
-  return (await keyValue.get(key)) === undefined || (await readStoredEntry(keyValue, key)) !== null;
+  return (await kvStore.get(key)) === undefined || (await readStoredEntry(kvStore, key)) !== null;
 }
 
-/** An entry below the base has expired, and counts as present. */
-async function containsEntry({ keyValue, log }: StoredNode, { index, hash }: EntryRef): Promise<boolean> {
+/** Whether the log has this entry. An entry below the base has expired, and counts as present. */
+async function containsEntry({ kvStore, log }: StoredNode, { index, hash }: EntryRef): Promise<boolean> {
   const { position } = log.base;
   if (index < position.index) return true;
-  return (index === position.index ? position : await readEntry(keyValue, index))?.hash === hash;
+  return (index === position.index ? position : await readEntry(kvStore, index))?.hash === hash;
 }
 
-const readEntry = (keyValue: KeyValueStore, index: LogIndex): Promise<Entry | null> =>
-  readStoredEntry(keyValue, entryKey(index)).catch(ignoreCorruption);
+const readEntry = (kvStore: KeyValueStore, index: LogIndex): Promise<Entry | null> =>
+  readStoredEntry(kvStore, entryKey(index)).catch(ignoreCorruption);
 
 /** Corruption is not evidence of a crash, and the other checks report it. */
 function ignoreCorruption(error: unknown): null {

@@ -41,9 +41,9 @@ import { encodeEntry, getPosition } from '../../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
 import { toStoredMetadata } from '../../store/log/log-metadata.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/log-keys.ts';
-import { AppendedEntries } from './appended-entries.ts';
+import { RecoveryEntryBuilder } from './appended-entries.ts';
 import { type CarriedState, readComplianceState } from './compliance-state.ts';
-import { appendInheritance } from './inherited-archive.ts';
+import { appendInheritedArchive } from './inherited-archive.ts';
 import { openVerifiedLog, type RecoverySource, requireBase, buildRecoverySource } from './recovery-source.ts';
 
 export interface RecoveryResult {
@@ -54,57 +54,61 @@ export interface RecoveryResult {
 }
 
 /**
- * Rejects before changing anything if the directory no longer matches `expected`. Without `carriedState`, the new
+ * Rejects before changing anything if the directory no longer matches `expectedSource`. Without `carriedState`, the new
  * cluster inherits the state of this directory.
  */
 export async function recoverDirectory(
   { disk, clock, random }: Pick<Platform, 'disk' | 'clock' | 'random'>,
-  expected: Pick<RecoverySource, 'directory' | 'end' | 'clusterId' | 'localBlocks'>,
+  expectedSource: Pick<RecoverySource, 'directory' | 'end' | 'clusterId' | 'localBlockCount'>,
   carriedState?: CarriedState,
 ): Promise<RecoveryResult> {
   // Open the log first, because its lock prevents a node from starting in the meantime.
-  const keyValue = await disk.openKeyValue('log');
-  const slots = await disk.openSlotFile('hard-state', hardStateSlots);
+  const kvStore = await disk.openKeyValue('log');
+  const slotFile = await disk.openSlotFile('hard-state', hardStateSlots);
   try {
-    const hardState = await HardStateFile.open(slots);
-    const log = await openVerifiedLog(keyValue, hardState.state);
+    const hardState = await HardStateFile.open(slotFile);
+    const log = await openVerifiedLog(kvStore, hardState.state);
     const source = await buildRecoverySource(log, {
       state: hardState.state,
-      directory: expected.directory,
-      localBlocks: expected.localBlocks,
+      directory: expectedSource.directory,
+      localBlockCount: expectedSource.localBlockCount,
     });
-    if (source.end.hash !== expected.end.hash || source.clusterId !== expected.clusterId)
-      throw new Error(`${expected.directory} has changed in the meantime: run \`quorate recover\` again`);
+    if (source.end.hash !== expectedSource.end.hash || source.clusterId !== expectedSource.clusterId)
+      throw new Error(`${expectedSource.directory} has changed in the meantime: run \`quorate recover\` again`);
     const generateRandomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
     const oldBase = requireBase(log);
     const requiredLevels = log.opened.formatLevelEntries.map(getRequiredFormatLevel);
     const formatLevel = Math.max(oldBase.formatLevel, hardState.state?.formatLevel ?? 1, ...requiredLevels);
     if (source.interruptedRecovery === null) {
       const carried = carriedState ?? {
-        archive: (await readComplianceState(keyValue, oldBase, log.last.index)).archive,
+        archive: (await readComplianceState(kvStore, oldBase, log.last.index)).archive,
         deletions: null,
       };
       const clusterId = deriveRecoveredClusterId(source.clusterId, generateRandomHex().slice(0, 16));
       const nowMs = clock.nowMs();
       // The new entries get a term above every term that this directory has seen.
       const term = asTerm(Math.max(log.last.term, source.state?.term ?? 0, source.state?.promised.term ?? 0) + 1);
-      const appended = new AppendedEntries(log.last, { term, timeMs: Math.max(log.lastTimeMs, nowMs) });
+      const entryBuilder = new RecoveryEntryBuilder(log.last, { term, timeMs: Math.max(log.lastTimeMs, nowMs) });
       if (getCarriedFormatLevel(carried) > formatLevel)
-        appended.append('format-level', encodeFormatLevel(getCarriedFormatLevel(carried)));
-      appended.appendDeletions(carried.deletions ?? []);
+        entryBuilder.append('format-level', encodeFormatLevel(getCarriedFormatLevel(carried)));
+      entryBuilder.appendDeletions(carried.deletions ?? []);
       if (carried.archive !== null)
-        appendInheritance(appended, carried.archive, { previousCluster: source.clusterId, cluster: clusterId, nowMs });
-      const entry = appended.append('configuration', encodeRecovery(source, generateRandomHex()));
+        appendInheritedArchive(entryBuilder, carried.archive, {
+          previousCluster: source.clusterId,
+          cluster: clusterId,
+          nowMs,
+        });
+      const entry = entryBuilder.append('configuration', encodeRecovery(source, generateRandomHex()));
       const configuration = createVoterConfiguration(readConfiguration(entry).voters);
       const base = { ...oldBase, clusterId, configuration, facts: deriveNewClusterMetadata(oldBase, carried) };
-      await keyValue.batch(
+      await kvStore.batch(
         [
           { type: 'put', key: baseKey, value: encodeBaseRecord(base) },
           ...(carried.archive?.chain?.entries ?? []).map(
             (journalEntry) =>
               ({ type: 'put', key: journalKey(journalEntry.index), value: encodeEntry(journalEntry) }) as const,
           ),
-          ...appended.entries.flatMap(toPutOperations),
+          ...entryBuilder.entries.flatMap(toPutOperations),
         ],
         { sync: true },
       );
@@ -119,8 +123,8 @@ export async function recoverDirectory(
     const lastRetained = (await log.positionAt(asIndex(entry.index - 1))) ?? source.end;
     return await finishRecovery(hardState, { clusterId: source.clusterId, entry, lastRetained, level: formatLevel });
   } finally {
-    await keyValue.close();
-    await slots.close();
+    await kvStore.close();
+    await slotFile.close();
   }
 }
 
@@ -130,8 +134,8 @@ export async function recoverDirectory(
  */
 function deriveNewClusterMetadata({ facts }: BaseRecord, { deletions }: CarriedState): LogMetadata | undefined {
   if (facts === undefined) return undefined;
-  const { archive: _, erased, ...others } = facts;
-  return toStoredMetadata(deletions === null && erased !== undefined ? { ...others, erased } : others);
+  const { archive: _, erased, ...otherMetadata } = facts;
+  return toStoredMetadata(deletions === null && erased !== undefined ? { ...otherMetadata, erased } : otherMetadata);
 }
 
 /** Returns the format level that the carried entries require. */

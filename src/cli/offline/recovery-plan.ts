@@ -21,7 +21,7 @@ export interface RecoveryPlan<Source extends RecoverySource = RecoverySource> {
   /** Messages that describe what may be lost. */
   readonly losses: readonly string[];
   /** Why the recovery is rejected, or null if it is allowed. */
-  readonly rejection: string | null;
+  readonly rejectionReason: string | null;
 }
 
 export interface RecoveryOptions {
@@ -35,41 +35,55 @@ const getNodeName = ({ replica, directory }: RecoverySource): string =>
   replica === null ? directory : toNodeId(replica);
 const formatEntry = ({ index, term }: LogPosition): string => `entry ${index} of term ${term}`;
 
-/** Throws if the directories belong to different clusters, or if none belongs to the node `keep`. */
+/** Throws if the directories belong to different clusters, or if none belongs to the node that `--keep` names. */
 export function planRecovery<Source extends RecoverySource>(
   allSources: readonly Source[],
-  { keep, acceptLoss }: RecoveryOptions,
+  { keep: keptNodeId, acceptLoss }: RecoveryOptions,
 ): RecoveryPlan<Source> {
   // An interrupted recovery must be completed, so only its directories count.
-  const interrupted = allSources.filter(({ interruptedRecovery }) => interruptedRecovery !== null);
-  const sources = interrupted.length > 0 ? interrupted : allSources;
-  const [first] = sources;
-  if (first === undefined) throw new Error('no data directory is given: give --data at least one');
-  const foreignSource = sources.find(({ clusterId }) => clusterId !== first.clusterId);
+  const interruptedSources = allSources.filter(({ interruptedRecovery }) => interruptedRecovery !== null);
+  const sources = interruptedSources.length > 0 ? interruptedSources : allSources;
+  const [firstSource] = sources;
+  if (firstSource === undefined) throw new Error('no data directory is given: give --data at least one');
+  const foreignSource = sources.find(({ clusterId }) => clusterId !== firstSource.clusterId);
   if (foreignSource !== undefined)
     throw new Error(
-      `${foreignSource.directory} belongs to cluster ${foreignSource.clusterId}, but ${first.directory} to ${first.clusterId}: give directories of one cluster`,
+      `${foreignSource.directory} belongs to cluster ${foreignSource.clusterId}, but ${firstSource.directory} to ${firstSource.clusterId}: give directories of one cluster`,
     );
-  const longest = sources.reduce((best, source) => (RaftLog.isUpToDate(best.end, source.end) ? best : source));
-  const chosen =
-    keep === null ? longest : sources.find(({ replica }) => replica !== null && toNodeId(replica) === keep);
-  if (chosen === undefined)
-    throw new Error(`none of the given directories belongs to ${keep}: correct --keep or --data`);
+  const longestSource = sources.reduce((best, source) => (RaftLog.isUpToDate(best.end, source.end) ? best : source));
+  const chosenSource =
+    keptNodeId === null
+      ? longestSource
+      : sources.find(({ replica }) => replica !== null && toNodeId(replica) === keptNodeId);
+  if (chosenSource === undefined)
+    throw new Error(`none of the given directories belongs to ${keptNodeId}: correct --keep or --data`);
   const voters = [...new Set(sources.flatMap(({ configuration }) => listVoters(configuration.configuration)))];
-  const newest = sources.reduce((best, source) =>
+  const newestConfigurationSource = sources.reduce((best, source) =>
     source.configuration.index > best.configuration.index ? source : best,
   );
-  const plan = { chosen, longest, voters, addresses: newest.configuration.configuration.addresses };
+  const plan = {
+    chosen: chosenSource,
+    longest: longestSource,
+    voters,
+    addresses: newestConfigurationSource.configuration.configuration.addresses,
+  };
   return {
     ...plan,
-    losses: describeLosses(sources, chosen),
-    rejection: chosen.interruptedRecovery === null ? findRejection(sources, { chosen, longest, acceptLoss }) : null,
+    losses: describeLosses(sources, chosenSource),
+    rejectionReason:
+      chosenSource.interruptedRecovery === null
+        ? findRejectionReason(sources, { chosen: chosenSource, longest: longestSource, acceptLoss })
+        : null,
   };
 }
 
-function findRejection(
+function findRejectionReason(
   sources: readonly RecoverySource[],
-  { chosen, longest, acceptLoss }: Pick<RecoveryPlan, 'chosen' | 'longest'> & Pick<RecoveryOptions, 'acceptLoss'>,
+  {
+    chosen: chosenSource,
+    longest: longestSource,
+    acceptLoss,
+  }: Pick<RecoveryPlan, 'chosen' | 'longest'> & Pick<RecoveryOptions, 'acceptLoss'>,
 ): string | null {
   const electableSource = sources.find((candidate) => canWinElection(candidate, sources));
   if (electableSource !== undefined) {
@@ -78,21 +92,21 @@ function findRejection(
       ? `${getNodeName(electableSource)} is the only voter of its cluster and lost nothing: start it, no recovery is needed`
       : `the given nodes are a majority of the voters, and ${getNodeName(electableSource)} has every log entry that they confirmed: start them, no recovery is needed`;
   }
-  if (chosen.replica === null)
+  if (chosenSource.replica === null)
     return (
-      `${chosen.directory} does not say which node it belongs to: its file hard-state is lost, or the node never was a member. ` +
+      `${chosenSource.directory} does not say which node it belongs to: its file hard-state is lost, or the node never was a member. ` +
       'Give the directory of another node'
     );
-  const [hole] = chosen.holes;
+  const [hole] = chosenSource.holes;
   if (hole !== undefined)
     return (
-      `the log of ${getNodeName(chosen)} is damaged at entry ${hole.index} (${hole.reason}), and after a recovery no other node could repair it: ` +
+      `the log of ${getNodeName(chosenSource)} is damaged at entry ${hole.index} (${hole.reason}), and after a recovery no other node could repair it: ` +
       'add the directory of another node to --data, and keep that one'
     );
-  if (chosen !== longest && !RaftLog.isUpToDate(chosen.end, longest.end) && !acceptLoss)
+  if (chosenSource !== longestSource && !RaftLog.isUpToDate(chosenSource.end, longestSource.end) && !acceptLoss)
     return (
-      `${getNodeName(longest)} has a longer log (up to ${formatEntry(longest.end)}, that of ${getNodeName(chosen)} up to ${formatEntry(chosen.end)}): ` +
-      `keep ${getNodeName(longest)}, or accept the loss with --accept-loss`
+      `${getNodeName(longestSource)} has a longer log (up to ${formatEntry(longestSource.end)}, that of ${getNodeName(chosenSource)} up to ${formatEntry(chosenSource.end)}): ` +
+      `keep ${getNodeName(longestSource)}, or accept the loss with --accept-loss`
     );
   return null;
 }
@@ -112,8 +126,8 @@ function canWinElection(candidate: RecoverySource, sources: readonly RecoverySou
   return countJointVotes(getVoterSets(candidate.configuration.configuration), votes) === 'won';
 }
 
-function describeLosses(sources: readonly RecoverySource[], chosen: RecoverySource): string[] {
-  const { end, configuration } = chosen;
+function describeLosses(sources: readonly RecoverySource[], chosenSource: RecoverySource): string[] {
+  const { end, configuration } = chosenSource;
   const losses: string[] = [];
   for (const source of sources) {
     const { state, hasDurableTail, truncationReason, holes } = source;
@@ -123,22 +137,22 @@ function describeLosses(sources: readonly RecoverySource[], chosen: RecoverySour
         `${getNodeName(source)} confirmed log entries up to ${formatEntry(state.promised)}, which ` +
           (holder === undefined
             ? 'no given directory has'
-            : `${getNodeName(holder)} has and ${getNodeName(chosen)} has not`) +
+            : `${getNodeName(holder)} has and ${getNodeName(chosenSource)} has not`) +
           `: spans acknowledged after ${formatEntry(end)} are lost`,
       );
     }
-    if (truncationReason !== null && source === chosen)
+    if (truncationReason !== null && source === chosenSource)
       losses.push(`the log of ${getNodeName(source)} ends where it is damaged: ${truncationReason}`);
     for (const { index, reason } of holes)
       losses.push(`entry ${index} of ${getNodeName(source)} is damaged: ${reason}`);
-    if (source !== chosen && source.localBlocks > 0)
+    if (source !== chosenSource && source.localBlockCount > 0)
       losses.push(
-        `${getNodeName(source)} acknowledged ${source.localBlocks} blocks of spans in mode ap that may be on its disk alone: after the recovery, ` +
+        `${getNodeName(source)} acknowledged ${source.localBlockCount} blocks of spans in mode ap that may be on its disk alone: after the recovery, ` +
           `send them with \`quorate export --data ${source.directory}\``,
       );
-    if (source !== chosen && !RaftLog.isUpToDate(end, source.end))
+    if (source !== chosenSource && !RaftLog.isUpToDate(end, source.end))
       losses.push(
-        `${getNodeName(source)} has log entries up to ${formatEntry(source.end)}, ${getNodeName(chosen)} only up to ${formatEntry(end)}: the later ones are lost`,
+        `${getNodeName(source)} has log entries up to ${formatEntry(source.end)}, ${getNodeName(chosenSource)} only up to ${formatEntry(end)}: the later ones are lost`,
       );
   }
   const providedReplicas = new Set(sources.map(({ replica }) => replica));

@@ -32,7 +32,7 @@ export interface RecoverySource {
   /** The newest configuration, committed or not. */
   readonly configuration: IndexedConfiguration;
   /** The number of blocks that the node acknowledged in AP mode, and that the other nodes may lack. */
-  readonly localBlocks: number;
+  readonly localBlockCount: number;
   /** The marker left by an interrupted recovery of this directory, or null. */
   readonly interruptedRecovery: RecoveryOrigin | null;
 }
@@ -42,15 +42,15 @@ export async function readRecoverySource(
   disk: Disk,
   directory: string,
 ): Promise<RecoverySource & { readonly compliance: ComplianceState }> {
-  const keyValue = await disk.openKeyValue('log');
+  const kvStore = await disk.openKeyValue('log');
   try {
     const state = await readStoredHardState(disk);
-    const log = await openVerifiedLog(keyValue, state);
-    const localBlocks = state?.own == null ? 0 : await countLocalBlocks(disk);
-    const source = await buildRecoverySource(log, { state, directory, localBlocks });
-    return { ...source, compliance: await readComplianceState(keyValue, requireBase(log), log.last.index) };
+    const log = await openVerifiedLog(kvStore, state);
+    const localBlockCount = state?.own == null ? 0 : await countLocalBlocks(disk);
+    const source = await buildRecoverySource(log, { state, directory, localBlockCount });
+    return { ...source, compliance: await readComplianceState(kvStore, requireBase(log), log.last.index) };
   } finally {
-    await keyValue.close();
+    await kvStore.close();
   }
 }
 
@@ -59,11 +59,11 @@ export async function readRecoverySource(
  * later.
  */
 export function openVerifiedLog(
-  keyValue: Awaited<ReturnType<Disk['openKeyValue']>>,
+  kvStore: Awaited<ReturnType<Disk['openKeyValue']>>,
   state: HardState | null,
 ): Promise<BlockLog> {
   const durableTail = state && { tail: state.promised, commit: state.commit };
-  return BlockLog.open({ keyValue, durableTail, verifyBytes: Infinity });
+  return BlockLog.open({ keyValue: kvStore, durableTail, verifyBytes: Infinity });
 }
 
 export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
@@ -80,23 +80,26 @@ async function countLocalBlocks(disk: Disk): Promise<number> {
 
 export async function buildRecoverySource(
   log: BlockLog,
-  { state, directory, localBlocks }: Pick<RecoverySource, 'state' | 'directory' | 'localBlocks'>,
+  { state, directory, localBlockCount }: Pick<RecoverySource, 'state' | 'directory' | 'localBlockCount'>,
 ): Promise<RecoverySource> {
   const { base, opened } = log;
   if (base === null) {
     const reason = opened.reason ?? 'it never belonged to a cluster';
     throw new Error(`${directory} has no log to recover from (${reason}): give the directory of another node`);
   }
-  const decoded = opened.configurations.map(({ index, payload }) => ({ index, ...decodeConfiguration(payload) }));
+  const decodedConfigurations = opened.configurations.map(({ index, payload }) => ({
+    index,
+    ...decodeConfiguration(payload),
+  }));
   const baseConfiguration: IndexedConfiguration = { index: base.configurationIndex, configuration: base.configuration };
   const configurations: readonly IndexedConfiguration[] = [
     baseConfiguration,
     ...(state?.configuration ? [state.configuration] : []),
-    ...decoded,
+    ...decodedConfigurations,
   ];
   const [configuration = baseConfiguration] = configurations.toSorted((a, b) => b.index - a.index);
-  const newest = decoded.at(-1);
-  const recoveryMarker = newest?.index === log.last.index ? newest.recovery : null;
+  const newestConfiguration = decodedConfigurations.at(-1);
+  const recoveryMarker = newestConfiguration?.index === log.last.index ? newestConfiguration.recovery : null;
   const interruptedRecovery =
     recoveryMarker !== null && recoveryMarker.clusterId === state?.clusterId ? recoveryMarker : null;
   return {
@@ -110,7 +113,7 @@ export async function buildRecoverySource(
     holes: opened.holes,
     hasDurableTail: state !== null && (await log.contains(state.promised)),
     configuration: { index: configuration.index, configuration: configuration.configuration },
-    localBlocks,
+    localBlockCount,
     interruptedRecovery,
   };
 }

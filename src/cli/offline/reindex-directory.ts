@@ -1,6 +1,6 @@
 /**
  * Rebuilds the index of a stopped node from its log, up to the commit index in the hard state. Later entries are not
- * known to be committed, and the next start applies them. It can be interrupted at any time: whatever has been flushed
+ * known to be committed, and the next start applies them. The rebuild can be interrupted at any time: the flushed part
  * is a valid index, and the next start continues from there.
  */
 import { localStoreNames } from '../../replication/ap/local-log.ts';
@@ -35,14 +35,14 @@ export interface ReindexResult {
 /** Rejects if the directory is in use, or if its log is missing, incomplete or corrupt. */
 export async function reindexDirectory(options: ReindexOptions): Promise<ReindexResult> {
   const { disk } = options.platform;
-  const keyValue = await disk.openKeyValue('log');
+  const kvStore = await disk.openKeyValue('log');
   const state = await readStoredHardState(disk);
   const durableTail = state && { tail: state.promised, commit: state.commit };
   let log: BlockLog;
   try {
-    log = await BlockLog.open({ keyValue, durableTail });
+    log = await BlockLog.open({ keyValue: kvStore, durableTail });
   } catch (error) {
-    await keyValue.close();
+    await kvStore.close();
     throw error;
   }
   try {
@@ -52,7 +52,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
       );
     // The next start rebuilds the index of the local log from its remaining blocks.
     await disk.destroyKeyValue(localStoreNames.index);
-    return await replay(log, state, options);
+    return await replayLog(log, state, options);
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;
     throw new Error(
@@ -64,7 +64,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
   }
 }
 
-async function replay(
+async function replayLog(
   log: BlockLog,
   { incarnation, commit }: HardState,
   { platform, progress, shouldStop, batchSize = Infinity }: ReindexOptions,
@@ -72,7 +72,7 @@ async function replay(
   const { disk, clock, executor, codec } = platform;
   if (log.base === null) throw new Error('this data directory has no log, so there is nothing to index');
   const { clusterId, position } = log.base;
-  const index = await TraceIndex.open({
+  const traceIndex = await TraceIndex.open({
     openStore: () => openIndexStore(disk, 'index'),
     destroyStore: () => disk.destroyKeyValue('index'),
     clock,
@@ -84,19 +84,19 @@ async function replay(
   const summarizer = new Summarizer();
   const last = asIndex(Math.max(position.index, Math.min(commit, log.last.index)));
   try {
-    await index.reset({ applied: position.index, hash: position.hash });
-    while (index.applied < last && !shouldStop()) {
-      const end = asIndex(Math.min(last, index.applied + batchSize));
-      for (const entry of await log.readRange(asIndex(index.applied + 1), end, limits.appendBytesMax)) {
+    await traceIndex.reset({ applied: position.index, hash: position.hash });
+    while (traceIndex.applied < last && !shouldStop()) {
+      const batchEndIndex = asIndex(Math.min(last, traceIndex.applied + batchSize));
+      for (const entry of await log.readRange(asIndex(traceIndex.applied + 1), batchEndIndex, limits.appendBytesMax)) {
         const block = readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true });
-        index.apply(entry.index, entry.hash, block, getEntryStats(entry));
+        traceIndex.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
-      await index.maybeFlush();
-      progress?.(index.applied, last);
+      await traceIndex.maybeFlush();
+      progress?.(traceIndex.applied, last);
       await executor.nextTurn();
     }
-    return { indexedTo: index.applied, last };
+    return { indexedTo: traceIndex.applied, last };
   } finally {
-    await index.close();
+    await traceIndex.close();
   }
 }

@@ -17,7 +17,7 @@ import { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/log-keys.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
 import { type BackupFile, openBackupFile } from './backup-file.ts';
-import { BackupState } from './backup-state.ts';
+import { BackupStateCollector } from './backup-state.ts';
 import type { CarriedState } from './compliance-state.ts';
 import { type RecoveryResult, recoverDirectory } from './recover-directory.ts';
 
@@ -57,12 +57,12 @@ const missingHoldsMessage = 'the backup lacks the list of legal holds, so held t
 /** Rejects if `until` is outside the backup, and with `CorruptionError` at the first corrupt byte. */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
   const { platform, node, files, journal = [], deletions = null, acceptLoss = false } = options;
-  const range = await findRange(options);
+  const range = await findRestoreRange(options);
   const { base, end } = range;
-  const state = new BackupState({ files, base, end: end.index, journal, deletions });
-  const { level: formatLevel, modeEpoch } = await writeLog(options, range, state);
-  const carried = await state.finish();
-  const isMissingHolds = carried.archive?.hasAllHolds === false;
+  const stateCollector = new BackupStateCollector({ files, base, end: end.index, journal, deletions });
+  const { level: formatLevel, modeEpoch } = await writeLog(options, range, stateCollector);
+  const carriedState = await stateCollector.finish();
+  const isMissingHolds = carriedState.archive?.hasAllHolds === false;
   if (isMissingHolds && !acceptLoss)
     throw new Error(
       `${missingHoldsMessage}: put the backup's file \`archive\` back if it had one, or restore with --accept-loss and place the holds again`,
@@ -91,11 +91,17 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     directory: 'the restored directory',
     end: getPosition(end),
     clusterId: base.clusterId,
-    localBlocks: 0,
+    localBlockCount: 0,
   };
-  const recovered = await recoverDirectory(platform, expected, carried);
-  const losses = [...(isMissingHolds ? [missingHoldsMessage] : []), ...carried.losses];
-  return { ...recovered, ...carried, losses, first: (base.position.index + 1) as LogIndex, endTimeMs: end.timeMs };
+  const recoveryResult = await recoverDirectory(platform, expected, carriedState);
+  const losses = [...(isMissingHolds ? [missingHoldsMessage] : []), ...carriedState.losses];
+  return {
+    ...recoveryResult,
+    ...carriedState,
+    losses,
+    first: (base.position.index + 1) as LogIndex,
+    endTimeMs: end.timeMs,
+  };
 }
 
 interface RestoreRange {
@@ -103,7 +109,7 @@ interface RestoreRange {
   readonly end: Entry;
 }
 
-const isWithin = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
+const isAtOrBefore = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
   until === null || ('index' in until ? index <= until.index : timeMs <= until.timeMs);
 
 /**
@@ -111,7 +117,7 @@ const isWithin = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
  * the files are scanned backward until one contains a trim. Entries that the cluster had trimmed by then are not
  * restored.
  */
-async function findRange({ files, until }: RestoreOptions): Promise<RestoreRange> {
+async function findRestoreRange({ files, until }: RestoreOptions): Promise<RestoreRange> {
   const [firstIndex, lastIndex] = [files[0]?.first ?? 0, files.at(-1)?.last ?? 0];
   if (until !== null && 'index' in until && until.index > lastIndex)
     throw new Error(`the backup ends with entry ${lastIndex}: give that one, or an earlier one, to --until`);
@@ -120,19 +126,19 @@ async function findRange({ files, until }: RestoreOptions): Promise<RestoreRange
   let clusterId: string | null = null;
   for (const [fileIndex, file] of [...files.entries()].toReversed()) {
     if (until !== null && 'index' in until && file.first > until.index) continue;
-    const opened = await openBackupFile(file, files[fileIndex - 1] ?? null);
-    let [last, trim] = [null, null] as [Entry | null, Entry | null];
-    for await (const entry of opened.entries) {
-      if (!isWithin(entry, until)) break;
-      last = entry;
-      if (entry.kind === 'trim') trim = entry;
+    const openedFile = await openBackupFile(file, files[fileIndex - 1] ?? null);
+    let [lastEntry, trimEntry] = [null, null] as [Entry | null, Entry | null];
+    for await (const entry of openedFile.entries) {
+      if (!isAtOrBefore(entry, until)) break;
+      lastEntry = entry;
+      if (entry.kind === 'trim') trimEntry = entry;
     }
-    if (last === null) continue;
-    end ??= last;
-    clusterId ??= opened.base.clusterId;
-    base = { ...opened.base, clusterId };
-    if (trim === null) continue;
-    const trimmedBase = decodeTrim(trim.payload);
+    if (lastEntry === null) continue;
+    end ??= lastEntry;
+    clusterId ??= openedFile.base.clusterId;
+    base = { ...openedFile.base, clusterId };
+    if (trimEntry === null) continue;
+    const trimmedBase = decodeTrim(trimEntry.payload);
     // This base is usable only if the backup has all entries after it, because older files may have been deleted.
     if (trimmedBase.position.index + 1 >= firstIndex) return { base: { ...trimmedBase, clusterId }, end };
   }
@@ -147,27 +153,28 @@ async function findRange({ files, until }: RestoreOptions): Promise<RestoreRange
 async function writeLog(
   { platform: { disk }, files, progress, deletions = null }: RestoreOptions,
   { base: backupBase, end }: RestoreRange,
-  state: BackupState,
+  stateCollector: BackupStateCollector,
 ): Promise<{ level: number; modeEpoch: number }> {
   const hasDeletionList = deletions !== null && deletions.parts.length > 0;
   const base = prepareBase(backupBase, hasDeletionList);
-  const keyValue = await disk.openKeyValue('log');
+  const kvStore = await disk.openKeyValue('log');
   const metadata = new LogMetadataTracker();
   metadata.merge(base.facts);
   let formatLevel = base.formatLevel;
   let batch: KeyValueOperation[] = [];
-  let bytes = 0;
+  let batchBytes = 0;
   const flush = async (): Promise<void> => {
-    if (batch.length > 0) await keyValue.batch(batch, { sync: true });
-    [batch, bytes] = [[], 0];
+    if (batch.length > 0) await kvStore.batch(batch, { sync: true });
+    [batch, batchBytes] = [[], 0];
   };
-  const put = (entry: Entry): void => {
+  const stageEntry = (entry: Entry): void => {
     const value = encodeEntry(entry);
     batch.push({ type: 'put', key: entryKey(entry.index), value });
-    // This journal copy lets the node hide deleted traces from startup, before it has replayed the log this far.
+    // The copy under the journal key lets the node hide deleted traces as soon as it starts, before it has replayed the
+    // log this far.
     const kind = getJournalKind(entry);
     if (kind !== null) batch.push({ type: 'put', key: journalKey(entry.index, kind), value });
-    bytes += value.length;
+    batchBytes += value.length;
   };
   try {
     for (const [fileIndex, file] of files.entries()) {
@@ -177,9 +184,9 @@ async function writeLog(
         if (entry.index > end.index) break;
         metadata.apply(entry);
         formatLevel = Math.max(formatLevel, getRequiredFormatLevel(entry));
-        state.add(entry);
-        put(entry);
-        if (bytes < limits.logBatchBytesMax) continue;
+        stateCollector.add(entry);
+        stageEntry(entry);
+        if (batchBytes < limits.logBatchBytesMax) continue;
         await flush();
         progress?.(entry.index, end.index);
       }
@@ -188,7 +195,7 @@ async function writeLog(
     await flush();
     return { level: formatLevel, modeEpoch: metadata.current.modeEpoch };
   } finally {
-    await keyValue.close();
+    await kvStore.close();
   }
 }
 

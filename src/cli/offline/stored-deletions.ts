@@ -40,8 +40,12 @@ async function findNewestTombstone(log: KeyValueStore, base: BaseRecord): Promis
     reverse: true,
   });
   for (const key of keys) {
-    const copy = await readStoredEntry(log, key);
-    if (copy?.kind === 'erase' && (await readStoredEntry(log, entryKey(copy.index)))?.hash === copy.hash) return copy;
+    const journalCopy = await readStoredEntry(log, key);
+    if (
+      journalCopy?.kind === 'erase' &&
+      (await readStoredEntry(log, entryKey(journalCopy.index)))?.hash === journalCopy.hash
+    )
+      return journalCopy;
   }
   return base.facts?.erased?.newest ?? emptyLog;
 }

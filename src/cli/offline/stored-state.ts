@@ -2,12 +2,12 @@
 import type { Disk } from '../../platform/platform.ts';
 import { type HardState, hardStateSlots, readHardState } from '../../store/log/hard-state.ts';
 
-type Problem = ReturnType<typeof readHardState>['problem'];
+type HardStateProblem = ReturnType<typeof readHardState>['problem'];
 
 /** Returns null if no copy is readable. `onProblem` receives the condition of the file's copies. */
 export async function readStoredHardState(
   disk: Disk,
-  onProblem?: (problem: Problem) => void,
+  onProblem?: (problem: HardStateProblem) => void,
 ): Promise<HardState | null> {
   const file = await disk.openSlotFile('hard-state', hardStateSlots);
   try {

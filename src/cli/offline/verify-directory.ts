@@ -73,12 +73,12 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
     const description = hardStateProblemMessages[problem];
     if (description !== null) onFinding({ part: 'hard state', where: 'its copies', what: description });
   });
-  const log = await openStore(options, 'log');
-  const index = log === null ? null : await openStore(options, 'index');
+  const logStore = await openStore(options, 'log');
+  const indexStore = logStore === null ? null : await openStore(options, 'index');
   try {
-    const logVerifier = log === null ? null : await LogVerifier.open({ keyValue: log, codec, onFinding });
-    if (log === null || logVerifier === null) {
-      if (log !== null && state?.clusterId != null)
+    const logVerifier = logStore === null ? null : await LogVerifier.open({ keyValue: logStore, codec, onFinding });
+    if (logStore === null || logVerifier === null) {
+      if (logStore !== null && state?.clusterId != null)
         onFinding({
           part: 'log',
           where: 'the base record',
@@ -95,9 +95,9 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
       };
     }
     const indexVerifier =
-      index === null ? null : await IndexVerifier.open({ keyValue: index, codec: options.codec, onFinding });
+      indexStore === null ? null : await IndexVerifier.open({ keyValue: indexStore, codec: options.codec, onFinding });
     const localBlockCount = state?.own == null ? 0 : await checkLocalLog(options);
-    const node = { keyValue: log, log: logVerifier, state };
+    const node = { kvStore: logStore, log: logVerifier, state };
     const { tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
     // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
     const comparableIndex =
@@ -108,8 +108,8 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
       lacksDeletions: isMissingDeletions,
     };
   } finally {
-    await log?.close();
-    await index?.close();
+    await logStore?.close();
+    await indexStore?.close();
   }
 }
 
@@ -117,7 +117,7 @@ async function checkDeletions(
   node: StoredNode,
   onFinding: VerifyOptions['onFinding'],
 ): Promise<{ readonly tombstones: TombstoneTable; readonly lacksDeletions: boolean }> {
-  const { parts, missing: missingIndex } = await readStoredTombstones(node.keyValue, node.log.base);
+  const { parts, missing: missingIndex } = await readStoredTombstones(node.kvStore, node.log.base);
   if (missingIndex !== null && !(await isTombstoneUnfetched(node, missingIndex)))
     onFinding({
       part: 'log',
@@ -131,15 +131,16 @@ async function checkDeletions(
 
 /** Checks the blocks of the local log, and returns their number. */
 async function checkLocalLog(options: VerifyOptions): Promise<number> {
-  const keyValue = await openStore(options, localStoreNames.log);
+  const kvStore = await openStore(options, localStoreNames.log);
   try {
     const { codec, onFinding } = options;
-    const log = keyValue === null ? null : await LogVerifier.open({ keyValue, codec, onFinding, part: 'own log' });
+    const log =
+      kvStore === null ? null : await LogVerifier.open({ keyValue: kvStore, codec, onFinding, part: 'own log' });
     let blockCount = 0;
     for await (const { checked } of log?.entries() ?? []) if (checked !== null) blockCount += 1;
     return blockCount;
   } finally {
-    await keyValue?.close();
+    await kvStore?.close();
   }
 }
 
@@ -169,7 +170,7 @@ function getRootCauseMessage(error: Error): string {
 
 async function checkEntries(
   log: LogVerifier,
-  index: IndexVerifier | null,
+  indexVerifier: IndexVerifier | null,
   {
     node,
     tombstones,
@@ -182,7 +183,7 @@ async function checkEntries(
   const { state } = node;
   const isPurging = await isPurgePending(node, tombstones.newest);
   const positions = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
-  const neededIndexes = new Set([state?.promised.index, index?.flushRecord.applied]);
+  const neededIndexes = new Set([state?.promised.index, indexVerifier?.flushRecord.applied]);
   let [entryCount, blockCount, bytes, unpurgedBlockCount] = [0, 0, 0, 0];
   for await (const { index: entryIndex, checked } of log.entries()) {
     const entry = checked?.entry ?? null;
@@ -195,7 +196,7 @@ async function checkEntries(
     }
     if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
     const isComparable = !isPurging || entry?.rewritten === undefined;
-    await index?.addEntry(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
+    await indexVerifier?.addEntry(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
     progress?.(entryIndex, log.last);
   }
   if (state === null) {
@@ -203,14 +204,14 @@ async function checkEntries(
   } else if (!isBootstrapInterrupted(node)) {
     checkDurableTail(state, log, positions, onFinding, await isDurableTailReplaced(node));
   }
-  if (index !== null) checkFlush(index, log, state, positions, onFinding);
+  if (indexVerifier !== null) checkFlushRecord(indexVerifier, log, state, positions, onFinding);
   return {
     firstIndex: asIndex(base.position.index + 1),
     lastIndex: log.last,
     entries: entryCount,
     blocks: blockCount,
     bytes,
-    indexedTo: index?.flushRecord.applied ?? base.position.index,
+    indexedTo: indexVerifier?.flushRecord.applied ?? base.position.index,
     deletedTraces: tombstones.size,
     uncleanBlocks: unpurgedBlockCount,
   };
@@ -221,30 +222,30 @@ function checkDurableTail(
   log: LogVerifier,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   onFinding: VerifyOptions['onFinding'],
-  isReplaced: boolean,
+  isTailReplaced: boolean,
 ): void {
   const report = (location: string, description: string): void =>
     onFinding({ part: 'hard state', where: location, what: description });
   const { promised: durableTail, clusterId, commit } = state;
   if (clusterId !== log.base.clusterId)
     report('its cluster', `it names cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
-  if (isReplaced) return;
+  if (isTailReplaced) return;
   const isBelowBase = durableTail.index < log.base.position.index;
-  const stored = positions.get(durableTail.index);
+  const storedPosition = positions.get(durableTail.index);
   if (durableTail.index > log.last)
     report(
       'the end of the log',
       `this node confirmed entries up to ${durableTail.index}, but the log ends at entry ${log.last}`,
     );
-  else if (!isBelowBase && stored === null)
+  else if (!isBelowBase && storedPosition === null)
     report('the end of the log', `entry ${durableTail.index}, the last one that this node confirmed, is damaged`);
-  else if (!isBelowBase && (stored?.hash !== durableTail.hash || stored.term !== durableTail.term))
+  else if (!isBelowBase && (storedPosition?.hash !== durableTail.hash || storedPosition.term !== durableTail.term))
     report('the end of the log', `entry ${durableTail.index} of the log is not the one that this node confirmed`);
   if (commit > Math.max(durableTail.index, log.base.position.index))
     report('its commit index', `${commit} is above ${durableTail.index}, the last entry that this node confirmed`);
 }
 
-function checkFlush(
+function checkFlushRecord(
   { flushRecord }: IndexVerifier,
   log: LogVerifier,
   state: HardState | null,
@@ -257,9 +258,9 @@ function checkFlush(
     report(`the index belongs to cluster ${flushRecord.clusterId}, but the log to ${log.base.clusterId}`);
   else if (state !== null && flushRecord.incarnation !== state.incarnation)
     report('the index belongs to another data directory');
-  const applied = positions.get(flushRecord.applied);
+  const appliedPosition = positions.get(flushRecord.applied);
   if (flushRecord.applied > log.last)
     report(`the index goes up to entry ${flushRecord.applied}, but the log ends at ${log.last}`);
-  else if (applied != null && applied.hash !== flushRecord.hash)
+  else if (appliedPosition != null && appliedPosition.hash !== flushRecord.hash)
     report(`the index was made from another entry ${flushRecord.applied} than the log has`);
 }

@@ -8,11 +8,11 @@ export function formatLocalTime(ms: number): string {
 
 /** Like `formatLocalTime`, but appends the zone: `2026-12-21 13:52:07.123 +01:00`, or ` UTC` if the offset is zero. */
 export function formatZonedTime(ms: number): string {
-  const offset = -new Date(ms).getTimezoneOffset();
-  const [hours, minutes] = [Math.abs(offset) / 60, Math.abs(offset) % 60].map((part) =>
+  const offsetMinutes = -new Date(ms).getTimezoneOffset();
+  const [hours, minutes] = [Math.abs(offsetMinutes) / 60, Math.abs(offsetMinutes) % 60].map((part) =>
     `${Math.floor(part)}`.padStart(2, '0'),
   );
-  return `${formatLocalTime(ms)} ${offset === 0 ? 'UTC' : `${offset < 0 ? '-' : '+'}${hours}:${minutes}`}`;
+  return `${formatLocalTime(ms)} ${offsetMinutes === 0 ? 'UTC' : `${offsetMinutes < 0 ? '-' : '+'}${hours}:${minutes}`}`;
 }
 
 /** Formats a time to the minute, and omits the date if it is today: `13:52`, `2026-12-20 13:52`. */

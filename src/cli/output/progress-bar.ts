@@ -16,8 +16,8 @@ export class ProgressBar {
     if (!this.#stream.isTTY || (nowMs - this.#drawnAtMs < redrawIntervalMs && done < total)) return;
     this.#drawnAtMs = nowMs;
     const fraction = total === 0 ? 1 : Math.min(1, done / total);
-    const filled = Math.round(fraction * barColumns);
-    const bar = '█'.repeat(filled) + '░'.repeat(barColumns - filled);
+    const filledColumns = Math.round(fraction * barColumns);
+    const bar = '█'.repeat(filledColumns) + '░'.repeat(barColumns - filledColumns);
     this.#stream.write(`\r\u001B[K${bar} ${Math.floor(fraction * 100)} %  ${label}`);
   }
 

@@ -6,15 +6,15 @@ export function formatTable(header: readonly string[], rows: readonly (readonly 
   const widths = header.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => getDisplayWidth(row[column] ?? ''))),
   );
-  const isNumeric = header.map((_, column) =>
+  const isNumericByColumn = header.map((_, column) =>
     rows.every((row) => /^(-|<?[\d.]+( (%|[mµn]?s))?)$/.test(row[column] ?? '')),
   );
   const formatRow = (cells: readonly string[]): string =>
     cells
       .map((cell, column) => {
         const width = widths[column] ?? 0;
-        const pad = ' '.repeat(width - getDisplayWidth(cell));
-        return isNumeric[column] === true ? pad + cell : cell + pad;
+        const padding = ' '.repeat(width - getDisplayWidth(cell));
+        return isNumericByColumn[column] === true ? padding + cell : cell + padding;
       })
       .join('  ')
       .trimEnd();

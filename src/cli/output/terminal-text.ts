@@ -2,7 +2,7 @@
 import { stripVTControlCharacters } from 'node:util';
 
 /** Removes control characters, so that a name in a trace cannot move the cursor, change colors or break a line. */
-export function sanitize(text: string): string {
+export function sanitizeForTerminal(text: string): string {
   return stripVTControlCharacters(text).replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+/gu, ' ');
 }
 
@@ -51,9 +51,9 @@ export function truncateToWidth(text: string, columns: number): string {
 const sgrCodes = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, blue: 34, magenta: 35, cyan: 36 } as const;
 type Color = keyof typeof sgrCodes;
 
-/** Returns a function that colors text, or returns it unchanged if `enabled` is false. */
-export function createPainter(enabled: boolean): (color: Color, text: string) => string {
-  return (color, text) => (enabled && text !== '' ? `\u001B[${sgrCodes[color]}m${text}\u001B[0m` : text);
+/** Returns a function that colors text, or leaves it unchanged if `isEnabled` is false. */
+export function createColorizer(isEnabled: boolean): (color: Color, text: string) => string {
+  return (color, text) => (isEnabled && text !== '' ? `\u001B[${sgrCodes[color]}m${text}\u001B[0m` : text);
 }
 
 /** Color is used only on terminals, and NO_COLOR disables it (https://no-color.org). */

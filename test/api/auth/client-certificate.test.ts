@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { getVerifiedNames } from '../../../src/api/auth/client-certificate.ts';
-import type { KeyPair } from '../../../src/cli/commands/auth/certificate-authority.ts';
+import type { CertificateWithKey } from '../../../src/cli/commands/auth/certificate-authority.ts';
 import { expiredValidity, TestAuthority, trustAuthorities, writeCertificates } from '../../support/certificates.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { HttpClient } from '../../support/http.ts';
@@ -23,7 +23,7 @@ beforeAll(() => once(server.listen(0, '127.0.0.1'), 'listening'));
 afterAll(() => void server.close());
 
 /** Connects with the given certificate and returns the names that the server verifies. */
-async function verifyClient(client: KeyPair | null): Promise<readonly string[]> {
+async function verifyClient(client: CertificateWithKey | null): Promise<readonly string[]> {
   const { port } = server.address() as AddressInfo;
   const credentials = client === null ? {} : { cert: client.certificate, key: client.key };
   const accepted = once(server, 'secureConnection');
@@ -67,7 +67,9 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
   });
 
   /** Returns the status and error message that a client receives over HTTP and over gRPC. */
-  async function sendRequests(keyPair: KeyPair | null): Promise<{ readonly http: string; readonly grpc: string }> {
+  async function sendRequests(
+    keyPair: CertificateWithKey | null,
+  ): Promise<{ readonly http: string; readonly grpc: string }> {
     const [http, grpc] = [new HttpClient(node.url, keyPair), new GrpcClient(node.grpcAddress, { keyPair })];
     const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: hangTimeoutMs });
     const { error = { message: '' } } = JSON.parse(body.toString()) as { error?: { message: string } };

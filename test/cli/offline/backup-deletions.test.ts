@@ -101,7 +101,7 @@ test('purging a backup file removes deleted traces, and leaves a valid file', as
   const purger = new BackupPurger(deletions, simCodec);
   expect(await purger.needsPurge(oldBackup, null)).toBe(true);
   const chunks: Uint8Array[] = [];
-  for await (const chunk of purger.readPurged(oldBackup, null)) chunks.push(chunk);
+  for await (const chunk of purger.streamPurgedFile(oldBackup, null)) chunks.push(chunk);
   const purged = await toBackupFile(chunks);
   expect(purged.name).toBe(oldBackup.name);
   expect(await purger.needsPurge(purged, null)).toBe(false);

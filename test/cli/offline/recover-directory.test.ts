@@ -41,8 +41,11 @@ async function readSource(cluster: StoreCluster, node: ClusterNode): Promise<Rec
 
 /** Reads, plans and executes a recovery, as the command does with --yes. */
 async function recover(cluster: StoreCluster, node: ClusterNode): ReturnType<typeof recoverDirectory> {
-  const { chosen, rejection } = planRecovery([await readSource(cluster, node)], { keep: null, acceptLoss: false });
-  if (rejection !== null) throw new Error(rejection);
+  const { chosen, rejectionReason } = planRecovery([await readSource(cluster, node)], {
+    keep: null,
+    acceptLoss: false,
+  });
+  if (rejectionReason !== null) throw new Error(rejectionReason);
   return cluster.scheduler.complete(recoverDirectory(bootPlatform(cluster, node), chosen));
 }
 

@@ -35,7 +35,7 @@ function createSource(
     holes: [],
     hasDurableTail: promised === end,
     configuration: { index: asIndex(0), configuration: createVoterConfiguration(voters) },
-    localBlocks: 0,
+    localBlockCount: 0,
     interruptedRecovery: null,
     ...overrides,
   };
@@ -62,20 +62,23 @@ test('compares logs by last term, and then by last index', () => {
 });
 
 test('reports the entry that no disk has if no candidate covers a majority of the durable tails', () => {
-  const { losses, rejection } = plan([
+  const { losses, rejectionReason } = plan([
     createSource(1, { end: position(2, 10) }),
     createSource(2, { end: position(2, 8), promised: position(2, 20) }),
     createSource(3, { end: position(2, 8), promised: position(2, 20) }),
   ]);
-  expect(rejection).toBeNull();
+  expect(rejectionReason).toBeNull();
   expect(losses[0]).toBe(
     'n2 confirmed log entries up to entry 20 of term 2, which no given directory has: spans acknowledged after entry 10 of term 2 are lost',
   );
 });
 
 test('rejects a recovery if the given nodes can elect a leader', () => {
-  const { rejection } = plan([createSource(1, { end: position(2, 10) }), createSource(2, { end: position(2, 8) })]);
-  expect(rejection).toBe(
+  const { rejectionReason } = plan([
+    createSource(1, { end: position(2, 10) }),
+    createSource(2, { end: position(2, 8) }),
+  ]);
+  expect(rejectionReason).toBe(
     'the given nodes are a majority of the voters, and n1 has every log entry that they confirmed: start them, no recovery is needed',
   );
 });
@@ -86,7 +89,7 @@ test('also checks a candidate against its own durable tail', () => {
     createSource(2, { end: position(2, 8) }),
     createSource(3, { end: position(2, 6), promised: position(2, 9) }),
   ];
-  expect(plan(sources)).toMatchObject({ chosen: { directory: '/n1' }, rejection: null });
+  expect(plan(sources)).toMatchObject({ chosen: { directory: '/n1' }, rejectionReason: null });
 });
 
 test('reports what the missing nodes may have acknowledged', () => {
@@ -101,11 +104,11 @@ test('keeps a shorter log only with --accept-loss', () => {
     createSource(2, { end: position(2, 8), promised: position(3, 1) }),
   ];
   const rejected = plan(sources, { keep: 'n2' });
-  expect(rejected.rejection).toBe(
+  expect(rejected.rejectionReason).toBe(
     'n1 has a longer log (up to entry 10 of term 2, that of n2 up to entry 8 of term 2): keep n1, or accept the loss with --accept-loss',
   );
   const accepted = plan(sources, { keep: 'n2', acceptLoss: true });
-  expect(accepted.rejection).toBeNull();
+  expect(accepted.rejectionReason).toBeNull();
   expect(accepted.chosen.directory).toBe('/n2');
   expect(accepted.losses).toContain(
     'n1 has log entries up to entry 10 of term 2, n2 only up to entry 8 of term 2: the later ones are lost',
@@ -114,10 +117,11 @@ test('keeps a shorter log only with --accept-loss', () => {
 
 test('rejects a directory that has no node identity, or has a hole in its log', () => {
   expect(
-    plan([createSource(1, { end: position(2, 10) }, { replica: null, state: null, hasDurableTail: false })]).rejection,
+    plan([createSource(1, { end: position(2, 10) }, { replica: null, state: null, hasDurableTail: false })])
+      .rejectionReason,
   ).toMatch(/^\/n1 does not say which node it belongs to/);
   const holes = [{ index: asIndex(4), reason: 'it is missing' }];
-  expect(plan([createSource(1, { end: position(2, 10) }, { holes })]).rejection).toMatch(
+  expect(plan([createSource(1, { end: position(2, 10) }, { holes })]).rejectionReason).toMatch(
     /is damaged at entry 4 \(it is missing\)/,
   );
 });
@@ -133,6 +137,6 @@ test('rejects directories of different clusters, and an unknown node to keep', (
 test('resumes an interrupted recovery, regardless of the other directories', () => {
   const interruptedRecovery = { clusterId: 'c1', replica: asReplicaId('n1#1') };
   const interrupted = createSource(1, { end: position(3, 11) }, { clusterId: 'c1.1.x', interruptedRecovery });
-  const { chosen, rejection } = plan([createSource(2, { end: position(2, 20) }), interrupted]);
-  expect([chosen, rejection]).toEqual([interrupted, null]);
+  const { chosen, rejectionReason } = plan([createSource(2, { end: position(2, 20) }), interrupted]);
+  expect([chosen, rejectionReason]).toEqual([interrupted, null]);
 });

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { KeyPair } from '../../../src/cli/commands/auth/certificate-authority.ts';
+import type { CertificateWithKey } from '../../../src/cli/commands/auth/certificate-authority.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { CertificateFiles } from '../../../src/platform/real/certificate-files.ts';
@@ -47,7 +47,7 @@ type TlsSettings = Partial<Omit<PeerTlsOptions, 'certificateFiles'>> & {
 /** Creates a network that presents `certificate`, or one without TLS if it is null. */
 async function createNetwork(
   id: string,
-  certificate: KeyPair | null,
+  certificate: CertificateWithKey | null,
   settings: TlsSettings = {},
 ): Promise<RealPipeNetwork> {
   const { trusted = authority.certificate, mode = 'require', san = null, trusts: trustMode = 'peers' } = settings;
@@ -67,7 +67,7 @@ async function createNetwork(
 
 async function start(
   id: string,
-  certificate: KeyPair | null,
+  certificate: CertificateWithKey | null,
   settings: TlsSettings = {},
   logUnknownPeer?: (line: string) => void,
 ): Promise<TlsNode> {
@@ -136,7 +136,7 @@ test('rejects a listener that presents the valid certificate of another node', a
   expect(honest.connectedPeers.size).toBe(0);
 });
 
-const invalidCertificates: [string, () => Promise<KeyPair>, string][] = [
+const invalidCertificates: [string, () => Promise<CertificateWithKey>, string][] = [
   [
     'an expired',
     () => authority.issueNodeCertificate('n2', { names: ['n2'], validity: expiredValidity }),

@@ -15,11 +15,14 @@ import { type LogSegment, readSegment } from '../../../store/log/log-segment.ts'
 import { fetchChunks } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-/** Produces a Parquet file of about 100 MB. A node's response can be larger, so one request per file is enough. */
+/**
+ * This much log data produces a Parquet file of about 100 MB. One response of a node can hold more than that, so each
+ * file needs only one request.
+ */
 const maxLogBytesPerFile = 128 * MiB;
 
-const formatCount = (number: number, noun: string): string =>
-  `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;
+const formatCount = (count: number, noun: string): string =>
+  `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
 
 export async function addNewSpans(url: string, location: string): Promise<void> {
   const store = openObjectStore(location);
@@ -36,13 +39,13 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
     bar.showStatus(`${formatCount(sumField('spans'), 'span')} written`);
-    const added = await addArchiveFile(url, store, afterIndex);
-    if (added.file !== null) files.push(added.file);
+    const addedFile = await addArchiveFile(url, store, afterIndex);
+    if (addedFile.file !== null) files.push(addedFile.file);
     // Entries that are committed during this run are left for the next one.
-    targetIndex = Math.min(targetIndex, added.commitIndex);
-    ({ mode } = added);
-    if (added.lastIndex >= targetIndex) break;
-    afterIndex = added.lastIndex;
+    targetIndex = Math.min(targetIndex, addedFile.commitIndex);
+    ({ mode } = addedFile);
+    if (addedFile.lastIndex >= targetIndex) break;
+    afterIndex = addedFile.lastIndex;
   }
   bar.clear();
   process.stdout.write(
@@ -125,7 +128,7 @@ async function fetchLog(url: string, afterIndex: LogIndex | null): Promise<LogSe
   let headers = new Headers();
   const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
   const segment = await readSegment(
-    fetchChunks(url, path, 'application/octet-stream', (received) => (headers = received)),
+    fetchChunks(url, path, 'application/octet-stream', (responseHeaders) => (headers = responseHeaders)),
   );
   return { ...segment, headers };
 }

@@ -2,7 +2,7 @@
 import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
-import { requestCluster, requestMemberStatus, type ClusterStatus } from '../../client/cluster-api.ts';
+import { fetchClusterStatus, fetchMemberStatus, type ClusterStatus } from '../../client/cluster-api.ts';
 import { archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 
@@ -15,7 +15,7 @@ interface MemberReport {
 export async function fetchMemberReports(url: string, status: ClusterStatus): Promise<readonly MemberReport[]> {
   const otherReports = status.members.map(async ({ id, http }): Promise<MemberReport[]> => {
     if (http === null || id === status.id) return [];
-    return requestMemberStatus({ id, http }, status.clusterId).then(
+    return fetchMemberStatus({ id, http }, status.clusterId).then(
       (memberStatus) => [{ url: http, status: memberStatus }],
       () => [],
     );
@@ -25,7 +25,7 @@ export async function fetchMemberReports(url: string, status: ClusterStatus): Pr
 
 /** Returns the archive status, merged from the reports of all members, or null if there is no archive. */
 export async function fetchArchiveStatus(url: string): Promise<ArchiveStatus | null> {
-  const status = await requestCluster(url);
+  const status = await fetchClusterStatus(url);
   const reports = await fetchMemberReports(url, status);
   return mergeArchiveStatus(
     status,
@@ -34,14 +34,17 @@ export async function fetchArchiveStatus(url: string): Promise<ArchiveStatus | n
 }
 
 /**
- * Returns the leader's view of the archive, because only the leader tracks which files are due. Falls back to the view
- * of the `queried` node if the leader did not respond. Each node lists only the faulty files that it has encountered,
- * so the lists of all nodes are combined.
+ * Returns the leader's view of the archive, because only the leader tracks which files are due. Falls back to
+ * `queriedStatus` if the leader did not respond. Each node lists only the faulty files that it has encountered, so the
+ * lists of all nodes are combined.
  */
-export function mergeArchiveStatus(queried: ClusterStatus, reports: readonly ClusterStatus[]): ArchiveStatus | null {
-  const { archive = null } = reports.find(({ id }) => id === queried.leader) ?? queried;
+export function mergeArchiveStatus(
+  queriedStatus: ClusterStatus,
+  reports: readonly ClusterStatus[],
+): ArchiveStatus | null {
+  const { archive = null } = reports.find(({ id }) => id === queriedStatus.leader) ?? queriedStatus;
   if (archive === null) return null;
-  const statuses = [queried, ...reports].flatMap((report) => report.archive ?? []);
+  const statuses = [queriedStatus, ...reports].flatMap((report) => report.archive ?? []);
   const faults = deduplicateFaults(statuses.flatMap((status) => status.faults ?? []));
   return {
     ...archive,

@@ -12,7 +12,7 @@ import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatCount } from '../data/inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-const path = '/api/v1/cluster/archive/take-over';
+const takeOverPath = '/api/v1/cluster/archive/take-over';
 const pollIntervalMs = 250;
 /** The leader retries a failed take-over. The command stops waiting if the failure lasts this long. */
 const failureTimeoutMs = 30_000;
@@ -24,7 +24,7 @@ export const archiveTakeOver = defineCommand({
   epilogue: `${getManualPagePath('recover')} explains the take-over.`,
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
-      (await fetchJson(url, `${path}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
+      (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
         if (!(error instanceof ApiRequestError && error.details.code === 'no-such-path')) throw error;
         throw new CommandError(
           `The node at ${url} cannot take over an archive. Upgrade all nodes to Quorate 0.7.0 or newer.`,
@@ -37,7 +37,7 @@ export const archiveTakeOver = defineCommand({
       process.stdout.write('Nothing was changed. Add --yes to take over the archive.\n');
       return;
     }
-    await fetchJson(url, path, { body: { acceptLoss, inPlace } });
+    await fetchJson(url, takeOverPath, { body: { acceptLoss, inPlace } });
     const { files: fileCount } = await waitUntilOwned(url);
     const { last: lastTakeOver } = await fetchPreview();
     const problems = formatProblems(lastTakeOver?.skippedFiles ?? [], lastTakeOver?.warnings ?? []);
@@ -52,12 +52,12 @@ export const archiveTakeOver = defineCommand({
 async function waitUntilOwned(url: string): Promise<ArchiveStatus> {
   const bar = new ProgressBar();
   try {
-    for (let lastHealthyMs = performance.now(); ; await sleep(pollIntervalMs)) {
+    for (let lastHealthyAtMs = performance.now(); ; await sleep(pollIntervalMs)) {
       const status = (await fetchArchiveStatus(url)) as (ArchiveStatus & OwnershipStatus) | null;
       if (status?.ownership === 'owned') return status;
       bar.showStatus(`taking over: ${formatCount(status?.files ?? 0, 'file')}`);
-      if (status?.failure == null) lastHealthyMs = performance.now();
-      else if (performance.now() - lastHealthyMs > failureTimeoutMs)
+      if (status?.failure == null) lastHealthyAtMs = performance.now();
+      else if (performance.now() - lastHealthyAtMs > failureTimeoutMs)
         throw new CommandError(
           `The take-over is failing. The leader keeps retrying, and \`quorate archive\` shows its progress. The last error: ${status.failure}`,
         );
@@ -72,10 +72,10 @@ const formatSection = (title: string, items: readonly string[]): readonly string
 
 const formatHold = ({ traceId, ticket }: Hold): string => `${traceId} ${JSON.stringify(ticket)}`;
 
-const formatProblems = (skipped: readonly SkippedFile[], warnings: readonly string[]): readonly string[] => [
+const formatProblems = (skippedFiles: readonly SkippedFile[], warnings: readonly string[]): readonly string[] => [
   ...formatSection(
     'Files that cannot be adopted. They stay in place, but lookups and deletions do not cover them',
-    skipped.map(({ name, reason }) => `${name}: ${reason}`),
+    skippedFiles.map(({ name, reason }) => `${name}: ${reason}`),
   ),
   ...warnings.map((warning) => `Warning: ${warning}.`),
 ];

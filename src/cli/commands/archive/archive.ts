@@ -14,10 +14,10 @@ const archiveWrite = defineCommand({
   command: 'write',
   describe: 'Add the new spans of a running cluster to an archive',
   settings: archiveWriteSettings,
-  run: async ({ url, to }) => {
+  run: async ({ url, to: location }) => {
     // Loaded on demand, because every command imports this file.
     const { addNewSpans } = await import('./archive-new-spans.ts');
-    await addNewSpans(url, to);
+    await addNewSpans(url, location);
   },
 });
 
@@ -44,7 +44,7 @@ const archiveStop = defineCommand({
     }),
 });
 
-export const archive = defineCommand({
+export const archiveCommand = defineCommand({
   command: 'archive',
   describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
   settings: connectionSettings,

@@ -5,7 +5,7 @@
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
-import { sanitize } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 const notFoundMessage =
   'No file of the archive has proofs yet. Start all nodes with --archive and --archive-proofs, and wait for the next file.';
@@ -16,7 +16,7 @@ interface CheckpointResponse {
   readonly cellsWithoutProofs?: readonly string[];
 }
 
-export const checkpoint = defineCommand({
+export const checkpointCommand = defineCommand({
   command: 'checkpoint',
   describe: 'Print a line for an auditor, which proves archived traces later',
   settings: connectionSettings,
@@ -30,10 +30,12 @@ export const checkpoint = defineCommand({
     const { checkpoint: lines, cellsWithoutProofs = [] } = response as CheckpointResponse;
     printLines(lines);
     for (const cell of cellsWithoutProofs)
-      process.stderr.write(`Cell ${sanitize(cell)} has no archive file with proofs yet, so it has no checkpoint.\n`);
+      process.stderr.write(
+        `Cell ${sanitizeForTerminal(cell)} has no archive file with proofs yet, so it has no checkpoint.\n`,
+      );
   },
 });
 
 function printLines(lines: string): void {
-  process.stdout.write(`${lines.split('\n').map(sanitize).join('\n')}\n`);
+  process.stdout.write(`${lines.split('\n').map(sanitizeForTerminal).join('\n')}\n`);
 }

@@ -32,14 +32,14 @@ export const proofVerify = defineCommand({
   settings: proofSettings,
   examples: { '$0 proof verify trace.proof --checkpoint auditor.txt': '' },
   run: async ({ checkpoint: checkpointPath }, argv) => {
-    const file = String(argv['proof']);
-    const proofs = await readAndDecode(file, decodeProofs);
+    const proofPath = String(argv['proof']);
+    const proofs = await readAndDecode(proofPath, decodeProofs);
     const checkpoints = await readAndDecode(checkpointPath, parseCheckpoints);
     let parts: readonly ProvenPart[];
     try {
       parts = verifyProofs(proofs, checkpoints);
     } catch (error) {
-      throw new CommandError(`${file} proves nothing: ${toError(error).message}.`);
+      throw new CommandError(`${proofPath} proves nothing: ${toError(error).message}.`);
     }
     const provenParts = parts.flatMap(({ checkpoint, ...part }) =>
       checkpoint === null ? [] : [{ ...part, checkpoint }],
@@ -88,13 +88,13 @@ function describeGuarantee(provenParts: readonly ProvenPart[], checkpoints: read
   ].join('\n');
 }
 
-async function readAndDecode<Value>(checkpointPath: string, decode: (text: string) => Value): Promise<Value> {
-  const text = await readFile(checkpointPath).then(decodeTextFile, (error: unknown) => {
-    throw new CommandError(`${checkpointPath} cannot be read: ${toError(error).message}.`);
+async function readAndDecode<Value>(path: string, decode: (text: string) => Value): Promise<Value> {
+  const text = await readFile(path).then(decodeTextFile, (error: unknown) => {
+    throw new CommandError(`${path} cannot be read: ${toError(error).message}.`);
   });
   try {
     return decode(text);
   } catch (error) {
-    throw new CommandError(`${checkpointPath} cannot be trusted: ${toError(error).message}.`);
+    throw new CommandError(`${path} cannot be trusted: ${toError(error).message}.`);
   }
 }

@@ -20,12 +20,12 @@ import {
 } from '@peculiar/x509';
 
 /** A certificate and its private key, both as PEM. */
-export interface KeyPair {
+export interface CertificateWithKey {
   readonly certificate: string;
   readonly key: string;
 }
 
-export interface Validity {
+export interface ValidityPeriod {
   readonly from: Date;
   readonly to: Date;
 }
@@ -35,7 +35,7 @@ export interface CertificateRequest {
   readonly names: readonly string[];
   /** Nodes need both purposes, because they accept connections and also connect to their peers. */
   readonly purposes: readonly ('server' | 'client')[];
-  readonly validity: Validity;
+  readonly validity: ValidityPeriod;
 }
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
@@ -46,7 +46,7 @@ const generateKeys = (): Promise<webcrypto.CryptoKeyPair> =>
 const exportPem = (key: webcrypto.CryptoKey): string =>
   KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString();
 
-export async function createAuthority({ from, to }: Validity): Promise<KeyPair> {
+export async function createAuthority({ from, to }: ValidityPeriod): Promise<CertificateWithKey> {
   const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
     name: [{ CN: ['Quorate CA'] }],
@@ -66,9 +66,9 @@ export async function createAuthority({ from, to }: Validity): Promise<KeyPair> 
 
 /** Signs a new certificate with the key of `authority`. */
 export async function issueCertificate(
-  authority: KeyPair,
+  authority: CertificateWithKey,
   { names, purposes, validity }: CertificateRequest,
-): Promise<KeyPair> {
+): Promise<CertificateWithKey> {
   const issuer = new X509Certificate(authority.certificate);
   const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.create({

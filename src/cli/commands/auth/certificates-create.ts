@@ -10,7 +10,7 @@ import { certificateSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
-import type { KeyPair } from './certificate-authority.ts';
+import type { CertificateWithKey } from './certificate-authority.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
@@ -33,9 +33,9 @@ export const certificatesCreate = defineCommand({
     const [nodes, clients] = [node ?? new Map<string, string[]>(), client ?? []];
     if (nodes.size + clients.length === 0)
       throw new ConfigError('--node is missing. Give --node ID=HOST,... for nodes, or --client NAME,... for clients.');
-    const duplicate = clients.find((name) => nodes.has(name));
-    if (duplicate !== undefined)
-      throw new ConfigError(`${duplicate} is in --node and in --client. Give the client another name.`);
+    const duplicateName = clients.find((name) => nodes.has(name));
+    if (duplicateName !== undefined)
+      throw new ConfigError(`${duplicateName} is in --node and in --client. Give the client another name.`);
     const { isNewAuthority, certificates } = await createCertificates({ ca, nodes, clients });
     const rows = certificates.map(({ directory, expiresAt, names }) => [
       directory,
@@ -73,12 +73,12 @@ export async function createCertificates({
 }: CertificateSettings): Promise<CreatedCertificates> {
   // Loaded on demand, because the library is large and no other command needs it.
   const { createAuthority, issueCertificate } = await import('./certificate-authority.ts');
-  const existing = await readAuthority(directory);
-  const authority = existing ?? (await createAuthority(createValidity(authorityValidityDays)));
+  const existingAuthority = await readAuthority(directory);
+  const authority = existingAuthority ?? (await createAuthority(createValidity(authorityValidityDays)));
   await mkdir(directory, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
     throw toDiskError(error, directory, '--ca');
   });
-  if (existing === null) await writePair(directory, 'ca', authority);
+  if (existingAuthority === null) await writeCertificateAndKey(directory, 'ca', authority);
   const requests = [
     ...[...nodes].map(([id, hosts]) => ({
       id,
@@ -92,20 +92,25 @@ export async function createCertificates({
     const subdirectory = join(directory, id);
     await mkdir(subdirectory, { recursive: true, mode: 0o700 });
     await writeFileAtomically(join(subdirectory, 'ca.crt'), authority.certificate);
-    await writePair(subdirectory, 'tls', await issueCertificate(authority, { names, purposes, validity }));
+    await writeCertificateAndKey(subdirectory, 'tls', await issueCertificate(authority, { names, purposes, validity }));
   }
   return {
-    isNewAuthority: existing === null,
-    certificates: requests.map(({ id, names }) => ({ directory: join(directory, id), expiresAt: validity.to, names })),
+    isNewAuthority: existingAuthority === null,
+    certificates: requests.map(({ id, names }) => ({
+      directory: join(directory, id),
+      expiresAt: validity.notAfter,
+      names,
+    })),
   };
 }
 
 /** Returns the CA that an earlier run created, or null if there is none. */
-async function readAuthority(directory: string): Promise<KeyPair | null> {
+async function readAuthority(directory: string): Promise<CertificateWithKey | null> {
   const [certificatePath, keyPath] = ['ca.crt', 'ca.key'].map((name) => join(directory, name));
   if (certificatePath === undefined || keyPath === undefined || (!existsSync(certificatePath) && !existsSync(keyPath)))
     return null;
-  // This may be the directory of a node. A new CA created there would not be trusted by anything.
+  // A directory with only one of the two files may belong to a node. Nothing would trust a new CA that is created
+  // there.
   if (!existsSync(certificatePath) || !existsSync(keyPath))
     throw new CommandError(
       `${directory} does not hold both ca.crt and ca.key. Give --ca the directory where the authority was made, or a new one.`,
@@ -113,13 +118,17 @@ async function readAuthority(directory: string): Promise<KeyPair | null> {
   return { certificate: decodeTextFile(await readFile(certificatePath)), key: decodeTextFile(await readFile(keyPath)) };
 }
 
-/** Starts an hour in the past, to allow for clock skew. */
-const createValidity = (days: number): { readonly from: Date; readonly to: Date } => ({
-  from: new Date(Date.now() - dayMs / 24),
-  to: new Date(Date.now() + days * dayMs),
+/** Returns a validity period that starts an hour in the past, to allow for clock skew. */
+const createValidity = (days: number): { readonly notBefore: Date; readonly notAfter: Date } => ({
+  notBefore: new Date(Date.now() - dayMs / 24),
+  notAfter: new Date(Date.now() + days * dayMs),
 });
 
-async function writePair(directory: string, name: 'ca' | 'tls', { certificate, key }: KeyPair): Promise<void> {
+async function writeCertificateAndKey(
+  directory: string,
+  name: 'ca' | 'tls',
+  { certificate, key }: CertificateWithKey,
+): Promise<void> {
   await writeFileAtomically(join(directory, `${name}.key`), key);
   await writeFileAtomically(join(directory, `${name}.crt`), certificate);
 }

@@ -8,7 +8,7 @@ import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { saveSession, type Session, findSession } from '../../client/sessions.ts';
-import { sanitize } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 interface DeviceAuthorization {
   /** The opaque code with which the command polls for the session. */
@@ -22,7 +22,7 @@ interface DeviceAuthorization {
 /** The request is a long poll: a node waits up to 20 s for the user before it responds. */
 const timeoutMs = 60_000;
 
-export const login = defineCommand({
+export const loginCommand = defineCommand({
   command: 'login',
   describe: 'Sign in with a browser, for all commands that ask this cluster',
   settings: connectionSettings,
@@ -32,23 +32,31 @@ export const login = defineCommand({
       if (!(error instanceof ApiRequestError) || error.details.code !== 'no-such-path') throw error;
       throw new CommandError(`Nobody can sign in at ${url}: its nodes need --oidc.`);
     })) as DeviceAuthorization;
-    const { device, userCode, address, addressWithCode } = deviceAuthorization;
+    const {
+      device: deviceCode,
+      userCode,
+      address: verificationUrl,
+      addressWithCode: verificationUrlWithCode,
+    } = deviceAuthorization;
     await printAll([
-      `Open ${sanitize(addressWithCode ?? address)}\nand check that it shows the code ${sanitize(userCode)}\n`,
+      `Open ${sanitizeForTerminal(verificationUrlWithCode ?? verificationUrl)}\nand check that it shows the code ${sanitizeForTerminal(userCode)}\n`,
     ]);
     let response: Session | { readonly session: null };
     do {
       const signal = AbortSignal.timeout(timeoutMs);
-      response = (await fetchJson(url, '/sign-in/device/session', { body: { device }, signal })) as typeof response;
+      response = (await fetchJson(url, '/sign-in/device/session', {
+        body: { device: deviceCode },
+        signal,
+      })) as typeof response;
     } while (response.session === null);
     saveSession(url, response);
     await printAll([
-      `You are signed in as ${sanitize(response.name)} until ${formatShortTime(Date.parse(response.until))}.\n`,
+      `You are signed in as ${sanitizeForTerminal(response.name)} until ${formatShortTime(Date.parse(response.until))}.\n`,
     ]);
   },
 });
 
-export const logout = defineCommand({
+export const logoutCommand = defineCommand({
   command: 'logout',
   describe: 'Forget the session of `quorate login`',
   settings: connectionSettings,
@@ -56,6 +64,6 @@ export const logout = defineCommand({
     const session = findSession(url);
     if (session === null) throw new CommandError(`Nobody is signed in at ${url}.`);
     saveSession(url, null);
-    await printAll([`${sanitize(session.name)} is signed out.\n`]);
+    await printAll([`${sanitizeForTerminal(session.name)} is signed out.\n`]);
   },
 });

@@ -6,7 +6,7 @@ import { defineCommand, CommandError } from '../../command.ts';
 
 /** Lets secret scanners recognize a leaked token. */
 const tokenPrefix = 'qrt_';
-const tokenBytes = 32;
+const tokenSizeBytes = 32;
 
 export const tokenCreate = defineCommand({
   command: 'create <name>',
@@ -20,7 +20,7 @@ export const tokenCreate = defineCommand({
     const name = String(argv['name']);
     if (!isClientName(name))
       throw new CommandError(`${JSON.stringify(name)} is no name for a client: it ${invalidClientNameMessage}.`);
-    const token = tokenPrefix + randomBytes(tokenBytes).toString('base64url');
+    const token = tokenPrefix + randomBytes(tokenSizeBytes).toString('base64url');
     const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), roles };
     process.stderr.write(`Add this to "tokens" in the file of --auth:\n${JSON.stringify(entry)}\n`);
     if (process.stdout.isTTY) process.stderr.write('The token, which nobody can show again:\n');

@@ -1,6 +1,6 @@
 /** `quorate cluster add`, `replace` and `remove`: change the membership of a running cluster. */
 import { removeMemberSettings, connectionSettings } from '../../../config/command-flags.ts';
-import { requestCluster } from '../../client/cluster-api.ts';
+import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
@@ -30,10 +30,15 @@ export const clusterReplace = defineCommand({
   describe: 'Replace a member by a node that was started with --join, once that node has caught up',
   args: { id: 'Id of the member to remove', by: 'Id of the node that takes its place' },
   settings: removeMemberSettings,
-  run: async ({ url, force }, { id, by }) => {
+  run: async ({ url, force }, { id, by: replacementId }) => {
     if (force) await warnOfUnreplicatedSpans(url, String(id));
-    const body = { id: by, replaces: id, ...(force && { force }) };
-    await changeMembership(url, membersPath, { body }, `${String(by)} was added and will replace ${String(id)}`);
+    const body = { id: replacementId, replaces: id, ...(force && { force }) };
+    await changeMembership(
+      url,
+      membersPath,
+      { body },
+      `${String(replacementId)} was added and will replace ${String(id)}`,
+    );
   },
 });
 
@@ -63,11 +68,11 @@ async function changeMembership(
 
 /** Reports the spans that the cluster loses if this member is removed before it has replicated them. */
 async function warnOfUnreplicatedSpans(url: string, memberId: string): Promise<void> {
-  const { members } = await requestCluster(url);
-  const { uncopied } = members.find(({ id }) => id === memberId) ?? {};
-  const text = formatUnreplicated(memberId, uncopied);
+  const { members } = await fetchClusterStatus(url);
+  const { uncopied: backlog } = members.find(({ id }) => id === memberId) ?? {};
+  const text = formatUnreplicated(memberId, backlog);
   if (text !== null)
     process.stdout.write(
-      `${text}, ${uncopied?.spans} spans. Keep its --data: \`quorate export\` sends them to the cluster.\n`,
+      `${text}, ${backlog?.spans} spans. Keep its --data: \`quorate export\` sends them to the cluster.\n`,
     );
 }

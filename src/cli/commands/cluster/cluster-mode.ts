@@ -1,7 +1,7 @@
 /** `quorate cluster mode`: switches a running cluster between CP and AP mode. */
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
-import { requestCluster, type ClusterStatus } from '../../client/cluster-api.ts';
+import { fetchClusterStatus, type ClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
@@ -25,16 +25,16 @@ export const clusterMode = defineCommand({
     const mode = modes.find((candidate) => candidate === argv['mode']);
     if (mode === undefined)
       throw new CommandError(`${JSON.stringify(argv['mode'])} is not a mode. Use ${modes.join(' or ')}.`);
-    const { modeEpoch } = await requestCluster(url).catch((error: unknown) => {
+    const { modeEpoch } = await fetchClusterStatus(url).catch((error: unknown) => {
       throw error instanceof ApiRequestError && error.details.code === 'forbidden'
         ? new CommandError(`${error.message} A switch of the mode needs the roles read and admin.`)
         : error;
     });
     const request = { body: { mode, modeEpoch } };
-    const switched = (await fetchJson(url, '/api/v1/cluster/mode', request)) as Pick<ClusterStatus, 'modeEpoch'>;
-    const adverb = switched.modeEpoch === modeEpoch ? ' already' : ' now';
+    const switchResponse = (await fetchJson(url, '/api/v1/cluster/mode', request)) as Pick<ClusterStatus, 'modeEpoch'>;
+    const adverb = switchResponse.modeEpoch === modeEpoch ? ' already' : ' now';
     process.stdout.write(`The cluster is in mode ${mode}${adverb}: ${modeDescriptions[mode]}.\n`);
-    process.stdout.write(`${formatSwitchOutcome(await waitForModeSwitch(url, switched.modeEpoch), mode)}\n`);
+    process.stdout.write(`${formatSwitchOutcome(await waitForModeSwitch(url, switchResponse.modeEpoch), mode)}\n`);
   },
 });
 
@@ -46,17 +46,18 @@ const listVoterStatuses = ({ members }: ClusterStatus): ClusterStatus['members']
  * Waits until every connected voter has applied the switch and, for CP, has replicated the spans that it accepted in AP
  * mode.
  */
-async function waitForModeSwitch(url: string, epoch: number): Promise<ClusterStatus> {
+async function waitForModeSwitch(url: string, targetModeEpoch: number): Promise<ClusterStatus> {
   const startMs = performance.now();
   let lastLine = '';
   for (;;) {
-    const status = await requestCluster(url);
+    const status = await fetchClusterStatus(url);
     const pendingVoters = listVoterStatuses(status).filter(
-      ({ id, connected, modeEpoch }) => connected && ((modeEpoch ?? 0) < epoch || status.unsettled?.includes(id)),
+      ({ id, connected, modeEpoch }) =>
+        connected && ((modeEpoch ?? 0) < targetModeEpoch || status.unsettled?.includes(id)),
     );
-    if (pendingVoters.length === 0 || status.modeEpoch > epoch) return status;
+    if (pendingVoters.length === 0 || status.modeEpoch > targetModeEpoch) return status;
     const line = pendingVoters
-      .map(({ id, uncopied }) => formatUnreplicated(id, uncopied) ?? `${id} follows`)
+      .map(({ id, uncopied: backlog }) => formatUnreplicated(id, backlog) ?? `${id} follows`)
       .join('; ');
     if (performance.now() - startMs > progressDelayMs && line !== lastLine)
       process.stdout.write(`${(lastLine = line)}\n`);
@@ -68,11 +69,13 @@ async function waitForModeSwitch(url: string, epoch: number): Promise<ClusterSta
 
 /** Reports the members that are unreachable, or whose `--mode` flag is now outdated. */
 function formatSwitchOutcome(status: ClusterStatus, mode: Mode): string {
-  const { unsettled = [] } = status;
+  const { unsettled: undrainedIds = [] } = status;
   const members = listVoterStatuses(status);
   const disconnectedIds = members.filter(({ connected }) => !connected).map(({ id }) => id);
-  const laggingIds = disconnectedIds.filter((id) => mode === 'ap' || unsettled.includes(id));
-  const outdatedIds = members.filter(({ askedMode }) => askedMode !== null && askedMode !== mode).map(({ id }) => id);
+  const laggingIds = disconnectedIds.filter((id) => mode === 'ap' || undrainedIds.includes(id));
+  const outdatedIds = members
+    .filter(({ askedMode: configuredMode }) => configuredMode !== null && configuredMode !== mode)
+    .map(({ id }) => id);
   return [
     laggingIds.length === 0
       ? 'Every node has followed.'

@@ -15,20 +15,24 @@ export const clusterOkToStop = defineCommand({
   settings: okToStopSettings,
   epilogue:
     'The exit code is 0 if the node may stop. After its restart, the next node may stop as soon as it is ready.',
-  run: async ({ url, wait: waitMs, all }) => {
-    if (all) {
-      const { nodes, forMs } = (await requestOkToStop(url, { all })) as OkToStopResponse & {
+  run: async ({ url, wait: waitMs, all: shouldStopAll }) => {
+    if (shouldStopAll) {
+      const { nodes, forMs: gracePeriodMs } = (await requestOkToStop(url, {
+        all: shouldStopAll,
+      })) as OkToStopResponse & {
         readonly nodes: readonly string[];
       };
-      process.stdout.write(`All nodes may stop within ${formatGracePeriod(forMs)}. Told: ${nodes.join(', ')}\n`);
+      process.stdout.write(
+        `All nodes may stop within ${formatGracePeriod(gracePeriodMs)}. Told: ${nodes.join(', ')}\n`,
+      );
       return;
     }
     const deadlineMs = performance.now() + waitMs;
     let lastReason = '';
     for (;;) {
-      const { id, okToStop, reason, forMs } = await requestOkToStop(url, {});
+      const { id, okToStop, reason, forMs: gracePeriodMs } = await requestOkToStop(url, {});
       if (okToStop) {
-        process.stdout.write(`${id} may stop within ${formatGracePeriod(forMs)}: ${reason}\n`);
+        process.stdout.write(`${id} may stop within ${formatGracePeriod(gracePeriodMs)}: ${reason}\n`);
         return;
       }
       if (performance.now() + pollIntervalMs > deadlineMs)

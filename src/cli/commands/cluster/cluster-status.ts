@@ -4,7 +4,7 @@ import { formatDurationFlag, formatBytes } from '../../../config/flag-values.ts'
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
-import { requestCluster, requestMemberStatus, type ClusterStatus, WrongNodeError } from '../../client/cluster-api.ts';
+import { fetchClusterStatus, fetchMemberStatus, type ClusterStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { defineCommand } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
@@ -22,13 +22,13 @@ const columnLegend = `What the columns say of a node:
   EXPORTS   exports that wait to be stored; BLOCKS: blocks that wait for a majority
 ${getManualPagePath('health')} tells more.`;
 
-export const clusterStatus = defineCommand({
+export const clusterStatusCommand = defineCommand({
   command: 'status',
   describe: 'Show the nodes of the cluster, the leader, and the health of each node',
   settings: connectionSettings,
   epilogue: columnLegend,
   run: async ({ url }) => {
-    const status = await requestCluster(url);
+    const status = await fetchClusterStatus(url);
     const { reports, errors, hasWrongNode } = await collectMemberReports(status);
     const errorLines = errors.map((message) => `\n\n${message}`).join('');
     process.stdout.write(`${renderStatus(withLeaderProgress(status, reports), reports)}${errorLines}\n`);
@@ -52,7 +52,7 @@ async function collectMemberReports(status: ClusterStatus): Promise<MemberReport
   const collect = async ({ id, http, connected }: MemberStatus): Promise<void> => {
     if (id === status.id || !connected || http === null) return;
     try {
-      reports.set(id, await requestMemberStatus({ id, http }, status.clusterId));
+      reports.set(id, await fetchMemberStatus({ id, http }, status.clusterId));
     } catch (error) {
       hasWrongNode ||= error instanceof WrongNodeError;
       errors.push(
@@ -102,11 +102,11 @@ function formatVersions(members: readonly MemberStatus[]): string {
 }
 
 /** Lists the spans that exist on only one disk. A disconnected node may have more than it last reported. */
-function renderUnreplicated({ mode, members, unsettled = [] }: ClusterStatus): string {
-  const lines = members.flatMap(({ id, voter, connected, uncopied }) => {
-    const text = formatUnreplicated(id, uncopied);
+function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: ClusterStatus): string {
+  const lines = members.flatMap(({ id, voter, connected, uncopied: backlog }) => {
+    const text = formatUnreplicated(id, backlog);
     if (text !== null) return [connected ? text : `${text}, when it was last heard`];
-    return !connected && voter && (mode === 'ap' || unsettled.includes(id))
+    return !connected && voter && (mode === 'ap' || undrainedIds.includes(id))
       ? [`${id} may have spans that the others lack: they come in by themselves once it is connected`]
       : [];
   });
@@ -153,7 +153,7 @@ const healthHeader = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EX
 /** `reports` holds the status of each node that responded, by node ID. */
 function renderHealth(members: ClusterStatus['members'], reports: ReadonlyMap<string, ClusterStatus>): string {
   const rows = members.map(({ id, http }) => {
-    const { term, disk, logWrites, queues, eventLoopDelayP99Ms: loopMs } = reports.get(id) ?? {};
+    const { term, disk, logWrites, queues, eventLoopDelayP99Ms: eventLoopDelayMs } = reports.get(id) ?? {};
     return [
       id,
       http ?? '-',
@@ -161,7 +161,7 @@ function renderHealth(members: ClusterStatus['members'], reports: ReadonlyMap<st
       formatMs(logWrites?.syncP50Ms),
       formatMs(logWrites?.queueP50Ms),
       disk === undefined ? '-' : formatFreeSpace(disk),
-      formatMs(loopMs),
+      formatMs(eventLoopDelayMs),
       formatOptional(queues?.exports),
       formatOptional(queues?.blocks),
     ];
@@ -193,16 +193,16 @@ function renderRetention(queriedId: string, reports: ReadonlyMap<string, Cluster
     retention === undefined ? [] : [{ id, ...retention }],
   );
   const descriptions = settings.map((setting) => ({ id: setting.id, text: formatRetention(setting) }));
-  const [first] = descriptions;
-  const areEqual = descriptions.every(({ text }) => text === first?.text);
+  const [firstDescription] = descriptions;
+  const areAllEqual = descriptions.every(({ text }) => text === firstDescription?.text);
   const queriedRetention = reports.get(queriedId)?.retention;
   const lines: string[] = [];
   if (
-    first !== undefined &&
-    (!areEqual || first.text !== unlimitedRetention || (queriedRetention?.trimmedTo ?? 0) > 0)
+    firstDescription !== undefined &&
+    (!areAllEqual || firstDescription.text !== unlimitedRetention || (queriedRetention?.trimmedTo ?? 0) > 0)
   ) {
-    const description = areEqual
-      ? first.text
+    const description = areAllEqual
+      ? firstDescription.text
       : `${descriptions.map(({ id, text }) => `${id} ${text}`).join('; ')} (give all nodes the same value: the value of the leader counts)`;
     lines.push(`retention: ${description}${queriedRetention === undefined ? '' : formatExpiry(queriedRetention)}`);
   }
@@ -220,7 +220,7 @@ function formatRetention({ ageMs, bytes }: RetentionStatus): string {
   return parts.length === 0 ? unlimitedRetention : parts.join(', ');
 }
 
-function formatExpiry({ trimmedTo, trimmedToMs }: RetentionStatus): string {
-  if (trimmedTo === 0 || trimmedToMs === null) return '; nothing has expired';
-  return `; spans stored up to ${new Date(trimmedToMs).toISOString()} have expired (log entry ${trimmedTo})`;
+function formatExpiry({ trimmedTo: trimmedThrough, trimmedToMs }: RetentionStatus): string {
+  if (trimmedThrough === 0 || trimmedToMs === null) return '; nothing has expired';
+  return `; spans stored up to ${new Date(trimmedToMs).toISOString()} have expired (log entry ${trimmedThrough})`;
 }

@@ -7,12 +7,12 @@ export const clusterTransfer = defineCommand({
   command: 'transfer',
   describe: 'Make another node the leader',
   settings: transferSettings,
-  run: async ({ url, to }) => {
-    const body = to === null ? {} : { to };
+  run: async ({ url, to: targetId }) => {
+    const body = targetId === null ? {} : { to: targetId };
     const { leader, term } = (await fetchJson(url, '/api/v1/cluster/leader', { body })) as LeaderResponse;
-    if (to !== null && leader !== to)
+    if (targetId !== null && leader !== targetId)
       throw new CommandError(
-        `${to} did not become the leader; ${leader} is the leader now (term ${term}). Run the command again.`,
+        `${targetId} did not become the leader; ${leader} is the leader now (term ${term}). Run the command again.`,
       );
     process.stdout.write(`${leader} is the leader now (term ${term})\n`);
   },

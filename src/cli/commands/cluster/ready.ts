@@ -3,7 +3,7 @@ import { connectionSettings } from '../../../config/command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
-export const ready = defineCommand({
+export const readyCommand = defineCommand({
   command: 'ready',
   describe: 'Check that a node takes spans and answers lookups. If it does not, the exit code is 1',
   settings: connectionSettings,

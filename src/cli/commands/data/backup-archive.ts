@@ -9,7 +9,7 @@ import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error
 import type { Entry } from '../../../raft/types.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import { decodeJournal } from '../../../store/log/journal-chain.ts';
-import { requestCluster } from '../../client/cluster-api.ts';
+import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
 import { fetchResponse, ApiRequestError } from '../../client/fetch-json.ts';
 
@@ -24,7 +24,7 @@ export async function backUpJournal(url: string, directory: string): Promise<voi
     throw error;
   });
   if (response === null) {
-    if ((await requestCluster(url)).archive != null)
+    if ((await fetchClusterStatus(url)).archive != null)
       process.stdout.write(
         'This node runs Quorate 0.6.0 or older, so the backup may lack legal holds and the list of archived files. Upgrade it, and back up again.\n',
       );

@@ -60,8 +60,8 @@ async function writeFileAtomically(path: string, bytes: Uint8Array): Promise<voi
   }
 }
 
-const writeDeletions = (path: string, list: DeletionList, isClean: boolean): Promise<void> =>
-  writeFileAtomically(path, encodeDeletions(list, isClean)).catch((error: unknown) => {
+const writeDeletions = (path: string, list: DeletionList, isPurged: boolean): Promise<void> =>
+  writeFileAtomically(path, encodeDeletions(list, isPurged)).catch((error: unknown) => {
     throw toDiskError(error, path, 'directory');
   });
 
@@ -87,8 +87,8 @@ export async function exportDeletions(url: string, path: string): Promise<void> 
 }
 
 /**
- * Call this before adding files. Returns the last index up to which the backup is known to be purged, or null if
- * unknown.
+ * Marks the backup as possibly containing deleted traces. Call this before adding files. Returns the last index through
+ * which the backup is known to be purged, or null if that is unknown.
  */
 export async function markBackupDirty(directory: string): Promise<LogIndex | null> {
   const existingList = await readBackupDeletions(directory);
@@ -97,25 +97,25 @@ export async function markBackupDirty(directory: string): Promise<LogIndex | nul
   return (await listBackupFiles(directory)).at(-1)?.last ?? null;
 }
 
-export interface PurgeOptions {
+export interface BackupPurgeOptions {
   readonly url: string;
-  /** The result of `markBackupDirty`. */
-  readonly purgedTo: LogIndex | null;
+  /** The last index through which the backup is known to be purged, as returned by `markBackupDirty`. */
+  readonly purgedThrough: LogIndex | null;
   readonly progress: (done: number, total: number) => void;
 }
 
 /**
- * Call this after adding files. Returns the number of files rewritten. If a file is corrupt, purges the others and then
- * throws CommandError.
+ * Removes deleted traces from the backup. Call this after adding files. Returns the number of files rewritten. If a
+ * file is corrupt, purges the others and then throws CommandError.
  */
-export const purgeBackup = async (directory: string, options: PurgeOptions): Promise<number> =>
+export const purgeBackup = async (directory: string, options: BackupPurgeOptions): Promise<number> =>
   purgeFiles(directory, await fetchDeletions(options.url), options);
 
 /**
  * Like `purgeBackup`, for a backup that the cluster's log no longer continues. The hash chain cannot tie such a backup
  * to this cluster, so the cluster ID in its last file must match.
  */
-export async function purgeDiscontinuedBackup(directory: string, options: PurgeOptions): Promise<number> {
+export async function purgeDiscontinuedBackup(directory: string, options: BackupPurgeOptions): Promise<number> {
   const [fetchedList, lastFile] = [await fetchDeletions(options.url), (await listBackupFiles(directory)).at(-1)];
   if (fetchedList === null || fetchedList.parts.length === 0 || lastFile === undefined) return 0;
   const { base } = await openBackupFile(lastFile, null);
@@ -126,7 +126,7 @@ export async function purgeDiscontinuedBackup(directory: string, options: PurgeO
 async function purgeFiles(
   directory: string,
   fetchedList: DeletionList | null,
-  { purgedTo, progress }: PurgeOptions,
+  { purgedThrough, progress }: BackupPurgeOptions,
 ): Promise<number> {
   const existingList = await readBackupDeletions(directory);
   // The node may lack a deletion that the backup has, for example after a restore.
@@ -138,40 +138,41 @@ async function purgeFiles(
   const purger = new BackupPurger(list, realCodec);
   const files = await listBackupFiles(directory);
   let rewrittenFileCount = 0;
-  let corruption: CorruptionError | null = null;
+  let corruptionError: CorruptionError | null = null;
   for (const [index, file] of files.entries()) {
     progress(index, files.length);
-    if (!hasNewDeletions && purgedTo !== null && file.last <= purgedTo) continue;
+    if (!hasNewDeletions && purgedThrough !== null && file.last <= purgedThrough) continue;
     try {
-      if (await purgeFile(directory, purger, file, files[index - 1] ?? null)) rewrittenFileCount += 1;
+      if (await purgeBackupFile(directory, purger, file, files[index - 1] ?? null)) rewrittenFileCount += 1;
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      corruption ??= error;
+      corruptionError ??= error;
     }
   }
-  if (corruption === null) await writeDeletions(path, list, true);
+  if (corruptionError === null) await writeDeletions(path, list, true);
   await syncDirectory(directory);
-  if (corruption === null) return rewrittenFileCount;
+  if (corruptionError === null) return rewrittenFileCount;
   throw new CommandError(
-    `${corruption.message}. Damaged files may still have deleted traces; the others have none. Begin another backup with --to EMPTY, then delete ${directory}.`,
+    `${corruptionError.message}. Damaged files may still have deleted traces; the others have none. Begin another backup with --to EMPTY, then delete ${directory}.`,
   );
 }
 
 /** Returns whether the file was rewritten. */
-async function purgeFile(
+async function purgeBackupFile(
   directory: string,
   purger: BackupPurger,
   file: BackupFile,
-  previous: BackupFile | null,
+  previousFile: BackupFile | null,
 ): Promise<boolean> {
-  if (!(await purger.needsPurge(file, previous))) return false;
+  if (!(await purger.needsPurge(file, previousFile))) return false;
   await addBackupFile(directory, {
     write: async (output) => {
-      for await (const bytes of purger.readPurged(file, previous)) await output.writeFile(bytes);
+      for await (const bytes of purger.streamPurgedFile(file, previousFile)) await output.writeFile(bytes);
     },
     check: async (read) => {
-      const copy = { ...file, read };
-      if (await purger.needsPurge(copy, previous)) throw new CommandError(`${file.name} still has deleted traces.`);
+      const rewrittenFile = { ...file, read };
+      if (await purger.needsPurge(rewrittenFile, previousFile))
+        throw new CommandError(`${file.name} still has deleted traces.`);
       return file;
     },
   });

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import {
   type BackupFile,
-  type FileRange,
+  type BackupFileRange,
   sortBackupFiles,
   formatBackupFileName,
   parseBackupFileName,
@@ -44,7 +44,7 @@ export async function requireBackupFiles(directory: string): Promise<readonly Ba
   return files;
 }
 
-const toBackupFile = (directory: string, name: string, range: FileRange): BackupFile => ({
+const toBackupFile = (directory: string, name: string, range: BackupFileRange): BackupFile => ({
   ...range,
   name,
   read: () => createReadStream(join(directory, name), { highWaterMark: readChunkBytes }),
@@ -61,7 +61,7 @@ export async function addBackupFile(
     check,
   }: {
     readonly write: (file: FileHandle) => Promise<void>;
-    readonly check: (read: BackupFile['read']) => Promise<FileRange | null>;
+    readonly check: (read: BackupFile['read']) => Promise<BackupFileRange | null>;
   },
 ): Promise<void> {
   const partialPath = join(directory, 'partial');
@@ -93,8 +93,9 @@ export async function addBackupFile(
 async function createPartialFile(directory: string, partialPath: string): Promise<FileHandle> {
   try {
     await mkdir(directory, { recursive: true });
-    const existing = await stat(partialPath).catch(() => null);
-    if (existing !== null && Date.now() - existing.mtimeMs > abandonedAfterMs) await rm(partialPath, { force: true });
+    const existingStats = await stat(partialPath).catch(() => null);
+    if (existingStats !== null && Date.now() - existingStats.mtimeMs > abandonedAfterMs)
+      await rm(partialPath, { force: true });
   } catch (error) {
     throw toDiskError(error, directory, '--to');
   }

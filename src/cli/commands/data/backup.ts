@@ -6,7 +6,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/command-flags.ts';
-import { checkBackupFile, type FileRange } from '../../offline/backup-file.ts';
+import { checkBackupFile, type BackupFileRange } from '../../offline/backup-file.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import { getPosition } from '../../../store/log/entry.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
@@ -23,7 +23,7 @@ const formatMegabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} 
 const formatTime = (ms: number): string => new Date(ms).toISOString();
 
 /** The cluster's log does not continue the backup: the next entries have expired, or the log has diverged. */
-class GapError extends CommandError {}
+class BackupGapError extends CommandError {}
 
 function reportPurgedFiles(fileCount: number): void {
   if (fileCount === 0) return;
@@ -45,10 +45,10 @@ const backupVerify = defineCommand({
     for (const [index, file] of files.entries()) {
       bar.show('files', index, files.length);
       try {
-        const checked = await checkBackupFile(file, files[index - 1] ?? null);
-        entryCount += checked.entries;
-        bytes += checked.bytes;
-        ({ endTimeMs } = checked);
+        const checkedFile = await checkBackupFile(file, files[index - 1] ?? null);
+        entryCount += checkedFile.entries;
+        bytes += checkedFile.bytes;
+        ({ endTimeMs } = checkedFile);
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
         corruptFileCount += 1;
@@ -78,45 +78,45 @@ const backupVerify = defineCommand({
   },
 });
 
-export const backup = defineCommand({
+export const backupCommand = defineCommand({
   command: 'backup',
   describe: 'Back up a running cluster, and check a backup',
   subcommands: [backupVerify],
   settings: backupSettings,
-  run: async ({ url, to }) => {
+  run: async ({ url, to: directory }) => {
     const bar = new ProgressBar();
     let [addedFileCount, bytes, endTimeMs, mode] = [0, 0, 0, ''];
-    const progress = (done: number, total: number): void => bar.show('files', done, total);
-    const purgeOptions = { url, purgedTo: await markBackupDirty(to), progress };
+    const onProgress = (done: number, total: number): void => bar.show('files', done, total);
+    const purgeOptions = { url, purgedThrough: await markBackupDirty(directory), progress: onProgress };
     // Operators keep a discontinued backup, so deleted traces must be purged from it, too.
     const purgeOnGap = async (failure: unknown): Promise<never> => {
-      if (failure instanceof GapError)
-        reportPurgedFiles(await purgeDiscontinuedBackup(to, purgeOptions).finally(() => bar.clear()));
+      if (failure instanceof BackupGapError)
+        reportPurgedFiles(await purgeDiscontinuedBackup(directory, purgeOptions).finally(() => bar.clear()));
       throw failure;
     };
     for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
-      const added = await downloadNextFile(url, to, (written) =>
-        bar.showStatus(`${formatMegabytes(bytes + written)} written`),
+      const addedFile = await downloadNextFile(url, directory, (writtenBytes) =>
+        bar.showStatus(`${formatMegabytes(bytes + writtenBytes)} written`),
       ).catch(purgeOnGap);
       // Entries that are committed during this run are left for the next backup.
-      targetIndex = Math.min(targetIndex, added.commitIndex);
-      ({ mode } = added);
-      if (added.range === null) break;
+      targetIndex = Math.min(targetIndex, addedFile.commitIndex);
+      ({ mode } = addedFile);
+      if (addedFile.range === null) break;
       addedFileCount += 1;
-      bytes += added.bytes;
-      ({ endTimeMs } = added);
-      if (added.range.last >= targetIndex) break;
+      bytes += addedFile.bytes;
+      ({ endTimeMs } = addedFile);
+      if (addedFile.range.last >= targetIndex) break;
     }
-    const purgedFileCount = await purgeBackup(to, purgeOptions).finally(() => bar.clear());
-    await backUpJournal(url, to);
-    const allFiles = await listBackupFiles(to);
+    const purgedFileCount = await purgeBackup(directory, purgeOptions).finally(() => bar.clear());
+    await backUpJournal(url, directory);
+    const allFiles = await listBackupFiles(directory);
     const range = `entries ${allFiles[0]?.first} to ${allFiles.at(-1)?.last}`;
     process.stdout.write(
       allFiles.length === 0
         ? `${url} has nothing to back up yet.\n`
         : addedFileCount === 0
-          ? `${url} has nothing new. ${to} has ${range}.\n`
-          : `${formatMegabytes(bytes)} were added to ${to} and read back. It has ${range}, written until ${formatTime(endTimeMs)}.\n`,
+          ? `${url} has nothing new. ${directory} has ${range}.\n`
+          : `${formatMegabytes(bytes)} were added to ${directory} and read back. It has ${range}, written until ${formatTime(endTimeMs)}.\n`,
     );
     reportPurgedFiles(purgedFileCount);
     if (mode === 'ap')
@@ -128,7 +128,7 @@ export const backup = defineCommand({
 
 interface AddedFile {
   /** Null if the node has no new entries. */
-  readonly range: FileRange | null;
+  readonly range: BackupFileRange | null;
   readonly bytes: number;
   readonly endTimeMs: number;
   /** The node's commit index. */
@@ -137,15 +137,24 @@ interface AddedFile {
 }
 
 /** Adds a file with the entries that follow the end of the backup. */
-async function downloadNextFile(url: string, directory: string, progress: (bytes: number) => void): Promise<AddedFile> {
-  let added: AddedFile = { range: null, bytes: 0, endTimeMs: 0, commitIndex: 0, mode: '' };
-  let previous: FileRange | null = null;
+async function downloadNextFile(
+  url: string,
+  directory: string,
+  onProgress: (bytes: number) => void,
+): Promise<AddedFile> {
+  let addedFile: AddedFile = { range: null, bytes: 0, endTimeMs: 0, commitIndex: 0, mode: '' };
+  let previousRange: BackupFileRange | null = null;
   await addBackupFile(directory, {
     write: async (file) => {
-      previous = (await listBackupFiles(directory)).at(-1) ?? null;
-      const { headers, bytes } = await download(url, { afterIndex: previous?.last ?? null, file, progress, directory });
-      added = {
-        ...added,
+      previousRange = (await listBackupFiles(directory)).at(-1) ?? null;
+      const { headers, bytes } = await downloadLogEntries(url, {
+        afterIndex: previousRange?.last ?? null,
+        file,
+        progress: onProgress,
+        directory,
+      });
+      addedFile = {
+        ...addedFile,
         bytes,
         commitIndex: Number(headers.get('quorate-commit-index')),
         mode: headers.get('quorate-mode') ?? '',
@@ -153,22 +162,26 @@ async function downloadNextFile(url: string, directory: string, progress: (bytes
     },
     check: async (read) => {
       const { base, entries } = await readSegment(read());
-      if (previous !== null && base.position.hash !== previous.hash)
-        throw new GapError(
-          `The node at ${url} has another entry ${previous.last} than the backup in ${directory}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
+      if (previousRange !== null && base.position.hash !== previousRange.hash)
+        throw new BackupGapError(
+          `The node at ${url} has another entry ${previousRange.last} than the backup in ${directory}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
         );
-      let end = base.position;
+      let endPosition = base.position;
       for await (const entry of entries) {
-        end = getPosition(entry);
-        added = { ...added, endTimeMs: entry.timeMs };
+        endPosition = getPosition(entry);
+        addedFile = { ...addedFile, endTimeMs: entry.timeMs };
       }
-      if (end.index === base.position.index) return null;
-      const range = { first: base.position.index + 1, last: end.index, hash: end.hash } as FileRange;
-      added = { ...added, range };
+      if (endPosition.index === base.position.index) return null;
+      const range = {
+        first: base.position.index + 1,
+        last: endPosition.index,
+        hash: endPosition.hash,
+      } as BackupFileRange;
+      addedFile = { ...addedFile, range };
       return range;
     },
   });
-  return added;
+  return addedFile;
 }
 
 interface DownloadOptions {
@@ -179,25 +192,30 @@ interface DownloadOptions {
 }
 
 /** Streams the log entries that follow `afterIndex` into `file`. */
-async function download(
+async function downloadLogEntries(
   url: string,
-  { afterIndex, file, progress, directory }: DownloadOptions,
+  { afterIndex, file, progress: onProgress, directory }: DownloadOptions,
 ): Promise<{ headers: Headers; bytes: number }> {
   const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
   let [headers, bytes] = [new Headers(), 0];
   try {
-    for await (const chunk of fetchChunks(url, path, 'application/octet-stream', (received) => (headers = received))) {
+    for await (const chunk of fetchChunks(
+      url,
+      path,
+      'application/octet-stream',
+      (responseHeaders) => (headers = responseHeaders),
+    )) {
       await file.writeFile(chunk);
       // Sync periodically, because one large sync at the end would stall a node on the same disk.
       if (Math.floor((bytes + chunk.length) / syncIntervalBytes) > Math.floor(bytes / syncIntervalBytes))
         await file.datasync();
       bytes += chunk.length;
-      progress(bytes);
+      onProgress(bytes);
     }
     return { headers, bytes };
   } catch (error) {
     if (error instanceof ApiRequestError && error.details.code === 'expired')
-      throw new GapError(
+      throw new BackupGapError(
         `The backup in ${directory} ends with entry ${afterIndex}, and the cluster has deleted entries after it: they have expired. Keep that backup as it is, and begin another one with --to EMPTY.`,
       );
     throw error;

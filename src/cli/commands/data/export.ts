@@ -20,27 +20,27 @@ export const exportSpans = defineCommand({
   describe: 'Send the spans that only a stopped node has (mode ap) to a cluster',
   settings: exportSettings,
   examples: { '$0 export --data ./data/n1 --url http://10.0.0.2:4318': '' },
-  run: async ({ data, url }) => {
+  run: async ({ data: dataDir, url }) => {
     const bar = new ProgressBar();
-    const { spans, blocks, corruptBlocks } = await withDirectoryCopy(data, async (path) =>
+    const { spans, blocks, corruptBlocks } = await withDirectoryCopy(dataDir, async (path) =>
       exportLocalLog({
         platform: await openRealPlatform({ dataDir: path }),
-        send: (request) => send(url, request),
+        send: (request) => sendExport(url, request),
         progress: (index, last) => bar.show('blocks', index, last),
       }),
     ).finally(() => bar.clear());
     for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);
     process.stdout.write(
       blocks + corruptBlocks.length === 0
-        ? `Nothing was sent: the other nodes have all spans that ${data} acknowledged.\n`
-        : `${spans} spans of ${blocks} blocks were sent to ${url}. Nothing in ${data} was changed.\n`,
+        ? `Nothing was sent: the other nodes have all spans that ${dataDir} acknowledged.\n`
+        : `${spans} spans of ${blocks} blocks were sent to ${url}. Nothing in ${dataDir} was changed.\n`,
     );
     if (corruptBlocks.length > 0) process.exitCode = 1;
   },
 });
 
 /** Sends a request, and retries transient failures up to `maxAttempts` times. Throws CommandError. */
-async function send(url: string, request: Uint8Array): Promise<void> {
+async function sendExport(url: string, request: Uint8Array): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     const response = await fetch(`${url}/v1/traces`, {
       method: 'POST',

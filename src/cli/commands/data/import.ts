@@ -5,12 +5,12 @@
 import { globSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { importSettings } from '../../../config/command-flags.ts';
-import { requestCluster } from '../../client/cluster-api.ts';
+import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
-import { StoreReader } from '../../import/store-reader.ts';
-import { readHeadersFile, StoreClient } from '../../import/store-client.ts';
+import { SourceReader } from '../../import/source-reader.ts';
+import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
@@ -21,20 +21,24 @@ export const importTraces = defineCommand({
     '$0 import traces*.json --url http://10.0.0.2:4318': '',
     '$0 import --from http://jaeger:16686 --url http://10.0.0.2:4318': '',
   },
-  run: async ({ url, from, 'from-headers': fromHeaders, last: lastMs }, argv) => {
+  run: async ({ url, from: sourceUrl, 'from-headers': fromHeaders, last: lookbackMs }, argv) => {
     const paths = getArgumentValues(argv, 'file', 1);
-    if (paths.length === 0 && from === null)
+    if (paths.length === 0 && sourceUrl === null)
       throw new CommandError('A file is missing. Run `quorate import FILE...`, or `quorate import --from URL`.');
-    if (paths.length > 0 && from !== null)
+    if (paths.length > 0 && sourceUrl !== null)
       throw new CommandError('Traces come either from files or from --from URL. Run the command once for each.');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(fromHeaders);
     const importRun = new ImportRun(url, await fetchClusterId(url));
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => importRun.stop());
     try {
-      if (from === null) await importRun.importFiles(files);
+      if (sourceUrl === null) await importRun.importFiles(files);
       else
-        await importRun.importStore(await StoreReader.open(new StoreClient(from, headers, maxOutageMs)), from, lastMs);
+        await importRun.importStore(
+          await SourceReader.open(new SourceClient(sourceUrl, headers, maxOutageMs)),
+          sourceUrl,
+          lookbackMs,
+        );
     } catch (error) {
       importRun.saveCheckpoints();
       throw error;
@@ -50,13 +54,13 @@ function listInputFiles(path: string): readonly InputFile[] {
     const stats = statSync(path);
     if (stats.isDirectory()) {
       // Skip hidden files, which belong to other programs, and dangling symbolic links.
-      const nested = globSync('**/*', { cwd: path })
+      const nestedPaths = globSync('**/*', { cwd: path })
         .toSorted()
         .filter((name) => !/(^|\/)\./.test(name))
         .map((name) => join(path, name))
         .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() === true);
-      if (nested.length === 0) throw new CommandError(`The directory ${path} has no files. Nothing was sent.`);
-      return nested.flatMap(listInputFiles);
+      if (nestedPaths.length === 0) throw new CommandError(`The directory ${path} has no files. Nothing was sent.`);
+      return nestedPaths.flatMap(listInputFiles);
     }
     return [{ path, bytes: stats.size, changedAtMs: stats.mtimeMs, isFile: stats.isFile() }];
   } catch (error) {
@@ -71,12 +75,12 @@ function listInputFiles(path: string): readonly InputFile[] {
 }
 
 /**
- * Returns null if the client lacks permission, or if a gateway serves several clusters. Throws CommandError if no node
- * responds.
+ * Returns the ID of the target cluster, or null if the client lacks permission or a gateway serves several clusters.
+ * Throws CommandError if no node responds.
  */
 async function fetchClusterId(url: string): Promise<string | null> {
   try {
-    return (await requestCluster(url)).clusterId ?? null;
+    return (await fetchClusterStatus(url)).clusterId ?? null;
   } catch (error) {
     if (error instanceof ApiRequestError && ['forbidden', 'no-such-path'].includes(String(error.details.code)))
       return null;

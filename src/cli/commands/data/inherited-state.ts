@@ -1,4 +1,4 @@
-/** What `quorate recover` and `quorate restore` print about the state that the new cluster inherits. */
+/** Formats the messages of `quorate recover` and `quorate restore` about the state that the new cluster inherits. */
 import { type InheritedArchive, listInheritedFiles } from '../../offline/inherited-archive.ts';
 
 export const formatCount = (count: number, noun: string): string =>
@@ -6,7 +6,7 @@ export const formatCount = (count: number, noun: string): string =>
 
 /** Returns no lines if there are neither deletions nor an archive. */
 export function describePreservedState(archive: InheritedArchive | null, deletionCount: number): readonly string[] {
-  const preserved = [
+  const preservedItems = [
     ...(deletionCount === 0 ? [] : [formatCount(deletionCount, 'deletion')]),
     ...(archive === null
       ? []
@@ -15,7 +15,7 @@ export function describePreservedState(archive: InheritedArchive | null, deletio
           formatCount(listInheritedFiles(archive).length, 'archived file'),
         ]),
   ];
-  return preserved.length === 0 ? [] : [`preserved: ${preserved.join(', ')}`];
+  return preservedItems.length === 0 ? [] : [`preserved: ${preservedItems.join(', ')}`];
 }
 
 export const takeOverInstructions = `

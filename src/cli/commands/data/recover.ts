@@ -10,7 +10,7 @@ import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { RealPipeNetwork } from '../../../platform/real/pipe.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { asNodeId, type LogPosition, toNodeId } from '../../../raft/types.ts';
-import { type CarryOver, planCarryOver } from '../../offline/compliance-state.ts';
+import { type CarryOverPlan, planCarryOver } from '../../offline/compliance-state.ts';
 import { recoverDirectory } from '../../offline/recover-directory.ts';
 import { planRecovery, type RecoveryPlan } from '../../offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../offline/recovery-source.ts';
@@ -28,7 +28,7 @@ const connectTimeoutMs = 3_000;
 type RecoverSettings = ResolvedSettings<typeof recoverSettings>;
 type Source = Awaited<ReturnType<typeof readRecoverySource>>;
 
-export const recover = defineCommand({
+export const recoverCommand = defineCommand({
   command: 'recover',
   describe: 'Last resort when a majority of the nodes is lost for good: go on with the data of one node',
   settings: recoverSettings,
@@ -37,15 +37,15 @@ export const recover = defineCommand({
     // yargs would use only the last `--data`, and silently ignore the others.
     if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)
       throw new CommandError('--data is given more than once. Give it once, with commas between the directories.');
-    const { keep, 'accept-loss': acceptLoss } = settings;
-    if (acceptLoss && keep === null)
+    const { keep: keptNodeId, 'accept-loss': acceptLoss } = settings;
+    if (acceptLoss && keptNodeId === null)
       throw new ConfigError('--keep is missing. With --accept-loss, give --keep ID, the node whose data is kept.');
     const sources: Source[] = [];
-    for (const directory of settings.data) sources.push(await readCopy(directory));
-    const plan = planRecovery(sources, { keep: keep === null ? null : asNodeId(keep), acceptLoss });
+    for (const directory of settings.data) sources.push(await readDirectoryCopy(directory));
+    const plan = planRecovery(sources, { keep: keptNodeId === null ? null : asNodeId(keptNodeId), acceptLoss });
     const carryOver = planCarryOver(sources, plan.chosen);
     process.stdout.write(`${formatReport(sources, plan, carryOver)}\n\n`);
-    if (plan.rejection !== null) throw new CommandError(`Nothing was changed: ${plan.rejection}.`);
+    if (plan.rejectionReason !== null) throw new CommandError(`Nothing was changed: ${plan.rejectionReason}.`);
     if (plan.chosen.interruptedRecovery === null) await assertVotersStopped(plan, settings);
     if (settings.yes) await executeRecovery(plan.chosen, carryOver);
     else
@@ -56,7 +56,7 @@ export const recover = defineCommand({
 });
 
 /** Reads a copy, because opening a corrupt log modifies it. Rejects if the directory is in use. */
-function readCopy(directory: string): Promise<Source> {
+function readDirectoryCopy(directory: string): Promise<Source> {
   return withDirectoryCopy(directory, async (path) => {
     const { disk } = await openRealPlatform({ dataDir: path });
     return readRecoverySource(disk, directory);
@@ -69,11 +69,11 @@ const getNodeName = ({ replica }: RecoverySource): string => (replica === null ?
 function formatReport(
   sources: readonly RecoverySource[],
   { chosen, longest, voters, losses }: RecoveryPlan,
-  carryOver: CarryOver,
+  carryOver: CarryOverPlan,
 ): string {
   const rows = sources.map((source) => {
     const { state, end, endTimeMs, hasDurableTail, directory } = source;
-    const missing =
+    const missingData =
       state === null ? 'its hard state' : hasDurableTail ? '-' : `up to ${formatPosition(state.promised)}`;
     return [
       getNodeName(source),
@@ -83,7 +83,7 @@ function formatReport(
       formatPosition(end),
       new Date(endTimeMs).toISOString(),
       String(state?.commit ?? '?'),
-      missing,
+      missingData,
       directory,
     ];
   });
@@ -108,7 +108,7 @@ function formatReport(
   return lines.join('\n');
 }
 
-const describeLaterChanges = ({ archive }: CarryOver): string =>
+const describeLaterChanges = ({ archive }: CarryOverPlan): string =>
   archive === null
     ? 'deletions that no given directory has: repeat them after the recovery'
     : 'deletions and legal holds that no given directory has: `quorate archive take-over` adds those that are recorded in the archive';
@@ -141,12 +141,12 @@ async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSetti
   );
 }
 
-async function executeRecovery(chosen: RecoverySource, carryOver: CarryOver): Promise<void> {
-  const platform = await openRealPlatform({ dataDir: chosen.directory });
-  const { clusterId, replica, lastRetained } = await recoverDirectory(platform, chosen, carryOver);
+async function executeRecovery(chosenSource: RecoverySource, carryOver: CarryOverPlan): Promise<void> {
+  const platform = await openRealPlatform({ dataDir: chosenSource.directory });
+  const { clusterId, replica, lastRetained } = await recoverDirectory(platform, chosenSource, carryOver);
   const node = toNodeId(replica);
   process.stdout.write(
-    `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${lastRetained.index}. ${formatNextSteps(node, chosen.directory)}`,
+    `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${lastRetained.index}. ${formatNextSteps(node, chosenSource.directory)}`,
   );
   if (carryOver.archive !== null) process.stdout.write(takeOverInstructions);
 }
@@ -160,12 +160,17 @@ export const formatNextSteps = (node: string, dataDir: string): string =>
   quorate cluster add ID
 `;
 
-function formatCommandLine({ data: directories, keep, cluster, 'accept-loss': acceptLoss }: RecoverSettings): string {
+function formatCommandLine({
+  data: directories,
+  keep: keptNodeId,
+  cluster,
+  'accept-loss': acceptLoss,
+}: RecoverSettings): string {
   const members = [...(cluster ?? [])].map(([id, address]) => `${id}=${formatAddress(address)}`).join(',');
   return [
     `quorate recover --data ${directories.join(',')}`,
     ...(members === '' ? [] : [`--cluster ${members}`]),
-    ...(keep === null ? [] : [`--keep ${keep}`]),
+    ...(keptNodeId === null ? [] : [`--keep ${keptNodeId}`]),
     ...(acceptLoss ? ['--accept-loss'] : []),
   ].join(' ');
 }

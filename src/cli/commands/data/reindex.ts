@@ -6,7 +6,7 @@ import { defineCommand } from '../../command.ts';
 import { assertDataDirectory } from '../../../platform/real/directory-copy.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-export const reindex = defineCommand({
+export const reindexCommand = defineCommand({
   command: 'reindex',
   describe: 'Rebuild the index of a stopped node from its log',
   settings: reindexSettings,

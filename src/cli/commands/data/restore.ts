@@ -14,20 +14,22 @@ import { describePreservedState, takeOverInstructions } from './inherited-state.
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatNextSteps } from './recover.ts';
 
-export const restore = defineCommand({
+export const restoreCommand = defineCommand({
   command: 'restore',
   describe: 'Begin a new cluster with the data of a backup',
   settings: restoreSettings,
-  run: async ({ from, data, id, until, deletions: file, 'accept-loss': acceptLoss }) => {
-    const files = await requireBackupFiles(from);
-    const providedDeletions = file === null ? null : await readDeletions(file);
-    if (file !== null && providedDeletions === null)
-      throw new CommandError(`${file} does not exist. \`quorate deletions --export FILE\` writes such a file.`);
-    const deletionLists = [await readBackupDeletions(from), providedDeletions].filter((list) => list !== null);
+  run: async ({ from: backupDir, data: dataDir, id, until, deletions: deletionsPath, 'accept-loss': acceptLoss }) => {
+    const files = await requireBackupFiles(backupDir);
+    const providedDeletions = deletionsPath === null ? null : await readDeletions(deletionsPath);
+    if (deletionsPath !== null && providedDeletions === null)
+      throw new CommandError(
+        `${deletionsPath} does not exist. \`quorate deletions --export FILE\` writes such a file.`,
+      );
+    const deletionLists = [await readBackupDeletions(backupDir), providedDeletions].filter((list) => list !== null);
     const deletions = mergeDeletionLists(deletionLists);
-    const journal = await readBackupJournal(from);
+    const journal = await readBackupJournal(backupDir);
     const bar = new ProgressBar();
-    const restored = await withNewDirectory(data, async (path) =>
+    const restoreResult = await withNewDirectory(dataDir, async (path) =>
       restoreBackup({
         platform: await openRealPlatform({ dataDir: path }),
         files,
@@ -39,14 +41,14 @@ export const restore = defineCommand({
         progress: (index, last) => bar.show('entries', index, last),
       }),
     ).finally(() => bar.clear());
-    const { clusterId, first, lastRetained, endTimeMs, archive, losses } = restored;
+    const { clusterId, first, lastRetained, endTimeMs, archive, losses } = restoreResult;
     const summary = [
-      ...describePreservedState(archive, groupCompleteDeletions(restored.deletions ?? []).length),
+      ...describePreservedState(archive, groupCompleteDeletions(restoreResult.deletions ?? []).length),
       ...losses.map((loss) => `may be lost: ${loss}`),
     ];
     if (summary.length > 0) process.stdout.write(`${summary.join('\n')}\n\n`);
     process.stdout.write(
-      `${data} has entries ${first} to ${lastRetained.index}, written until ${new Date(endTimeMs).toISOString()}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, data)}`,
+      `${dataDir} has entries ${first} to ${lastRetained.index}, written until ${new Date(endTimeMs).toISOString()}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, dataDir)}`,
     );
     if (archive !== null)
       process.stdout.write(
@@ -54,7 +56,7 @@ export const restore = defineCommand({
       );
     if (providedDeletions === null)
       process.stdout.write(
-        `If traces were deleted after ${new Date(deletions?.atMs ?? endTimeMs).toISOString()}, they are back: this backup does not know of it. Then delete ${data}, and restore with --deletions FILE. \`quorate deletions --export FILE\` writes that file.\n`,
+        `If traces were deleted after ${new Date(deletions?.atMs ?? endTimeMs).toISOString()}, they are back: this backup does not know of it. Then delete ${dataDir}, and restore with --deletions FILE. \`quorate deletions --export FILE\` writes that file.\n`,
       );
   },
 });

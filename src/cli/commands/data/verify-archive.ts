@@ -3,7 +3,7 @@ import type { FileFault } from '../../../common/archive-faults.ts';
 import type { VerificationPage } from '../../../archive/archive-integrity.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import { fetchMemberReports } from '../archive/archive-status.ts';
-import { requestCluster } from '../../client/cluster-api.ts';
+import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -25,7 +25,7 @@ const emptyTotals = { files: 0, bytes: 0, faults: [] };
 
 /** Returns null if the cluster has no archive files. Throws CommandError if the cluster is unreachable. */
 export async function verifyArchive(url: string): Promise<ArchiveVerdict | null> {
-  const status = await requestCluster(url);
+  const status = await fetchClusterStatus(url);
   const { archive = null } = status;
   if (archive === null || (archive.files === 0 && archive.archivedTo === 0)) return null;
   const reports = await fetchMemberReports(url, status);
@@ -61,13 +61,13 @@ async function verifyOnNode(url: string, totalBytes: number): Promise<ArchiveVer
   }
 }
 
-export function renderArchiveVerdict({ files, bytes, faults, incomplete }: ArchiveVerdict): string {
-  const extent = `${formatNonzeroCount(files, 'file')}, ${bytes} bytes`;
+export function renderArchiveVerdict({ files, bytes, faults, incomplete: incompleteReason }: ArchiveVerdict): string {
+  const scannedSummary = `${formatNonzeroCount(files, 'file')}, ${bytes} bytes`;
   const result = faults.length === 0 ? 'sound' : formatNonzeroCount(faults.length, 'finding');
   const headline =
-    incomplete === null
-      ? `Archive: ${extent}: ${result}.`
-      : `The archive was ${files === 0 ? 'not verified' : `verified only in part (${extent})`}: ${incomplete}.`;
+    incompleteReason === null
+      ? `Archive: ${scannedSummary}: ${result}.`
+      : `The archive was ${files === 0 ? 'not verified' : `verified only in part (${scannedSummary})`}: ${incompleteReason}.`;
   if (faults.length === 0) return headline;
   const rows = faults
     .toSorted((a, b) => a.name.localeCompare(b.name))

@@ -1,12 +1,12 @@
 /** Compares the nodes of a running cluster at one log index, using digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
-import { requestCluster, requestMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
+import { fetchClusterStatus, fetchMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
 
-interface Digest {
+interface NodeDigest {
   /** The index up to which the node's log is trimmed. */
   readonly begins: number;
   readonly logHash: string;
@@ -20,11 +20,11 @@ interface Digest {
 }
 interface NodeComparison {
   readonly id: string;
-  readonly digest: Digest | null;
+  readonly digest: NodeDigest | null;
   /** Why this node differs or could not be compared, or null if it matches the others. */
   readonly fault: string | null;
 }
-type MemberDigest = MemberStatus & { readonly digest: Digest | null; readonly fault: string | null };
+type MemberDigest = MemberStatus & { readonly digest: NodeDigest | null; readonly fault: string | null };
 export interface ClusterVerdict {
   readonly index: number;
   readonly nodes: readonly NodeComparison[];
@@ -32,41 +32,41 @@ export interface ClusterVerdict {
   readonly sound: boolean;
 }
 
-/** Allows time for a node that is lagging or busy. */
+/** The timeout is generous, to allow for a node that is lagging or busy. */
 const defaultTimeoutMs = 20_000;
 const retryDelayMs = 500;
 
 /** Throws CommandError if the cluster is unreachable. */
 export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs): Promise<ClusterVerdict> {
-  const status = await requestCluster(url);
+  const status = await fetchClusterStatus(url);
   const { appliedIndex: index, clusterId } = status;
   // A node that is listed in `--cluster` but is not a member has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
   const deadlineMs = performance.now() + timeoutMs;
-  const fetchAll = (): Promise<MemberDigest[]> =>
+  const fetchAllDigests = (): Promise<MemberDigest[]> =>
     Promise.all(
       members.map(async (member) => ({ ...member, ...(await fetchDigest(member, { index, clusterId, deadlineMs })) })),
     );
-  let responses = await fetchAll();
+  let responses = await fetchAllDigests();
   // Nodes apply a trim at different times, so wait until all logs start at the same entry.
   while (countDistinctLogStarts(responses) > 1 && performance.now() < deadlineMs) {
     await delay(retryDelayMs);
-    responses = await fetchAll();
+    responses = await fetchAllDigests();
   }
   responses = dropIncomparableRollups(responses);
-  // The most common digest is the reference. A tie goes to the first one.
+  // The most common digest is the reference. In a tie, the digest that appears first wins.
   const responsesByDigest = Map.groupBy(
     responses.filter(({ digest }) => digest !== null),
     ({ digest }) => JSON.stringify(digest),
   );
-  const [plurality = []] = [...responsesByDigest.values()].sort((a, b) => b.length - a.length);
-  const reference = plurality[0];
-  const nodes = responses.map(({ id, digest, fault }) => ({
+  const [largestGroup = []] = [...responsesByDigest.values()].sort((a, b) => b.length - a.length);
+  const reference = largestGroup[0];
+  const nodes = responses.map(({ id, digest, fault: problem }) => ({
     id,
     digest,
-    fault: fault ?? describeDifference(digest, reference),
+    fault: problem ?? describeDifference(digest, reference),
   }));
-  return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault }) => fault === null) };
+  return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault: problem }) => problem === null) };
 }
 
 /**
@@ -93,7 +93,7 @@ async function fetchDigest(
     clusterId,
     deadlineMs,
   }: { readonly index: number; readonly clusterId: string | null; readonly deadlineMs: number },
-): Promise<{ digest: Digest | null; fault: string | null }> {
+): Promise<{ digest: NodeDigest | null; fault: string | null }> {
   if (http === null)
     return {
       digest: null,
@@ -101,8 +101,8 @@ async function fetchDigest(
     };
   for (;;) {
     try {
-      await requestMemberStatus({ id, http }, clusterId);
-      return { digest: (await fetchJson(http, `/api/v1/cluster/digest?index=${index}`)) as Digest, fault: null };
+      await fetchMemberStatus({ id, http }, clusterId);
+      return { digest: (await fetchJson(http, `/api/v1/cluster/digest?index=${index}`)) as NodeDigest, fault: null };
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (error instanceof WrongNodeError) return { digest: null, fault: error.message.replace(/\.$/, '') };
@@ -114,8 +114,8 @@ async function fetchDigest(
 }
 
 function describeDifference(
-  digest: Digest | null,
-  reference: { readonly id: string; readonly digest: Digest | null } | undefined,
+  digest: NodeDigest | null,
+  reference: { readonly id: string; readonly digest: NodeDigest | null } | undefined,
 ) {
   if (digest === null || reference === undefined || reference.digest === null) return null;
   const { id } = reference;
@@ -130,15 +130,15 @@ function describeDifference(
 }
 
 export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
-  const rows = nodes.map(({ id, digest, fault }) => [
+  const rows = nodes.map(({ id, digest, fault: problem }) => [
     id,
     digest?.logHash ?? '-',
     digest?.indexDigest ?? '-',
     digest === null ? '-' : String(digest.references),
-    fault ?? 'equal',
+    problem ?? 'equal',
   ]);
   const unreachableIds = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
-  const isDifferent = nodes.some(({ digest, fault }) => digest !== null && fault !== null);
+  const isDifferent = nodes.some(({ digest, fault: problem }) => digest !== null && problem !== null);
   const result = sound ? 'equal' : isDifferent ? 'not equal' : `${unreachableIds.join(' and ')} could not be compared`;
   const headline = `${nodes.length} nodes at entry ${index}: ${result}.`;
   return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;

@@ -19,7 +19,7 @@ const sendToParent = (message: WorkerMessage): void => void process.send?.(messa
 const [, , dataDir = ''] = process.argv;
 try {
   const { disk, codec } = await openRealPlatform({ dataDir });
-  const verified = await verifyDirectory({
+  const summary = await verifyDirectory({
     disk,
     codec,
     onFinding: (finding) => sendToParent({ kind: 'finding', finding }),
@@ -27,7 +27,7 @@ try {
       if (index % entriesPerProgressMessage === 0) sendToParent({ kind: 'progress', index, last });
     },
   });
-  sendToParent({ kind: 'verified', verified });
+  sendToParent({ kind: 'verified', verified: summary });
 } catch (error) {
   sendToParent({ kind: 'failed', error: error instanceof Error ? error.message : String(error) });
 }

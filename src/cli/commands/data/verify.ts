@@ -19,7 +19,7 @@ import { renderArchiveVerdict, verifyArchive } from './verify-archive.ts';
 import { compareCluster, renderVerdict } from './verify-cluster.ts';
 import type { WorkerMessage } from './verify-worker.ts';
 
-export const verify = defineCommand({
+export const verifyCommand = defineCommand({
   command: 'verify',
   describe: 'Check the data directory of a stopped node, or the nodes and the archive of a running cluster',
   settings: verifySettings,
@@ -27,15 +27,15 @@ export const verify = defineCommand({
     '$0 verify --data ./data/n1': 'the files of a stopped node',
     '$0 verify --url http://10.0.0.1:4318': 'the nodes and the archive of a running cluster',
   },
-  run: async ({ data, url, json, 'skip-archive': shouldSkipArchive }, argv) => {
+  run: async ({ data: dataDir, url, json, 'skip-archive': shouldSkipArchive }, argv) => {
     if (argv['data'] !== undefined && argv['url'] !== undefined)
       throw new ConfigError(
         '--data and --url are both given. Give --data alone to check a directory, or --url alone to compare the nodes of a cluster.',
       );
     // A flag overrides the environment, even when one sets `--data` and the other `--url`.
-    if (url !== null && argv['data'] === undefined && (data === null || argv['url'] !== undefined))
+    if (url !== null && argv['data'] === undefined && (dataDir === null || argv['url'] !== undefined))
       await verifyCluster(url, { json, skipsArchive: shouldSkipArchive });
-    else if (data !== null) await verifyData(data, json);
+    else if (dataDir !== null) await verifyData(dataDir, json);
     else
       throw new ConfigError(
         '--data or --url is missing. Give --data DIR to check the directory of a stopped node, or --url URL to compare the nodes of a running cluster.',
@@ -62,8 +62,8 @@ async function verifyData(dataDir: string, json: boolean): Promise<void> {
   const { findings, verified: summary } = await withDirectoryCopy(dataDir, async (path) => {
     const fileFindings = await checkFiles(path, bar);
     const contents = await checkContents(path, bar);
-    const contentFindings = contents.findings.map(({ what, ...rest }) => ({
-      ...rest,
+    const contentFindings = contents.findings.map(({ what, ...otherFields }) => ({
+      ...otherFields,
       what: what.replaceAll(path, dataDir),
     }));
     return { findings: [...fileFindings, ...contentFindings], verified: contents.verified };
@@ -84,12 +84,12 @@ async function verifyData(dataDir: string, json: boolean): Promise<void> {
 /** Verifies all checksums in the LevelDB files before LevelDB opens them. */
 async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for (const store of ['log', 'index', localStoreNames.log]) {
-    const totalBytes = await measureLevelStore(`${path}/${store}`);
+  for (const storeName of ['log', 'index', localStoreNames.log]) {
+    const totalBytes = await measureLevelStore(`${path}/${storeName}`);
     let checkedBytes = 0;
-    const onRead = (bytes: number): void => bar.show(`files of the ${store}`, (checkedBytes += bytes), totalBytes);
-    const faults = await checkLevelFiles(`${path}/${store}`, { read: onRead });
-    findings.push(...faults.map(({ file, what }): Finding => ({ part: 'files', where: `${store}/${file}`, what })));
+    const onRead = (bytes: number): void => bar.show(`files of the ${storeName}`, (checkedBytes += bytes), totalBytes);
+    const faults = await checkLevelFiles(`${path}/${storeName}`, { read: onRead });
+    findings.push(...faults.map(({ file, what }): Finding => ({ part: 'files', where: `${storeName}/${file}`, what })));
   }
   return findings;
 }
@@ -125,21 +125,25 @@ async function checkContents(
   return { findings, verified: summary };
 }
 
-function formatDeletionStatus({ deletedTraces, uncleanBlocks, lacksDeletions }: VerifiedDirectory): string {
+function formatDeletionStatus({
+  deletedTraces,
+  uncleanBlocks: unpurgedBlockCount,
+  lacksDeletions,
+}: VerifiedDirectory): string {
   if (lacksDeletions)
     return '\nThe list of deleted traces is incomplete, so blocks may still hold such traces. The node fetches it from the other nodes when it runs.';
   if (deletedTraces === 0) return '';
   const traces = `${deletedTraces} deleted ${deletedTraces === 1 ? 'trace' : 'traces'}`;
-  return uncleanBlocks === 0
+  return unpurgedBlockCount === 0
     ? `\nNo block has spans of the ${traces}.`
-    : `\n${uncleanBlocks} blocks still have spans of the ${traces}. The node removes them when it runs.`;
+    : `\n${unpurgedBlockCount} blocks still have spans of the ${traces}. The node removes them when it runs.`;
 }
 
 const repairHint =
   'Start this node while the other nodes run: it repairs damage with their help, or says what else to do. Nothing was changed.';
 
 function formatReport(dataDir: string, findings: readonly Finding[], summary: VerifiedDirectory | null): string {
-  const extent =
+  const checkedSummary =
     summary === null
       ? `${dataDir}: checked in part`
       : summary.entries === 0
@@ -152,8 +156,8 @@ function formatReport(dataDir: string, findings: readonly Finding[], summary: Ve
       ? ''
       : `\n${localBlockCount} blocks of spans may be on this disk alone. The node copies them when it runs.`;
   const deletionNote = summary === null ? '' : formatDeletionStatus(summary);
-  if (findings.length === 0) return `${extent}: sound.${unreplicatedNote}${deletionNote}`;
+  if (findings.length === 0) return `${checkedSummary}: sound.${unreplicatedNote}${deletionNote}`;
   const rows = findings.map(({ part, where, what }) => [part, where, what]);
-  const count = `${findings.length} ${findings.length === 1 ? 'finding' : 'findings'}`;
-  return `${extent}: ${count}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${repairHint}`;
+  const findingCountText = `${findings.length} ${findings.length === 1 ? 'finding' : 'findings'}`;
+  return `${checkedSummary}: ${findingCountText}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${repairHint}`;
 }

@@ -3,7 +3,7 @@ import type { CommandModule } from 'yargs';
 import { devSettings, readDevConfig } from '../../../config/dev-flags.ts';
 import { extractFlags, toYargsOptions } from '../../command.ts';
 
-export const dev: CommandModule = {
+export const devCommand: CommandModule = {
   command: 'dev',
   describe: 'Try Quorate: run three nodes on this machine, with the web UI',
   builder: (parser) =>

@@ -8,7 +8,7 @@ import { tuneHeapForIngest } from '../../../platform/real/heap-growth.ts';
 import { extractFlags, toYargsOptions } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
-export const gateway: CommandModule = {
+export const gatewayCommand: CommandModule = {
   command: 'gateway',
   describe: 'Run a gateway: one address for all nodes',
   builder: (parser) =>

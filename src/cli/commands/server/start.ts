@@ -9,13 +9,13 @@ import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts'
 import { extractFlags, toYargsOptions } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
-export const start: CommandModule = {
+export const startCommand: CommandModule = {
   command: 'start',
   describe: 'Run one node',
   builder: (parser) =>
     Object.entries(flagGroups)
       .reduce(
-        (grouped, [title, names]) => grouped.group(names, `${title}:`),
+        (groupedParser, [title, names]) => groupedParser.group(names, `${title}:`),
         parser.options(toYargsOptions(startSettings)),
       )
       .example(

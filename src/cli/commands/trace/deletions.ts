@@ -6,27 +6,27 @@ import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
-import { sanitize, formatJsonLine } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, formatJsonLine } from '../../output/terminal-text.ts';
 
 /** Lists the copies that operators must delete themselves. */
 const uncoveredCopiesNote =
   'Not reached: backups (run `quorate backup` again for each), older lines of --audit, and what NATS, webhooks and people have copied.';
 
-export const pluralize = (number: number, noun: string): string =>
-  `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;
+export const pluralize = (count: number, noun: string): string =>
+  `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
 
 /** Returns a phrase such as `312 traces with 4,870 spans`. */
 export const formatTraceCount = (traceCount: number, spanCount: number | null = null): string =>
   `${pluralize(traceCount, 'trace')}${spanCount === null ? '' : ` with ${pluralize(spanCount, 'span')}`}`;
 
-export const deletions = defineCommand({
+export const deletionsCommand = defineCommand({
   command: 'deletions [number]',
   describe: 'Show what was deleted, and which disks still have it',
   args: { number: 'Shows one deletion' },
   settings: deletionsSettings,
-  run: async ({ url, json, export: file }, argv) => {
-    if (file !== null) {
-      await exportDeletions(url, file);
+  run: async ({ url, json, export: exportPath }, argv) => {
+    if (exportPath !== null) {
+      await exportDeletions(url, exportPath);
       return;
     }
     const number = typeof argv['number'] === 'string' ? argv['number'] : null;
@@ -48,13 +48,13 @@ function formatDeletionList(records: readonly Deletion[]): string {
   if (records.length === 0) return 'Nothing was deleted.';
   const hasCells = records.some(({ cell }) => cell !== undefined);
   const rows = records.map((record) => [
-    ...(hasCells ? [sanitize(record.cell ?? '')] : []),
+    ...(hasCells ? [sanitizeForTerminal(record.cell ?? '')] : []),
     String(record.deletion),
     formatLocalTime(record.atMs).slice(0, 16),
     String(record.traces),
     String(record.spans),
-    sanitize(record.by ?? ''),
-    sanitize(record.ticket ?? ''),
+    sanitizeForTerminal(record.by ?? ''),
+    sanitizeForTerminal(record.ticket ?? ''),
     formatUnpurgedLocations(record),
   ]);
   return formatTable(
@@ -65,14 +65,14 @@ function formatDeletionList(records: readonly Deletion[]): string {
 
 /** Lists the nodes, and the archive, that still hold the traces. */
 function formatUnpurgedLocations({ nodes, archive }: Deletion): string {
-  const unpurged = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
-  if (archive?.sinceMs === null) unpurged.push('archive');
-  return unpurged.length === 0 ? 'nowhere' : unpurged.join(', ');
+  const unpurgedLocations = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
+  if (archive?.sinceMs === null) unpurgedLocations.push('archive');
+  return unpurgedLocations.length === 0 ? 'nowhere' : unpurgedLocations.join(', ');
 }
 
 function formatDeletion(deletion: Deletion): string {
   const { traces, spans, by, ticket, atMs, nodes, archive } = deletion;
-  const attribution = `${by === null ? '' : ` by ${sanitize(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitize(ticket)})`}`;
+  const attribution = `${by === null ? '' : ` by ${sanitizeForTerminal(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitizeForTerminal(ticket)})`}`;
   const locations = groupByPurgeState(nodes);
   if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
   const width = Math.max(0, ...locations.map(([name]) => name.length));
@@ -104,7 +104,7 @@ function groupByPurgeState(nodes: readonly NodePurgeStatus[]): [names: string, t
 }
 
 function formatArchivePurge({ files, left: remainingFileCount, sinceMs, failure }: ArchivePurgeStatus): string {
-  const failureNote = failure === null ? '' : `. The last try failed, and is repeated: ${sanitize(failure)}`;
+  const failureNote = failure === null ? '' : `. The last try failed, and is repeated: ${sanitizeForTerminal(failure)}`;
   if (remainingFileCount > 0) return `${pluralize(remainingFileCount, 'file')} still to be written again${failureNote}`;
   return sinceMs === null
     ? `still being cleaned${failureNote}`

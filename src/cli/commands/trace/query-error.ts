@@ -1,6 +1,6 @@
 /** Displays an error in a query, at the position that the node reported. */
 import { ApiRequestError } from '../../client/fetch-json.ts';
-import { sanitize, getDisplayWidth, truncateToWidth } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, getDisplayWidth, truncateToWidth } from '../../output/terminal-text.ts';
 
 /** The number of characters of a long query that are shown before the error. */
 const contextCharacters = 30;
@@ -9,9 +9,9 @@ export const defaultTableWidth = 200;
 
 /** Prints a query error, and sets the exit code to 1. Rethrows `error` if it has no position. */
 export function reportQueryError(query: string, error: unknown): void {
-  const rendered = renderQueryError(query, error, process.stderr.columns ?? defaultTableWidth);
-  if (rendered === null) throw error;
-  process.stderr.write(`${rendered}\n`);
+  const renderedError = renderQueryError(query, error, process.stderr.columns ?? defaultTableWidth);
+  if (renderedError === null) throw error;
+  process.stderr.write(`${renderedError}\n`);
   process.exitCode = 1;
 }
 
@@ -21,16 +21,16 @@ function renderQueryError(query: string, error: unknown, width: number): string 
   const { position, length, message = 'The query has a mistake', suggestion } = error.details;
   if (typeof position !== 'number') return null;
   const end = position + (typeof length === 'number' ? length : 1);
-  const prefixCharacters = [...sanitize(query.slice(0, position))];
+  const prefixCharacters = [...sanitizeForTerminal(query.slice(0, position))];
   const prefix =
     prefixCharacters.length > contextCharacters
       ? `…${prefixCharacters.slice(-contextCharacters).join('')}`
       : prefixCharacters.join('');
-  const invalidPart = sanitize(query.slice(position, end));
+  const invalidPart = sanitizeForTerminal(query.slice(position, end));
   const carets = '^'.repeat(Math.max(1, getDisplayWidth(invalidPart)));
-  const hint = typeof suggestion === 'string' ? ` Did you mean ${sanitize(suggestion)}?` : '';
+  const hint = typeof suggestion === 'string' ? ` Did you mean ${sanitizeForTerminal(suggestion)}?` : '';
   return [
-    truncateToWidth(prefix + invalidPart + sanitize(query.slice(end)), width),
+    truncateToWidth(prefix + invalidPart + sanitizeForTerminal(query.slice(end)), width),
     truncateToWidth(' '.repeat(getDisplayWidth(prefix)) + carets, width),
     `${message}.${hint}`,
   ].join('\n');

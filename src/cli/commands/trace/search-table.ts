@@ -7,7 +7,7 @@ import { formatDuration } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { formatLocalDate, formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { renderSparkline, downsample, sumNumbers } from '../../output/sparkline.ts';
-import { sanitize, getDisplayWidth, truncateToWidth, createPainter } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, getDisplayWidth, truncateToWidth, createColorizer } from '../../output/terminal-text.ts';
 import { formatNonzeroCount } from './trace-tree.ts';
 
 export interface SearchTableOptions {
@@ -24,20 +24,20 @@ const minRootColumns = 12;
 /** The column of other services is omitted if less width than this remains. */
 const minDetailColumns = 50;
 
-/** Keeps the last digits, because some systems start trace IDs with a timestamp. */
+/** Abbreviates a trace ID to its last digits, because some systems start trace IDs with a timestamp. */
 export const abbreviateTraceId = (traceId: string): string => `…${traceId.slice(-8)}`;
 
 export class SearchTable {
   readonly #options: SearchTableOptions;
-  readonly #paint: ReturnType<typeof createPainter>;
+  readonly #colorize: ReturnType<typeof createColorizer>;
   /** The widths of the columns for the root span and for the other services. */
   readonly #rootWidth: number;
   readonly #servicesWidth: number;
-  #day = formatLocalDate(Date.now());
+  #lastPrintedDate = formatLocalDate(Date.now());
 
   constructor(options: SearchTableOptions) {
     this.#options = options;
-    this.#paint = createPainter(options.color);
+    this.#colorize = createColorizer(options.color);
     const availableColumns = options.width - getDisplayWidth(this.#padCells('', '', '', '', '', '').join('  ')) - 2;
     this.#rootWidth =
       availableColumns < minDetailColumns
@@ -49,7 +49,7 @@ export class SearchTable {
   renderHeader(): string {
     const cells = this.#padCells('', 'TIME (LOCAL)', 'TRACE', 'DURATION', 'SPANS', 'ERR');
     cells.push(...(this.#servicesWidth === 0 ? ['ROOT'] : ['ROOT'.padEnd(this.#rootWidth), 'OTHER SERVICES']));
-    return this.#paint('dim', cells.join('  '));
+    return this.#colorize('dim', cells.join('  '));
   }
 
   renderRow(rowNumber: number, trace: TraceOverview): string {
@@ -65,19 +65,21 @@ export class SearchTable {
       String(spans),
       errors === 0 ? '-' : String(errors),
     );
-    if (errors > 0) cells.push(this.#paint('red', cells.pop() ?? ''));
+    if (errors > 0) cells.push(this.#colorize('red', cells.pop() ?? ''));
     cells.push(this.#renderRootCell(root));
     if (this.#servicesWidth > 0) {
       const otherServices = services.map(([name]) => name).filter((name) => name !== root?.service);
-      cells.push(this.#paint('dim', truncateToWidth(sanitize(otherServices.join(', ')), this.#servicesWidth)));
+      cells.push(
+        this.#colorize('dim', truncateToWidth(sanitizeForTerminal(otherServices.join(', ')), this.#servicesWidth)),
+      );
     }
     return `${this.#renderDateLine(startMs)}${cells.join('  ').trimEnd()}`;
   }
 
-  #padCells(number: string, time: string, id: string, duration: string, spans: string, errors: string): string[] {
+  #padCells(rowNumber: string, time: string, id: string, duration: string, spans: string, errors: string): string[] {
     const { isCompact } = this.#options;
     return [
-      number.padStart(3),
+      rowNumber.padStart(3),
       time.padEnd(isCompact ? 12 : 23),
       id.padEnd(isCompact ? 9 : 32),
       duration.padStart(8),
@@ -87,21 +89,21 @@ export class SearchTable {
   }
 
   #renderRootCell(root: TraceOverview['root']): string {
-    const service = root === null ? '' : sanitize(root.service);
+    const service = root === null ? '' : sanitizeForTerminal(root.service);
     const text = truncateToWidth(
-      root === null ? '(no root span)' : `${service} ${sanitize(root.name)}`,
+      root === null ? '(no root span)' : `${service} ${sanitizeForTerminal(root.name)}`,
       this.#rootWidth,
     );
     const pad = this.#servicesWidth === 0 ? '' : ' '.repeat(Math.max(0, this.#rootWidth - getDisplayWidth(text)));
-    return this.#paint('cyan', text.slice(0, service.length)) + text.slice(service.length) + pad;
+    return this.#colorize('cyan', text.slice(0, service.length)) + text.slice(service.length) + pad;
   }
 
   /** Compact rows show only the time of day, so a separate line marks each change of date. */
   #renderDateLine(startMs: number): string {
-    const day = formatLocalDate(startMs);
-    if (!this.#options.isCompact || day === this.#day) return '';
-    this.#day = day;
-    return `${this.#paint('bold', day)}\n`;
+    const date = formatLocalDate(startMs);
+    if (!this.#options.isCompact || date === this.#lastPrintedDate) return '';
+    this.#lastPrintedDate = date;
+    return `${this.#colorize('bold', date)}\n`;
   }
 }
 
@@ -136,9 +138,9 @@ export function renderHistogram(histogram: Histogram, { width, color }: SearchTa
     Math.min(maxHistogramColumns, width - fromLabel.length - toLabel.length - summary.length - 4),
   );
   const errorsPerColumn = downsample(errors, columns);
-  const paint = createPainter(color);
+  const colorize = createColorizer(color);
   const bars = [...renderSparkline(downsample(counts, columns))].map((bar, index) =>
-    (errorsPerColumn[index] ?? 0) > 0 ? paint('red', bar) : bar,
+    (errorsPerColumn[index] ?? 0) > 0 ? colorize('red', bar) : bar,
   );
   return `${fromLabel} ${bars.join('')} ${toLabel}  ${summary}`;
 }

@@ -21,12 +21,12 @@ import {
   sumNumbers,
 } from '../../output/sparkline.ts';
 import { formatTable } from '../../output/table.ts';
-import { sanitize, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
 import { formatErrorRate, incompleteCountsHint } from './trace-groups.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 
 /** The response of `GET /api/v1/services` and `/api/v1/services/NAME/red`. */
-interface CallRates {
+interface RedMetricsResponse {
   readonly stepMs: number;
   readonly series: readonly Series[];
   /** Set if there are more names than the node tracks. */
@@ -56,45 +56,50 @@ interface Series {
 const statisticsWidth = 48;
 const minNameColumns = 15;
 
-export const services = defineCommand({
+export const servicesCommand = defineCommand({
   command: 'services [name]',
   describe: 'Show calls, errors and durations of each service, or of each operation of one service',
   args: { name: 'A service: its operations are shown' },
   settings: servicesSettings,
-  run: async ({ url, last: lastMs, json }, argv) => {
+  run: async ({ url, last: lookbackMs, json }, argv) => {
     const name = typeof argv['name'] === 'string' ? argv['name'] : null;
     const nowMs = Date.now();
     const parameters = formatQueryString({
       by: name === null ? null : 'operation',
-      from: new Date(nowMs - lastMs).toISOString(),
+      from: new Date(nowMs - lookbackMs).toISOString(),
       to: new Date(nowMs).toISOString(),
     });
     const path = name === null ? '/api/v1/services' : `/api/v1/services/${encodeURIComponent(name)}/red`;
     const {
       stepMs,
       series,
-      more,
-      counted = 'all',
-      summarisedFrom = null,
-    } = (await fetchJson(url, path + parameters)) as CallRates;
-    const rows = series.map((item) => summarizeSeries(item, lastMs)).toSorted((a, b) => b.calls - a.calls);
+      more: hasMoreNames,
+      counted: countAccuracy = 'all',
+      summarisedFrom: countedFromMs = null,
+    } = (await fetchJson(url, path + parameters)) as RedMetricsResponse;
+    const rows = series.map((item) => summarizeSeries(item, lookbackMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
-      const output = { lastMs, stepMs, [name === null ? 'services' : 'operations']: rows, more };
+      const output = {
+        lastMs: lookbackMs,
+        stepMs,
+        [name === null ? 'services' : 'operations']: rows,
+        more: hasMoreNames,
+      };
       await printAll([formatJsonLine(output)]);
     } else if (rows.length === 0) {
-      const subject = name === null ? 'No service' : `No operation of ${sanitize(name)}`;
-      const period = `in the last ${formatDurationFlag(lastMs)}`;
+      const subject = name === null ? 'No service' : `No operation of ${sanitizeForTerminal(name)}`;
+      const period = `in the last ${formatDurationFlag(lookbackMs)}`;
       await printAll([
-        more === true
+        hasMoreNames === true
           ? `The node did not count the calls of each name ${period}, because their names were very long, or too many. \`quorate trace search\` finds them.\n`
           : `${subject} was called ${period}. Try a longer time with --last${name === null ? '' : ', or look for the name with `quorate services`'}.\n`,
       ]);
     } else {
       const notes = [
-        more === true ? 'Some calls are missing here, because their names are very long, or too many.\n' : '',
-        counted === 'all' ? '' : `Some exports came twice: these are ${formatCountAccuracy(counted)}.\n`,
-        (summarisedFrom ?? 0) > nowMs - lastMs
-          ? `Since ${formatShortTime(summarisedFrom ?? 0)}.${incompleteCountsHint}\n`
+        hasMoreNames === true ? 'Some calls are missing here, because their names are very long, or too many.\n' : '',
+        countAccuracy === 'all' ? '' : `Some exports came twice: these are ${formatCountAccuracy(countAccuracy)}.\n`,
+        (countedFromMs ?? 0) > nowMs - lookbackMs
+          ? `Since ${formatShortTime(countedFromMs ?? 0)}.${incompleteCountsHint}\n`
           : '',
       ];
       await printAll([`${renderRows(rows, name === null ? 'SERVICE' : 'OPERATION')}\n${notes.join('')}`]);
@@ -102,7 +107,7 @@ export const services = defineCommand({
   },
 });
 
-interface Summary {
+interface SeriesSummary {
   readonly name: string;
   readonly kind: string | undefined;
   readonly calls: number;
@@ -117,35 +122,38 @@ interface Summary {
   readonly overTime: readonly number[];
 }
 
-function summarizeSeries({ name, kind, calls, errors, durations, fineDurations }: Series, lastMs: number): Summary {
+function summarizeSeries(
+  { name, kind, calls, errors, durations, fineDurations }: Series,
+  lookbackMs: number,
+): SeriesSummary {
   const histogram = mergeDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
-  const total = sumNumbers(calls);
+  const callCount = sumNumbers(calls);
   return {
     name,
     kind,
-    calls: total,
+    calls: callCount,
     errors: sumNumbers(errors),
-    callsPerSecond: total / (lastMs / 1_000),
+    callsPerSecond: callCount / (lookbackMs / 1_000),
     p50Ns: computeQuantileNs(histogram, 0.5),
     p95Ns: computeQuantileNs(histogram, 0.95),
     p99Ns: computeQuantileNs(histogram, 0.99),
-    longestNs: total === 0 ? null : histogram.longestNs,
+    longestNs: callCount === 0 ? null : histogram.longestNs,
     overTime: calls,
   };
 }
 
-function renderRows(rows: readonly Summary[], title: string): string {
+function renderRows(rows: readonly SeriesSummary[], title: string): string {
   const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, statisticsWidth });
   const names = rows.map(({ name }) => name);
   /** Appends the span kind if an operation has several kinds. */
-  const formatName = ({ name, kind }: Summary): string => {
+  const formatName = ({ name, kind }: SeriesSummary): string => {
     const isUnique = kind === undefined || names.indexOf(name) === names.lastIndexOf(name);
-    return `${sanitize(name) || '(without a name)'}${isUnique ? '' : ` (${kind})`}`;
+    return `${sanitizeForTerminal(name) || '(without a name)'}${isUnique ? '' : ` (${kind})`}`;
   };
   return formatTable(
     [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(hasSparkline ? [sparklineTitle] : [])],
     rows.map(({ calls, errors, callsPerSecond, p50Ns, p95Ns, p99Ns, overTime }, rowIndex) => [
-      truncateToWidth(formatName(rows[rowIndex] as Summary), nameColumns),
+      truncateToWidth(formatName(rows[rowIndex] as SeriesSummary), nameColumns),
       formatRate(callsPerSecond),
       formatErrorRate(errors, calls),
       ...[p50Ns, p95Ns, p99Ns].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),

@@ -17,12 +17,12 @@ import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } 
 import { formatShortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { reportQueryError } from './query-error.ts';
-import { sanitize } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 
 type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
 
-const path = '/api/v1/deletions';
+const deletionsPath = '/api/v1/deletions';
 /** A node sends nothing while it reads the archive, or while it appends all trace IDs to the log. */
 const idleTimeoutMs = clientTimeoutMs + limits.archiveSearchMs;
 
@@ -38,10 +38,10 @@ export const traceDelete = defineCommand({
   epilogue: examples,
   run: async (settings, argv) => {
     const traceIdArgument = typeof argv['trace-id'] === 'string' ? argv['trace-id'] : null;
-    const { where } = settings;
-    if ((traceIdArgument === null) === (where === null))
+    const { where: condition } = settings;
+    if ((traceIdArgument === null) === (condition === null))
       throw new ConfigError('Give a trace id, or --where CONDITION for all traces that match.');
-    if (where !== null) return deleteWhere(where, settings);
+    if (condition !== null) return deleteWhere(condition, settings);
     if (settings.from !== null || settings.to !== null || settings.confirm !== null)
       throw new ConfigError(
         '--from, --to and --confirm need --where. With a trace id, the whole trace is deleted at once.',
@@ -55,51 +55,55 @@ export const traceDelete = defineCommand({
     // Only a server older than 0.7.0 responds with 404.
     const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
-    const result = (await fetchJson(url, path, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
-    // Without an archive, the tombstone of an older server covers the whole cluster as well.
-    const { complete, gaps } = summarizeGaps(result.archive === null ? (result.gaps ?? []) : readGaps(result));
-    if (result.spans > 0) printResult(result, complete);
+    const result = (await fetchJson(url, deletionsPath, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
+    // An older server reports no gaps. If it has no archive, its tombstone covers the whole cluster, so none are
+    // assumed.
+    const { complete: isComplete, gaps } = summarizeGaps(
+      result.archive === null ? (result.gaps ?? []) : readGaps(result),
+    );
+    if (result.spans > 0) printResult(result, isComplete);
     else
       process.stdout.write(
         `No span of trace ${traceId} was found. Its ID was recorded as deletion ${result.deletion}, so backups drop the trace and new spans of it are rejected. If you expected it to be stored, check the ID.\n`,
       );
     printGaps(gaps);
-    requireComplete(gaps);
+    requireCompleteDeletion(gaps);
   },
 });
 
-async function deleteWhere(where: string, settings: DeleteSettings): Promise<void> {
+async function deleteWhere(condition: string, settings: DeleteSettings): Promise<void> {
   const traceIds = new TraceIdList();
-  const preview = await findMatches(where, settings, traceIds).catch((error: unknown) =>
-    reportQueryError(where, error),
+  const preview = await findMatches(condition, settings, traceIds).catch((error: unknown) =>
+    reportQueryError(condition, error),
   );
   if (preview === undefined) return;
-  const { traces, spans, unfinished } = preview;
-  const { url, ticket, confirm } = settings;
+  const { traces, spans, unfinished: unfinishedDeletion } = preview;
+  const { url, ticket, confirm: confirmedCount } = settings;
   const searchGaps = readGaps(preview);
-  const isEmpty = traces === 0 && unfinished === undefined;
-  if (confirm !== null && confirm !== traces && confirm !== unfinished?.confirm) {
+  const isEmpty = traces === 0 && unfinishedDeletion === undefined;
+  if (confirmedCount !== null && confirmedCount !== traces && confirmedCount !== unfinishedDeletion?.confirm) {
     printGaps(searchGaps);
     throw new CommandError(
-      `${formatTraceCount(traces)} match, not ${confirm}, so nothing was deleted. Look at them, then confirm their number.`,
+      `${formatTraceCount(traces)} match, not ${confirmedCount}, so nothing was deleted. Look at them, then confirm their number.`,
     );
   }
   process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(preview)}\n`);
   printGaps(searchGaps);
   if (
     isEmpty ||
-    (confirm === null && !(await promptForConfirmation(traces === 0 ? (unfinished?.confirm ?? 0) : traces)))
+    (confirmedCount === null &&
+      !(await promptForConfirmation(traces === 0 ? (unfinishedDeletion?.confirm ?? 0) : traces)))
   ) {
-    requireComplete(searchGaps);
+    requireCompleteDeletion(searchGaps);
     return;
   }
-  const requestPath = `${path}${formatQueryString({ ticket, spans: String(spans) })}`;
+  const requestPath = `${deletionsPath}${formatQueryString({ ticket, spans: String(spans) })}`;
   const result = (await fetchJson(url, requestPath, { body: traceIds.bytes, idleTimeoutMs })) as DeletionResult;
-  const { complete, gaps } = summarizeGaps([...searchGaps, ...readGaps(result)]);
-  printResult(result, complete);
-  const printed = new Set(searchGaps.map(formatGap));
-  printGaps(gaps.filter((gap) => !printed.has(formatGap(gap))));
-  requireComplete(gaps);
+  const { complete: isComplete, gaps } = summarizeGaps([...searchGaps, ...readGaps(result)]);
+  printResult(result, isComplete);
+  const printedMessages = new Set(searchGaps.map(formatGap));
+  printGaps(gaps.filter((gap) => !printedMessages.has(formatGap(gap))));
+  requireCompleteDeletion(gaps);
 }
 
 async function promptForConfirmation(traceCount: number): Promise<boolean> {
@@ -114,14 +118,14 @@ async function promptForConfirmation(traceCount: number): Promise<boolean> {
 
 /** Returns the totals of the matches, and adds their IDs to `traceIds`. */
 async function findMatches(
-  where: string,
+  condition: string,
   { url, from, to }: DeleteSettings,
   traceIds: TraceIdList,
 ): Promise<DeletionPreview> {
   const bar = new ProgressBar();
-  const body = { where, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
+  const body = { where: condition, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
   try {
-    for await (const line of fetchLines(url, `${path}/found`, { body, idleTimeoutMs })) {
+    for await (const line of fetchLines(url, `${deletionsPath}/found`, { body, idleTimeoutMs })) {
       const chunk = line as DeletionPreviewChunk | DeletionPreview;
       if (!('traceIds' in chunk)) return chunk;
       traceIds.add(chunk.traceIds);
@@ -146,18 +150,23 @@ function formatNoMatch(gaps: readonly DeletionGap[]): string {
   return 'No trace matches, so there is nothing to delete.';
 }
 
-function formatMatches({ traces, spans, matching, unfinished }: DeletionPreview): string {
+function formatMatches({
+  traces,
+  spans,
+  matching: matchingSpanCount,
+  unfinished: unfinishedDeletion,
+}: DeletionPreview): string {
   const lines: string[] = [];
   if (traces > 0) {
-    const matches = `${pluralize(matching, 'span')} in ${formatTraceCount(traces)} ${matching === 1 ? 'matches' : 'match'}.`;
+    const matches = `${pluralize(matchingSpanCount, 'span')} in ${formatTraceCount(traces)} ${matchingSpanCount === 1 ? 'matches' : 'match'}.`;
     const subject =
       spans === 1 ? 'It' : `All ${pluralize(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
     lines.push(`${matches} ${subject} will be deleted.`);
   }
-  if (unfinished !== undefined) {
-    const cells = `${unfinished.cells.length === 1 ? 'cell' : 'cells'} ${sanitize(unfinished.cells.join(', '))}`;
+  if (unfinishedDeletion !== undefined) {
+    const cells = `${unfinishedDeletion.cells.length === 1 ? 'cell' : 'cells'} ${sanitizeForTerminal(unfinishedDeletion.cells.join(', '))}`;
     lines.push(
-      `An earlier deletion of ${formatTraceCount(unfinished.traces)} is unfinished in ${cells}, and will be completed.`,
+      `An earlier deletion of ${formatTraceCount(unfinishedDeletion.traces)} is unfinished in ${cells}, and will be completed.`,
     );
   }
   return lines.join('\n');
@@ -174,7 +183,7 @@ function printResult({ deletion, cell, traces, spans }: DeletionResult, isComple
 }
 
 function formatGap({ mayRemainReadable, cell, message }: DeletionGap): string {
-  return sanitize(
+  return sanitizeForTerminal(
     `${mayRemainReadable ? 'Incomplete' : 'Note'}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`,
   );
 }
@@ -184,10 +193,10 @@ function printGaps(gaps: readonly DeletionGap[]): void {
 }
 
 /** Throws if a match may remain readable, so that the command exits with code 1. */
-function requireComplete(gaps: readonly DeletionGap[]): void {
+function requireCompleteDeletion(gaps: readonly DeletionGap[]): void {
   const reasons = new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
   if (reasons.size > 0)
     throw new CommandError(
-      `Matching spans may remain readable in the cluster or its archive (${sanitize([...reasons].join(', '))}).`,
+      `Matching spans may remain readable in the cluster or its archive (${sanitizeForTerminal([...reasons].join(', '))}).`,
     );
 }

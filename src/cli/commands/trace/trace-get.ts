@@ -14,7 +14,7 @@ import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
 import { printAll } from '../../output/print.ts';
-import { sanitize, shouldUseColor } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, shouldUseColor } from '../../output/terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
 
 const defaultWidth = 120;
@@ -90,8 +90,8 @@ async function compareWithBaseline(url: string, trace: Uint8Array, consistency: 
       { kind: 'operation', test: { kind: 'equals', text: name } },
     ],
   } as const;
-  const q = formatQuery({ traces: { kind: 'some', spans: operationFilter }, lastMs: null });
-  const path = `/api/v1/usual${formatQueryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
+  const queryText = formatQuery({ traces: { kind: 'some', spans: operationFilter }, lastMs: null });
+  const path = `/api/v1/usual${formatQueryString({ q: queryText, at: String(startNs).padStart(17, '0'), consistency })}`;
   try {
     const response = await fetchJson(url, path, { signal: AbortSignal.timeout(baselineTimeoutMs) });
     const { operations } = response as { readonly operations: readonly OperationBaseline[] };
@@ -101,7 +101,7 @@ async function compareWithBaseline(url: string, trace: Uint8Array, consistency: 
       countShorterThan(baseline.fineDurations, Number(endNs - startNs)),
       baseline.calls,
     );
-    return `${sanitize(`${service} ${name}`)} was ${percentileRank}.`;
+    return `${sanitizeForTerminal(`${service} ${name}`)} was ${percentileRank}.`;
   } catch {
     // Nodes older than 0.4.0 lack this route.
     return null;

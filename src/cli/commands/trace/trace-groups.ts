@@ -8,7 +8,7 @@ import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { computeColumnLayout, renderSparkline, sparklineTitle, downsample } from '../../output/sparkline.ts';
 import { formatTable } from '../../output/table.ts';
-import { sanitize, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
 import { formatQueryString, type SearchParameters } from '../../client/trace-pages.ts';
 import { formatNonzeroCount } from './trace-tree.ts';
 
@@ -23,8 +23,8 @@ const minNameColumns = 10;
 export const incompleteCountsHint = ' Older spans are not counted yet: try a shorter time.';
 
 /** Returns a percentage such as `1.0 %`. A nonzero rate is never rounded to zero. */
-export function formatErrorRate(errorCount: number, total: number): string {
-  const percent = (100 * errorCount) / total;
+export function formatErrorRate(errorCount: number, callCount: number): string {
+  const percent = (100 * errorCount) / callCount;
   return errorCount === 0 ? '-' : percent < 0.1 ? '<0.1 %' : `${percent.toFixed(1)} %`;
 }
 
@@ -54,7 +54,7 @@ export async function showGroups(
     return;
   }
   const rows = [
-    ...shownGroups.map((group) => formatRow(sanitize(group.value) || '(empty)', group)),
+    ...shownGroups.map((group) => formatRow(sanitizeForTerminal(group.value) || '(empty)', group)),
     ...(overflowGroup === null ? [] : [formatRow('(others)', overflowGroup)]),
     ...(unsetGroup === null ? [] : [formatRow('(not set)', unsetGroup)]),
   ];
@@ -65,7 +65,7 @@ export async function showGroups(
     return;
   }
   const header = [
-    sanitize(groupKey).toUpperCase(),
+    sanitizeForTerminal(groupKey).toUpperCase(),
     'CALLS',
     'ERRORS',
     'P50',
@@ -85,21 +85,21 @@ function summarizeGroup(group: GroupStatistics): object {
 
 function formatRow(title: string, group: GroupStatistics): string[] {
   const { calls, longestNs, p50Ns, p95Ns } = group;
-  const [total, errorCount] = [sumCalls(group), sumErrors(group)];
+  const [callCount, errorCount] = [sumCalls(group), sumErrors(group)];
   const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, statisticsWidth });
   return [
     truncateToWidth(title, nameColumns),
-    String(total),
-    formatErrorRate(errorCount, total),
+    String(callCount),
+    formatErrorRate(errorCount, callCount),
     ...[p50Ns, p95Ns, longestNs].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
     ...(hasSparkline ? [renderSparkline(downsample(calls, sparklineTitle.length))] : []),
   ];
 }
 
 /** Returns a phrase such as `20 of 34 values, estimated from 12 % of the spans,`. */
-function describeCoverage({ groups, counted, more }: GroupsResponse, shownCount: number): string {
+function describeCoverage({ groups, counted, more: hasUncountedSpans }: GroupsResponse, shownCount: number): string {
   if (groups.length === 0) return 'No matching span has this key';
   const values = `${shownCount === groups.length ? '' : `${shownCount} of `}${formatNonzeroCount(groups.length, 'value')}`;
   const accuracy = formatCountAccuracy(counted);
-  return `${values}${more === true ? ', some with more spans than were counted,' : ''}${accuracy === '' ? '' : `, ${accuracy},`}`;
+  return `${values}${hasUncountedSpans === true ? ', some with more spans than were counted,' : ''}${accuracy === '' ? '' : `, ${accuracy},`}`;
 }

@@ -7,14 +7,14 @@ import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fet
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
-import { sanitize } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 interface HoldsResponse {
   /** Only a gateway with --cells reports `cells`. */
   readonly holds: readonly (Hold & { readonly cells?: readonly string[] })[];
 }
 
-const path = '/api/v1/cluster/holds';
+const holdsPath = '/api/v1/cluster/holds';
 const args = { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' };
 
 export const traceHold = defineCommand({
@@ -25,7 +25,7 @@ export const traceHold = defineCommand({
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
     const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
-    const holds = await requestHolds(url, path, { body: { traceId, ticket }, notFoundMessage });
+    const holds = await requestHolds(url, holdsPath, { body: { traceId, ticket }, notFoundMessage });
     process.stdout.write(`Trace ${traceId} is held for ${formatTickets(holds)}.\n`);
   },
 });
@@ -38,14 +38,14 @@ export const traceRelease = defineCommand({
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
     const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
-    const remaining = await requestHolds(url, `${path}/${traceId}${query}`, {
+    const remainingHolds = await requestHolds(url, `${holdsPath}/${traceId}${query}`, {
       method: 'DELETE',
       notFoundMessage: `Trace ${traceId} is not held. \`quorate trace holds\` lists all that are.`,
     });
     process.stdout.write(
-      remaining.length === 0
+      remainingHolds.length === 0
         ? `Trace ${traceId} is released.\n`
-        : `That hold has ended. Trace ${traceId} is still held for ${formatTickets(remaining)}.\n`,
+        : `That hold has ended. Trace ${traceId} is still held for ${formatTickets(remainingHolds)}.\n`,
     );
   },
 });
@@ -55,7 +55,7 @@ export const traceHolds = defineCommand({
   describe: 'List the traces that are held',
   settings: holdsSettings,
   run: async ({ url, json }) => {
-    const holds = await requestHolds(url, path, {}).catch(async (error: unknown) => {
+    const holds = await requestHolds(url, holdsPath, {}).catch(async (error: unknown) => {
       await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
       throw error;
     });
@@ -74,9 +74,9 @@ async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise
   const rows = holds.map(({ traceId, sinceMs, by, ticket, cells = [] }) => [
     traceId,
     formatShortTime(sinceMs),
-    sanitize(by),
-    sanitize(ticket),
-    ...(hasCells ? [sanitize(cells.join(', '))] : []),
+    sanitizeForTerminal(by),
+    sanitizeForTerminal(ticket),
+    ...(hasCells ? [sanitizeForTerminal(cells.join(', '))] : []),
   ]);
   await printAll([`${formatTable(['TRACE', 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])], rows)}\n`]);
 }
@@ -92,4 +92,4 @@ const requestHolds = async (url: string, requestPath: string, options: FetchOpti
   ((await fetchJson(url, requestPath, options)) as HoldsResponse).holds;
 
 const formatTickets = (holds: readonly Hold[]): string =>
-  new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(sanitize(ticket))));
+  new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(sanitizeForTerminal(ticket))));

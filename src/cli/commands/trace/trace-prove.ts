@@ -7,7 +7,7 @@ import { pluralize } from './deletions.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
-import { sanitize } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 interface ProofResponse {
   readonly proof: string | null;
@@ -34,8 +34,10 @@ export const traceProve = defineCommand({
     const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, {
       notFoundMessage,
     })) as ProofResponse;
-    const { proof, unproven, provableFromMs, skippedFiles = [], cells = [] } = response;
-    const pendingCells = cells.filter((cellResult) => cellResult.unproven > 0).map(({ cell }) => sanitize(cell));
+    const { proof, unproven: unprovenSpanCount, provableFromMs, skippedFiles = [], cells = [] } = response;
+    const pendingCells = cells
+      .filter((cellResult) => cellResult.unproven > 0)
+      .map(({ cell }) => sanitizeForTerminal(cell));
     const location =
       pendingCells.length === 0 ? '' : ` in ${pendingCells.length === 1 ? 'cell' : 'cells'} ${pendingCells.join(', ')}`;
     const reason =
@@ -45,9 +47,10 @@ export const traceProve = defineCommand({
     if (proof !== null) await printAll([proof]);
     if (skippedFiles.length > 0)
       throw new CommandError(
-        `Spans of this trace may be missing from the proof: ${sanitize(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
+        `Spans of this trace may be missing from the proof: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
       );
     if (proof === null) throw new CommandError(`Trace ${traceId} ${reason}`);
-    if (unproven > 0) process.stderr.write(`${pluralize(unproven, 'more span')} of this trace${location} ${reason}\n`);
+    if (unprovenSpanCount > 0)
+      process.stderr.write(`${pluralize(unprovenSpanCount, 'more span')} of this trace${location} ${reason}\n`);
   },
 });

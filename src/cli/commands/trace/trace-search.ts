@@ -24,7 +24,7 @@ import {
   fetchArchiveScanEstimate,
   formatQueryString,
   type SearchParameters,
-  TracePages,
+  TracePager,
 } from '../../client/trace-pages.ts';
 import { formatNonzeroCount } from './trace-tree.ts';
 
@@ -65,20 +65,20 @@ export const traceSearch = defineCommand({
       await printArchiveScanEstimate(settings.url, { q: query, from, to }).catch((error: unknown) =>
         reportQueryError(query, error),
       );
-    const pages = new TracePages(settings.url, parameters);
+    const pager = new TracePager(settings.url, parameters);
     const bar = new ProgressBar();
     process.once('SIGINT', () => {
       bar.clear();
       process.kill(process.pid, 'SIGINT');
     });
     try {
-      await (settings.json ? printJson(pages, settings, bar) : browse(pages, { settings, parameters, bar }));
+      await (settings.json ? printJson(pager, settings, bar) : browseResults(pager, { settings, parameters, bar }));
     } catch (error) {
       bar.clear();
       reportQueryError(query, error);
     }
-    if (pages.skippedFiles.length > 0)
-      throw new CommandError(`The result is incomplete: ${describeFaults(pages.skippedFiles)}. ${archiveRepairHint}`);
+    if (pager.skippedFiles.length > 0)
+      throw new CommandError(`The result is incomplete: ${describeFaults(pager.skippedFiles)}. ${archiveRepairHint}`);
   },
 });
 
@@ -91,35 +91,35 @@ const formatSize = (bytes: number): string =>
 async function printArchiveScanEstimate(url: string, parameters: SearchParameters): Promise<void> {
   const { hasArchive, files: fileCount, bytes } = await fetchArchiveScanEstimate(url, parameters);
   if (!hasArchive) throw new CommandError('This cluster has no archive. Search without --archive.');
-  const extent =
+  const scanSummary =
     fileCount === 0
       ? 'no file to read'
       : `${formatNonzeroCount(fileCount, 'file')}, at most ${formatSize(bytes)} to read`;
-  process.stderr.write(`The archive has ${extent}.\n`);
+  process.stderr.write(`The archive has ${scanSummary}.\n`);
 }
 
 /** Yields the next traces, and shows a status line on stderr while the search continues without results. */
-async function* fetchWithProgress(pages: TracePages, limit: number, bar: ProgressBar): AsyncGenerator<TraceOverview> {
+async function* fetchWithProgress(pager: TracePager, limit: number, bar: ProgressBar): AsyncGenerator<TraceOverview> {
   const onContinue = (): void => {
-    if (pages.searchedToMs !== null) bar.showStatus(`searched back to ${formatShortTime(pages.searchedToMs)}`);
+    if (pager.searchedBackToMs !== null) bar.showStatus(`searched back to ${formatShortTime(pager.searchedBackToMs)}`);
   };
-  for await (const trace of pages.fetchNext(limit, onContinue)) {
+  for await (const trace of pager.fetchNext(limit, onContinue)) {
     bar.clear();
     yield trace;
   }
   bar.clear();
 }
 
-async function printJson(pages: TracePages, { limit }: SearchSettings, bar: ProgressBar): Promise<void> {
+async function printJson(pager: TracePager, { limit }: SearchSettings, bar: ProgressBar): Promise<void> {
   const generateLines = async function* (): AsyncGenerator<string> {
-    for await (const trace of fetchWithProgress(pages, limit, bar)) yield formatJsonLine(trace);
+    for await (const trace of fetchWithProgress(pager, limit, bar)) yield formatJsonLine(trace);
   };
   // Written to stderr, because programs parse stdout.
   if (
     (await printAll(generateLines())) &&
-    (pages.hasMore || pages.patternBytes !== null || pages.olderTraces === 'archived')
+    (pager.hasMore || pager.patternBytes !== null || pager.olderTracesState === 'archived')
   )
-    process.stderr.write(`${describeCoverage(pages)}${pages.hasMore ? moreHint : ''}\n`);
+    process.stderr.write(`${describeCoverage(pager)}${pager.hasMore ? moreHint : ''}\n`);
 }
 
 interface BrowseOptions {
@@ -129,7 +129,7 @@ interface BrowseOptions {
 }
 
 /** Prints a page. On a terminal, then prompts for a trace to open or for the next page, until the user quits. */
-async function browse(pages: TracePages, { settings, parameters, bar }: BrowseOptions): Promise<void> {
+async function browseResults(pager: TracePager, { settings, parameters, bar }: BrowseOptions): Promise<void> {
   const { url, limit, consistency } = settings;
   const width = process.stdout.columns ?? defaultTableWidth;
   const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
@@ -142,43 +142,43 @@ async function browse(pages: TracePages, { settings, parameters, bar }: BrowseOp
     : fetchHistogram(url, parameters, { ...options, signal: controller.signal });
 
   const renderPage = async function* (): AsyncGenerator<string> {
-    let isFirst = true;
-    for await (const trace of fetchWithProgress(pages, limit, bar)) {
-      if (isFirst) {
+    let isFirstRow = true;
+    for await (const trace of fetchWithProgress(pager, limit, bar)) {
+      if (isFirstRow) {
         const timer = setTimeout(() => controller.abort(), histogramTimeoutMs);
         const line = traces.length === 0 ? await histogram : null;
         clearTimeout(timer);
         yield `${line === null ? '' : `${line}\n\n`}${table.renderHeader()}\n`;
       }
-      isFirst = false;
+      isFirstRow = false;
       traces.push(trace);
       yield `${table.renderRow(traces.length, trace)}\n`;
     }
     const result =
-      traces.length === 0 && pages.skippedFiles.length === 0
+      traces.length === 0 && pager.skippedFiles.length === 0
         ? describeEmptyResult(parameters)
         : `\n${formatNonzeroCount(traces.length, 'trace')}.`;
-    yield `${result} ${describeCoverage(pages)}${pages.hasMore && !isInteractive ? moreHint : ''}\n`;
+    yield `${result} ${describeCoverage(pager)}${pager.hasMore && !isInteractive ? moreHint : ''}\n`;
   };
 
   const isPrinted = await printAll(renderPage()).finally(() => controller.abort());
   if (!isPrinted || !isInteractive || traces.length === 0) return;
   for (;;) {
     const input = await promptUser(
-      pages.hasMore ? 'Number: open the trace. Enter: more traces. q: end. ' : 'Number: open the trace. Enter: end. ',
+      pager.hasMore ? 'Number: open the trace. Enter: more traces. q: end. ' : 'Number: open the trace. Enter: end. ',
     );
     const isNextPageRequested = input === '' || input === 'm';
-    if (input === null || input === 'q' || (isNextPageRequested && !pages.hasMore)) return;
+    if (input === null || input === 'q' || (isNextPageRequested && !pager.hasMore)) return;
     if (isNextPageRequested) {
       await printAll(renderPage());
       continue;
     }
-    const chosen =
+    const selectedTrace =
       traces[Number(input) - 1] ??
       traces.find(({ traceId }) => abbreviateTraceId(traceId) === `…${input.replace('…', '')}`);
     try {
-      if (chosen === undefined) throw new CommandError(`Type a number from 1 to ${traces.length}.`);
-      await showTrace(url, { traceId: chosen.traceId, consistency, format: 'tree' });
+      if (selectedTrace === undefined) throw new CommandError(`Type a number from 1 to ${traces.length}.`);
+      await showTrace(url, { traceId: selectedTrace.traceId, consistency, format: 'tree' });
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       process.stdout.write(`${error.message}\n`);
@@ -188,13 +188,20 @@ async function browse(pages: TracePages, { settings, parameters, bar }: BrowseOp
 }
 
 /** Describes how much of the time range was searched. */
-function describeCoverage({ searchedToMs, hasMore, patternBytes, olderTraces, skippedFiles }: TracePages): string {
+function describeCoverage({
+  searchedBackToMs,
+  hasMore,
+  patternBytes,
+  olderTracesState,
+  skippedFiles,
+}: TracePager): string {
   const patternNote =
     patternBytes === null ? '' : ` The pattern saw only the first ${patternBytes} bytes of each value.`;
   if (skippedFiles.length > 0)
     return `The search skipped ${formatNonzeroCount(skippedFiles.length, 'archive file')}.${patternNote}`;
-  if (searchedToMs !== null) return `Everything after ${formatShortTime(searchedToMs)} was searched.${patternNote}`;
-  if (olderTraces !== null) return `${olderTracesMessages[olderTraces]}${patternNote}`;
+  if (searchedBackToMs !== null)
+    return `Everything after ${formatShortTime(searchedBackToMs)} was searched.${patternNote}`;
+  if (olderTracesState !== null) return `${olderTracesMessages[olderTracesState]}${patternNote}`;
   return `${hasMore ? 'There are more.' : 'The whole time range was searched.'}${patternNote}`;
 }
 

@@ -67,7 +67,10 @@ async function* renderRows(
   }
 }
 
-function reportSkipped({ skipped, truncated }: TailMessage, notify: (message: string) => void): void {
-  if (truncated === true) notify('     ... more came than this node had time to look at');
-  else if (skipped > 0) notify(`     ... ${formatNonzeroCount(skipped, 'more trace')}`);
+function reportSkipped(
+  { skipped: skippedCount, truncated: isTruncated }: TailMessage,
+  notify: (message: string) => void,
+): void {
+  if (isTruncated === true) notify('     ... more came than this node had time to look at');
+  else if (skippedCount > 0) notify(`     ... ${formatNonzeroCount(skippedCount, 'more trace')}`);
 }

@@ -8,7 +8,7 @@ import { statusCode } from '../../../otlp/constants.ts';
 import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
 import { walkTree } from '../../../otlp/span-tree.ts';
 import { formatZonedTime } from '../../output/local-time.ts';
-import { sanitize, getDisplayWidth, truncateToWidth, createPainter } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, getDisplayWidth, truncateToWidth, createColorizer } from '../../output/terminal-text.ts';
 
 export interface TreeOptions {
   /** The width of the terminal. If it is at least 40, no line of the tree exceeds it. */
@@ -18,7 +18,7 @@ export interface TreeOptions {
 
 const durationColumns = 9;
 const minBarColumns = 10;
-const hues = ['cyan', 'green', 'yellow', 'blue', 'magenta'] as const;
+const serviceColors = ['cyan', 'green', 'yellow', 'blue', 'magenta'] as const;
 const minLabelColumns = 20;
 /** Branches deeper than this are not indented further. */
 const maxIndentDepth = 24;
@@ -63,14 +63,16 @@ function getStringAttribute(attributes: Attributes, name: string): string | unde
 /** `trace` is TracesData bytes. */
 export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): string {
   const spans = Array.from(iterateSpans(trace), toTreeSpan);
-  const [first] = spans;
-  if (first === undefined) return 'An empty trace.';
-  const paint = createPainter(color);
-  const startNs = spans.reduce((min, span) => (span.startNs < min ? span.startNs : min), first.startNs);
+  const [firstSpan] = spans;
+  if (firstSpan === undefined) return 'An empty trace.';
+  const colorize = createColorizer(color);
+  const startNs = spans.reduce((min, span) => (span.startNs < min ? span.startNs : min), firstSpan.startNs);
   // An open span has no end time, so the timeline ends at the latest start or end of any span.
   const endNs = spans.reduce((max, { startNs: from, endNs: to }) => maxBigInt(max, from, to), startNs);
   const services = [...new Set(spans.map(({ service }) => service))].toSorted();
-  const serviceHues = new Map(services.map((service, index) => [service, hues[index % hues.length] ?? 'cyan']));
+  const colorsByService = new Map(
+    services.map((service, index) => [service, serviceColors[index % serviceColors.length] ?? 'cyan']),
+  );
 
   const rows = [...layOutTree(spans)].map((branch) => ({ ...branch, label: formatLabel(branch) }));
   const labelWidth = rows.reduce((max, { label }) => Math.max(max, getDisplayWidth(label)), 0);
@@ -80,23 +82,23 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
   const barColumns = width - labelColumns - durationColumns - 4;
 
   const lines = rows.flatMap(({ span, branch, continuation, label }) => {
-    const hue = serviceHues.get(span.service) ?? 'cyan';
+    const serviceColor = colorsByService.get(span.service) ?? 'cyan';
     const text = truncateToWidth(label, labelColumns);
-    const nameOffset = branch.length + sanitize(span.service).length;
+    const nameOffset = branch.length + sanitizeForTerminal(span.service).length;
     const name = text.slice(nameOffset);
     const coloredLabel =
-      paint('dim', text.slice(0, branch.length)) +
-      paint(hue, text.slice(branch.length, nameOffset)) +
-      (span.isError ? paint('red', name) : name);
-    const pad = ' '.repeat(Math.max(0, labelColumns - getDisplayWidth(text)));
-    const line = `${coloredLabel}${pad}  ${(span.endNs === 0n ? 'open' : formatDuration(span.endNs - span.startNs)).padStart(durationColumns)}`;
+      colorize('dim', text.slice(0, branch.length)) +
+      colorize(serviceColor, text.slice(branch.length, nameOffset)) +
+      (span.isError ? colorize('red', name) : name);
+    const padding = ' '.repeat(Math.max(0, labelColumns - getDisplayWidth(text)));
+    const line = `${coloredLabel}${padding}  ${(span.endNs === 0n ? 'open' : formatDuration(span.endNs - span.startNs)).padStart(durationColumns)}`;
     const { offset, bar } = layOutBar(span, startNs, endNs, Math.max(1, barColumns));
     const renderedBar =
-      barColumns < minBarColumns ? '' : `  ${' '.repeat(offset)}${paint(span.isError ? 'red' : hue, bar)}`;
+      barColumns < minBarColumns ? '' : `  ${' '.repeat(offset)}${colorize(span.isError ? 'red' : serviceColor, bar)}`;
     if (!span.isError) return [line + renderedBar];
     return [
       line + renderedBar,
-      paint('red', truncateToWidth(`${continuation}✗ ${sanitize(span.errorMessage) || 'error'}`, width)),
+      colorize('red', truncateToWidth(`${continuation}✗ ${sanitizeForTerminal(span.errorMessage) || 'error'}`, width)),
     ];
   });
   const errorCount = spans.filter(({ isError }) => isError).length;
@@ -107,7 +109,7 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
   ]
     .filter((part) => part !== '')
     .concat(formatDuration(endNs - startNs), `from ${formatTime(startNs)}`);
-  return [`${paint('bold', 'trace')} ${first.traceId}`, summary.join(', '), '', ...lines].join('\n');
+  return [`${colorize('bold', 'trace')} ${firstSpan.traceId}`, summary.join(', '), '', ...lines].join('\n');
 }
 
 const maxBigInt = (...values: bigint[]): bigint => values.reduce((max, value) => (value > max ? value : max));
@@ -122,7 +124,7 @@ function formatLabel({ span, branch }: TreeRow): string {
   ]
     .filter((note) => note !== '')
     .join(', ');
-  return `${branch}${sanitize(span.service)}  ${sanitize(span.name)}${notes === '' ? '' : ` (${notes})`}`;
+  return `${branch}${sanitizeForTerminal(span.service)}  ${sanitizeForTerminal(span.name)}${notes === '' ? '' : ` (${notes})`}`;
 }
 
 interface TreeRow {
@@ -134,15 +136,15 @@ interface TreeRow {
 
 function* layOutTree(spans: readonly TreeSpan[]): Generator<TreeRow> {
   /** The prefix that precedes the branches at each depth. */
-  const trunks = [''];
+  const indentPrefixes = [''];
   for (const { span, depth, isLast, hasChildren } of walkTree(spans, ({ startNs }) => startNs)) {
-    const trunk = trunks[depth] as string;
-    const childTrunk = depth === 0 || depth > maxIndentDepth ? trunk : trunk + (isLast ? '   ' : '│  ');
-    trunks[depth + 1] = childTrunk;
+    const indentPrefix = indentPrefixes[depth] as string;
+    const childPrefix = depth === 0 || depth > maxIndentDepth ? indentPrefix : indentPrefix + (isLast ? '   ' : '│  ');
+    indentPrefixes[depth + 1] = childPrefix;
     yield {
       span,
-      branch: depth === 0 ? '' : trunk + (isLast ? '└─ ' : '├─ '),
-      continuation: childTrunk + (hasChildren ? '│  ' : ''),
+      branch: depth === 0 ? '' : indentPrefix + (isLast ? '└─ ' : '├─ '),
+      continuation: childPrefix + (hasChildren ? '│  ' : ''),
     };
   }
 }
@@ -159,5 +161,5 @@ function layOutBar(span: TreeSpan, startNs: bigint, endNs: bigint, columns: numb
 const formatTime = (ns: bigint): string => formatZonedTime(Number(ns / nsPerMs));
 
 /** Returns `3 spans` or `1 span`, and '' for zero. */
-export const formatNonzeroCount = (number: number, noun: string): string =>
-  number === 0 ? '' : `${number} ${noun}${number === 1 ? '' : 's'}`;
+export const formatNonzeroCount = (count: number, noun: string): string =>
+  count === 0 ? '' : `${count} ${noun}${count === 1 ? '' : 's'}`;

@@ -9,7 +9,7 @@ import { CommandError } from '../command.ts';
 const timeoutMs = 60_000;
 const retryDelayMs = 2_000;
 
-interface StoreResponse {
+interface SourceResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Buffer;
@@ -23,7 +23,7 @@ export class RequestRejectedError extends CommandError {}
 const messageTooLargeText = 'larger than max';
 const resumeHint = 'Check --from and --from-headers, then run the same command again to resume.';
 
-export class StoreClient {
+export class SourceClient {
   /** The base URL, without credentials. */
   readonly url: string;
   readonly #headers: Readonly<Record<string, string>>;
@@ -40,7 +40,7 @@ export class StoreClient {
   }
 
   /** Retries transient failures, and returns any other response regardless of its status. Throws CommandError. */
-  async request(path: string, accept = 'application/json'): Promise<StoreResponse> {
+  async request(path: string, accept = 'application/json'): Promise<SourceResponse> {
     const startMs = performance.now();
     for (;;) {
       let reason: string;
@@ -69,7 +69,7 @@ export class StoreClient {
   }
 
   /** Returns a successful response, or null for 404. Throws CommandError for anything else, including a login page. */
-  async get(path: string, accept?: string): Promise<StoreResponse | null> {
+  async getOrNull(path: string, accept?: string): Promise<SourceResponse | null> {
     const response = await this.request(path, accept);
     const { status, headers, body, redirected } = response;
     if (status === 404) return null;
@@ -90,12 +90,13 @@ export class StoreClient {
    * Returns a search result. Throws CommandError if it is absent or malformed, which must never be mistaken for "no
    * traces".
    */
-  async list<Body>(path: string, schema: ZodType<Body>): Promise<StoreResponse & { readonly value: Body }> {
-    const response = await this.get(path);
+  async fetchList<Body>(path: string, schema: ZodType<Body>): Promise<SourceResponse & { readonly value: Body }> {
+    const response = await this.getOrNull(path);
     const parsed = schema.safeParse(response && tryParseJson(response.body));
     if (response !== null && parsed.success) return { ...response, value: parsed.data };
-    const actual = response === null ? '404' : `an unexpected response (${response.body.toString('utf8', 0, 100)})`;
-    throw new CommandError(`${this.#formatUrl(path)} returned ${actual} instead of a list. ${resumeHint}`);
+    const actualDescription =
+      response === null ? '404' : `an unexpected response (${response.body.toString('utf8', 0, 100)})`;
+    throw new CommandError(`${this.#formatUrl(path)} returned ${actualDescription} instead of a list. ${resumeHint}`);
   }
 
   #formatUrl(path: string): string {
@@ -116,14 +117,14 @@ export function tryParseJson(body: Buffer): unknown {
  * Reads a file with one header per line, such as `X-Scope-OrgID: shop`. Throws ConfigError, which never quotes the
  * file.
  */
-export function readHeadersFile(file: string | null): Readonly<Record<string, string>> {
-  if (file === null) return {};
+export function readHeadersFile(filePath: string | null): Readonly<Record<string, string>> {
+  if (filePath === null) return {};
   let text: string;
   try {
-    text = decodeTextFile(readFileSync(file));
+    text = decodeTextFile(readFileSync(filePath));
   } catch (error) {
     throw new ConfigError(
-      `--from-headers: the file ${file} cannot be read (${(error as Error).message}). Correct the path.`,
+      `--from-headers: the file ${filePath} cannot be read (${(error as Error).message}). Correct the path.`,
     );
   }
   return Object.fromEntries(
@@ -132,7 +133,7 @@ export function readHeadersFile(file: string | null): Readonly<Record<string, st
       const [, name, value = ''] = /^([\w-]+)\s*:\s*([\x20-\x7E]*?)\s*$/.exec(line) ?? [];
       if (name !== undefined) return [[name, value]];
       throw new ConfigError(
-        `--from-headers: line ${index + 1} of ${file} is no header. Write it as in "X-Scope-OrgID: shop".`,
+        `--from-headers: line ${index + 1} of ${filePath} is no header. Write it as in "X-Scope-OrgID: shop".`,
       );
     }),
   );

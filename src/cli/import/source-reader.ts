@@ -5,36 +5,42 @@
  */
 import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
-import type { ListedTrace, Period, StoreAdapter } from './store-adapters.ts';
+import type { ListedTrace, TimeRangeMs, SourceAdapter } from './store-adapters.ts';
 import type { InputRecord } from './read-records.ts';
-import { RequestRejectedError, type StoreClient } from './store-client.ts';
+import { RequestRejectedError, type SourceClient } from './source-client.ts';
 
 /** The result limit of a normal search, and of a search whose period cannot be split further. */
 const [defaultLimit, shortestPeriodLimit] = [100, 10_000];
 /** Results with at most this many traces are assumed to be complete, because no store has so low a limit. */
-const minTrustedCount = 10;
+const assumedCompleteCount = 10;
 const readConcurrency = 8;
-/** The size of each of the two generations of seen IDs. A trace that spans several services is listed once for each. */
+/**
+ * The size of each of the two generations of seen trace IDs. IDs are tracked because a trace that spans several
+ * services is listed once for each service.
+ */
 const maxSeenIds = 200_000;
 
 /** Returns the parts of `fullPeriod` that an interrupted import has not covered, newer part first. */
-export function getRemainingPeriods(fullPeriod: Period, imported: Period | null): readonly Period[] {
-  if (imported === null) return [fullPeriod];
+export function getRemainingPeriods(
+  fullPeriod: TimeRangeMs,
+  importedPeriod: TimeRangeMs | null,
+): readonly TimeRangeMs[] {
+  if (importedPeriod === null) return [fullPeriod];
   const periods = [
-    { fromMs: Math.max(fullPeriod.fromMs, imported.toMs), toMs: fullPeriod.toMs },
-    { fromMs: fullPeriod.fromMs, toMs: Math.min(fullPeriod.toMs, imported.fromMs) },
+    { fromMs: Math.max(fullPeriod.fromMs, importedPeriod.toMs), toMs: fullPeriod.toMs },
+    { fromMs: fullPeriod.fromMs, toMs: Math.min(fullPeriod.toMs, importedPeriod.fromMs) },
   ];
   return periods.filter(({ fromMs, toMs }) => fromMs < toMs);
 }
 
-export class StoreReader {
-  readonly #store: StoreAdapter;
+export class SourceReader {
+  readonly #adapter: SourceAdapter;
   #seenIds = new Set<string>();
   #previousSeenIds = new Set<string>();
   /** The store's result limit, as inferred so far. */
   #maxLimit = Infinity;
-  /** Results up to this size were shown to be complete. */
-  #trustedCount = minTrustedCount;
+  /** The largest result size that has been shown not to be truncated by the store. */
+  #maxCompleteCount = assumedCompleteCount;
   /** The longest period that the store accepts, as inferred so far. */
   #maxStepMs = dayMs;
   /** Descriptions of missing data. Each completes a sentence that starts with the name of the store. */
@@ -42,33 +48,33 @@ export class StoreReader {
   /** The number of traces that searches listed, and how many of them could not be read. */
   readonly counts = { found: 0, missing: 0 };
 
-  private constructor(store: StoreAdapter, gaps: Set<string>) {
-    this.#store = store;
+  private constructor(adapter: SourceAdapter, gaps: Set<string>) {
+    this.#adapter = adapter;
     this.gaps = gaps;
   }
 
   /** Throws CommandError if the server is not a supported store. */
-  static async open(client: StoreClient): Promise<StoreReader> {
+  static async open(client: SourceClient): Promise<SourceReader> {
     // Loaded on demand, because its schemas would slow the start of every other command.
-    const { detectStore } = await import('./store-adapters.ts');
+    const { detectSource } = await import('./store-adapters.ts');
     const gaps = new Set<string>();
-    const store = await detectStore(client, (gap) => gaps.add(gap));
-    if (store !== null) return new StoreReader(store, gaps);
+    const adapter = await detectSource(client, (gap) => gaps.add(gap));
+    if (adapter !== null) return new SourceReader(adapter, gaps);
     throw new CommandError(
       `The server at ${client.url} answers neither as Jaeger, Tempo, Zipkin nor Quorate. Give --from the address of its API, for example http://jaeger:16686, and --from-headers if it wants a token or a tenant.`,
     );
   }
 
   get name(): string {
-    return this.#store.name;
+    return this.#adapter.name;
   }
 
   /** Yields all traces of the period. Calls `onProgress` with the time back to which all traces have been yielded. */
   async *readTraces(
-    { fromMs, toMs }: Period,
-    onProgress: (downToMs: number) => Promise<void>,
+    { fromMs, toMs }: TimeRangeMs,
+    onProgress: (yieldedBackToMs: number) => Promise<void>,
   ): AsyncGenerator<InputRecord, void, undefined> {
-    const services = await this.#store.listServices();
+    const services = await this.#adapter.listServices();
     let stepMs = hourMs;
     for (let endMs = toMs; endMs > fromMs;) {
       const period = { fromMs: Math.max(fromMs, endMs - stepMs), toMs: endMs };
@@ -90,41 +96,44 @@ export class StoreReader {
    * Yields the traces that were not seen before. Returns the number of traces that the search of the whole period
    * listed, and all IDs found, including those from its halves.
    */
-  async *#readPeriod(service: string | null, period: Period): AsyncGenerator<InputRecord, PeriodResult, undefined> {
+  async *#readPeriod(
+    service: string | null,
+    period: TimeRangeMs,
+  ): AsyncGenerator<InputRecord, PeriodResult, undefined> {
     const { fromMs, toMs } = period;
-    const { minPeriodMs, isPaginated } = this.#store;
+    const { minPeriodMs, isPaginated } = this.#adapter;
     const isShortest = toMs - fromMs <= minPeriodMs;
     const { traces, limit } = await this.#search(service, period, isShortest);
     const ids = new Set(traces?.map(({ id }) => id));
     const count = traces?.length ?? Infinity;
-    const mayBeTruncated = traces === null || (!isPaginated && (count >= limit || count > this.#trustedCount));
+    const mayBeTruncated = traces === null || (!isPaginated && (count >= limit || count > this.#maxCompleteCount));
     if (mayBeTruncated && !isShortest) {
       const middleMs = toMs - Math.max(minPeriodMs, Math.floor((toMs - fromMs) / 2 / minPeriodMs) * minPeriodMs);
-      const newer = yield* this.#readPeriod(service, { fromMs: middleMs, toMs });
-      const older = yield* this.#readPeriod(service, { fromMs, toMs: middleMs });
-      for (const id of newer.ids.union(older.ids)) ids.add(id);
-      if (count < limit && ids.size > count && Math.max(newer.count, older.count) <= count)
+      const newerHalf = yield* this.#readPeriod(service, { fromMs: middleMs, toMs });
+      const olderHalf = yield* this.#readPeriod(service, { fromMs, toMs: middleMs });
+      for (const id of newerHalf.ids.union(olderHalf.ids)) ids.add(id);
+      if (count < limit && ids.size > count && Math.max(newerHalf.count, olderHalf.count) <= count)
         this.#maxLimit = Math.min(this.#maxLimit, count);
-      else if (count < limit && Math.max(newer.count, older.count) < count) this.#trustedCount = count;
+      else if (count < limit && Math.max(newerHalf.count, olderHalf.count) < count) this.#maxCompleteCount = count;
     } else if (mayBeTruncated && count >= limit) {
       const serviceSuffix = service === null ? '' : ` of ${service}`;
       this.gaps.add(
         `returns only ${limit} traces${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`,
       );
     }
-    yield* this.#readUnseen(traces ?? []);
+    yield* this.#readUnseenTraces(traces ?? []);
     return { count, ids };
   }
 
   /** `traces` is null if the store rejected the search, and a shorter period may succeed. */
   async #search(
     service: string | null,
-    period: Period,
+    period: TimeRangeMs,
     isShortest: boolean,
   ): Promise<{ readonly traces: readonly ListedTrace[] | null; readonly limit: number }> {
     const limit = Math.min(isShortest ? shortestPeriodLimit : defaultLimit, this.#maxLimit);
     try {
-      return { traces: await this.#store.search(service, period, limit), limit };
+      return { traces: await this.#adapter.search(service, period, limit), limit };
     } catch (error) {
       if (!(error instanceof RequestRejectedError)) throw error;
       const allowedLimit = Number(/exceeds max limit (\d+)/.exec(error.message)?.[1]);
@@ -139,18 +148,18 @@ export class StoreReader {
     }
   }
 
-  async *#readUnseen(traces: readonly ListedTrace[]): AsyncGenerator<InputRecord, void, undefined> {
-    const unseen = traces.filter(({ id }) => !this.#seenIds.has(id) && !this.#previousSeenIds.has(id));
-    for (let offset = 0; offset < unseen.length; offset += readConcurrency) {
-      const batch = unseen.slice(offset, offset + readConcurrency);
-      const records = await Promise.all(batch.map((trace) => this.#read(trace)));
+  async *#readUnseenTraces(traces: readonly ListedTrace[]): AsyncGenerator<InputRecord, void, undefined> {
+    const unseenTraces = traces.filter(({ id }) => !this.#seenIds.has(id) && !this.#previousSeenIds.has(id));
+    for (let offset = 0; offset < unseenTraces.length; offset += readConcurrency) {
+      const batch = unseenTraces.slice(offset, offset + readConcurrency);
+      const records = await Promise.all(batch.map((trace) => this.#readTrace(trace)));
       if (this.#seenIds.size >= maxSeenIds) [this.#previousSeenIds, this.#seenIds] = [this.#seenIds, new Set()];
       for (const { id } of batch) this.#seenIds.add(id);
       yield* records.filter((record) => record !== null);
     }
   }
 
-  async #read({ id, read }: ListedTrace): Promise<InputRecord | null> {
+  async #readTrace({ id, read }: ListedTrace): Promise<InputRecord | null> {
     this.counts.found += 1;
     let cause = '';
     try {

@@ -3,8 +3,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { CommandError } from '../../../src/cli/command.ts';
-import { getRemainingPeriods, StoreReader } from '../../../src/cli/import/store-reader.ts';
-import { StoreClient } from '../../../src/cli/import/store-client.ts';
+import { getRemainingPeriods, SourceReader } from '../../../src/cli/import/source-reader.ts';
+import { SourceClient } from '../../../src/cli/import/source-client.ts';
 import { encodeBytesField } from '../../../src/otlp/wire.ts';
 import { encodeSpansAsExport, encodeSpanFields } from '../../otlp/bytes.ts';
 
@@ -87,7 +87,7 @@ async function serve(handler: Handler): Promise<string> {
 
 test.each(Object.entries(backends))('detects %s, and reads every trace once', async (name, handler) => {
   const url = await serve(handler);
-  const store = await StoreReader.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
+  const store = await SourceReader.open(new SourceClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
   expect(store.name).toBe(name);
   const progressMs: number[] = [];
   const ids: string[] = [];
@@ -103,9 +103,9 @@ test.each(Object.entries(backends))('detects %s, and reads every trace once', as
 });
 
 /** Reads all traces from a backend. `intercept` may replace its responses. */
-async function readAll(name: string, intercept: Handler): Promise<{ ids: string[]; store: StoreReader }> {
+async function readAll(name: string, intercept: Handler): Promise<{ ids: string[]; store: SourceReader }> {
   const url = await serve((...request) => intercept(...request) ?? backends[name]?.(...request));
-  const store = await StoreReader.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
+  const store = await SourceReader.open(new SourceClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
   const records = store.readTraces({ fromMs: nowMs - 7 * 86_400_000, toMs: nowMs + 1 }, async () => undefined);
   const ids: string[] = [];
   for await (const { location } of records) ids.push(location.replace('trace ', ''));
@@ -202,10 +202,10 @@ test('an interrupted import resumes with the newer and then the older period', (
 
 test('reports an unrecognized or unreachable server', async () => {
   const url = await serve(() => '<!doctype html>');
-  await expect(StoreReader.open(new StoreClient(url, {}, 0))).rejects.toThrow(
+  await expect(SourceReader.open(new SourceClient(url, {}, 0))).rejects.toThrow(
     /answers neither as Jaeger, Tempo, Zipkin nor Quorate\. Give --from the address/,
   );
-  await expect(StoreReader.open(new StoreClient('http://me:secret@127.0.0.1:1', {}, 0))).rejects.toThrow(
+  await expect(SourceReader.open(new SourceClient('http://me:secret@127.0.0.1:1', {}, 0))).rejects.toThrow(
     /^http:\/\/127\.0\.0\.1:1 cannot be read \(.*\)\. Check --from/,
   );
 });
