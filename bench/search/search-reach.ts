@@ -18,7 +18,7 @@ import {
   decodeTimes,
   filterKey,
   firstKey,
-  keysEnd,
+  endKey,
   verifyRecord,
   addRecordChecksum,
   type SpanTimes,
@@ -159,7 +159,7 @@ async function measureHoursSearched(condition: SpanCondition, log: PinnedLog, pl
 }
 
 async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
-  const [[key, flush] = []] = await index.range({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
+  const [[key, flush] = []] = await index.range({ gte: firstKey, lt: endKey, reverse: true, limit: 1 });
   const last = key === undefined ? null : parseFlushKey(key);
   if (key === undefined || flush === undefined || last === null) throw new Error('the index of the store is not whole');
   const windows: SourceWindow[] = [];
@@ -209,7 +209,7 @@ async function copyWindows(
   const windowCount = copyCount * source.length;
   const windowMs = ((spanCount / source.length) * 1_000) / spansPerSecond;
   const nowMs = platform.clock.nowMs();
-  const reader = new SummaryReader({ codec: platform.codec, get: (keys) => store.getMany(keys) });
+  const reader = new SummaryReader({ codec: platform.codec, readRecords: (keys) => store.getMany(keys) });
   const windows: SearchableWindow[] = [];
   for (let windowNumber = 0; windowNumber < windowCount; windowNumber += 1) {
     const original = source[windowNumber % source.length] as SourceWindow;
@@ -235,7 +235,7 @@ async function copyWindows(
         shiftedSummaries.add(summary);
         return summary;
       },
-      filterShard: (shardNumber, limiter) => reader.filterShard({ number: windowNumber }, shardNumber, limiter),
+      filterShard: (shardNumber, limiter) => reader.readFilterShard({ number: windowNumber }, shardNumber, limiter),
       // Searches do not use rollups.
       rollups: async () => null,
       resentSpans: [],

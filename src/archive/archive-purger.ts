@@ -102,7 +102,7 @@ export class ArchivePurger {
     const acceptanceStep = await this.#rewriteAcceptedFile(group, archive);
     if (acceptanceStep !== null || group.tombstones.isEmpty) return acceptanceStep;
     // A new deletion does not wait for the backoff that a faulty file has caused.
-    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedThrough !== group.tombstones.newest;
+    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedThrough !== group.tombstones.newestIndex;
     if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;
     try {
       const step = await this.#purgeOrSweep(group, archive, nextFileLastIndex);
@@ -149,7 +149,7 @@ export class ArchivePurger {
 
   /** Orphans and old versions can contain deleted traces too, and removing them need not wait for a faulty file. */
   async #sweepDespiteFaults(group: LogGroup, archive: ArchiveState): Promise<void> {
-    const sweepKey = `${group.tombstones.newest} ${archive.newest.index}`;
+    const sweepKey = `${group.tombstones.newestIndex} ${archive.newest.index}`;
     if (this.#lastFaultySweepKey === sweepKey) return;
     try {
       await this.#sweep(archive, false);
@@ -162,7 +162,7 @@ export class ArchivePurger {
   async #purgeOrSweep(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<PurgeStep | null> {
     const { archiveJournal, platform } = this.#options.node.context;
     const { entries } = archiveJournal;
-    const deletionIndex = group.tombstones.newest;
+    const deletionIndex = group.tombstones.newestIndex;
     const watermark = getPurgeWatermark(entries);
     const unpurgedFiles = listUnpurgedFiles(entries, deletionIndex);
     const isDone = watermark >= deletionIndex && unpurgedFiles.length === 0;

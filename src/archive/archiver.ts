@@ -532,7 +532,7 @@ export class Archiver {
     const { first, last, settings } = range;
     const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
-    const tombstoneSnapshot = tombstones.asOf(tombstones.newest);
+    const tombstoneSnapshot = tombstones.asOf(tombstones.newestIndex);
     const readBlocks = (fromIndex: LogIndex): AsyncGenerator<readonly Entry[]> =>
       this.#readBlocks(fromIndex, last, tombstoneSnapshot);
     const { keep, proofs = false } = settings;
@@ -542,7 +542,7 @@ export class Archiver {
       epoch: this.#epoch,
       first,
       last,
-      cleanTo: tombstoneSnapshot.newest,
+      cleanTo: tombstoneSnapshot.newestIndex,
       keep,
       proofs,
       isUrgent,
@@ -597,7 +597,7 @@ export class Archiver {
     for (let nextIndex = first; nextIndex <= last;) {
       const batch = await this.#readEntries(nextIndex, last);
       // After a new deletion, this node may have started to purge its blocks while another writer has not.
-      if (this.#node.requireGroup().tombstones.newest !== tombstones.newest)
+      if (this.#node.requireGroup().tombstones.newestIndex !== tombstones.newestIndex)
         throw new Error('traces were deleted while a file of the archive was written, so it is written again');
       nextIndex = asIndex(nextIndex + batch.length);
       const blocks: Entry[] = [];

@@ -18,7 +18,7 @@ import {
   readFingerprint,
   writeFingerprint,
 } from '../store/blocks/fingerprint.ts';
-import { computeShardBytes, getFilterShard, filterShards, ValueFilter } from '../store/blocks/value-filter.ts';
+import { computeShardBytes, getFilterShard, filterShardCount, ValueFilter } from '../store/blocks/value-filter.ts';
 import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
 
 /** Describes one row group in the header, which is serialized as JSON. */
@@ -62,7 +62,7 @@ export class FilterBuilder {
     for (let i = 0; i < fingerprints.size; i += 1) writeFingerprint(view, fingerprintBytes * i, fingerprints.at(i));
 
     const shardBytes = computeShardBytes(this.#hashes.size, maxValueFilterBytes);
-    const shards = new Uint8Array(shardBytes * filterShards);
+    const shards = new Uint8Array(shardBytes * filterShardCount);
     const filter = new ValueFilter(shards, shardBytes, computeSalt(this.#groups.length));
     for (const hash of this.#hashes) filter.add(getFilterShard(hash) * shardBytes, hash);
     this.#hashes = new Set();
@@ -84,7 +84,7 @@ export class FilterBuilder {
     ]);
     prefix.writeUInt32BE(headerJson.length, checksumBytes);
     writeChecksum(prefix);
-    const parts = Array.from({ length: filterShards }, (_, partIndex) => {
+    const parts = Array.from({ length: filterShardCount }, (_, partIndex) => {
       const shards = this.#groups.map(({ header: { shardBytes: shardBytesInGroup }, shards: groupShards }) =>
         groupShards.subarray(partIndex * shardBytesInGroup, (partIndex + 1) * shardBytesInGroup),
       );

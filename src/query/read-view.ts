@@ -297,7 +297,7 @@ export class RebuiltWindowCache {
       hour: null,
       summary: async () => (await this.#get(window)).summary,
       readRollups: async () => (await this.#get(window)).rollups,
-      filterShard: async (shard) => (await this.#get(window)).summary.filterShard(shard),
+      filterShard: async (shard) => (await this.#get(window)).summary.getFilterShard(shard),
     };
   }
 

@@ -232,7 +232,7 @@ export class ClusterAdmin {
       const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
       const logHash = index <= base.index ? base.hash : (await logReader.read(index, deadlineMs)).hash;
       const digest = await indexer.digest(base.index, index);
-      const { count: references, rollupDigest: rowsDigest } = digest;
+      const { pairCount: references, rollupDigest: rowsDigest } = digest;
       return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };
     } finally {
       this.#isComputingDigest = false;

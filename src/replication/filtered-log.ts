@@ -46,9 +46,9 @@ export class FilteredLog {
     const { codec, executor } = this.#options.platform;
     if (tombstones === null || entry.kind !== 'block' || !mayContainTraces(entry.payload, tombstones, codec))
       return entry;
-    const { newest } = tombstones;
+    const { newestIndex } = tombstones;
     const payload = await executor.run(removeTraces(entry.payload, tombstones, codec));
-    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, newest);
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, newestIndex);
   }
 
   /**
@@ -67,7 +67,7 @@ export class FilteredLog {
 
   /** The index of the newest deletion that this view applies. */
   get tombstoneIndex(): LogIndex {
-    return this.tombstones?.newest ?? emptyLog.index;
+    return this.tombstones?.newestIndex ?? emptyLog.index;
   }
 
   /**

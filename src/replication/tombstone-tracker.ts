@@ -37,16 +37,16 @@ export class TombstoneTracker implements LogConsumer {
   }
 
   get isRebuilding(): boolean {
-    return this.#table.applied < this.#newestIndex;
+    return this.#table.appliedIndex < this.#newestIndex;
   }
 
   apply({ kind, index, payload }: Entry): void {
-    if (kind !== 'erase' || index <= this.#table.applied) return;
+    if (kind !== 'erase' || index <= this.#table.appliedIndex) return;
     const record = decodeTombstoneRecord(payload);
     // Apply the record only if it continues the chain, or starts a new one as in a restored cluster. If earlier
     // tombstones are missing, `load` fetches this record together with them.
     const { index: previousIndex } = record.previous;
-    if (previousIndex === this.#table.applied || previousIndex === emptyLog.index)
+    if (previousIndex === this.#table.appliedIndex || previousIndex === emptyLog.index)
       this.#table.apply({ ...record, index });
   }
 
@@ -72,7 +72,7 @@ export class TombstoneTracker implements LogConsumer {
       { erased: state } = metadata.current
     ) {
       const entries = await tombstoneJournal.loadUpTo(state);
-      for (const entry of entries) if (entry.index > this.#table.applied) this.#table.apply(entry);
+      for (const entry of entries) if (entry.index > this.#table.appliedIndex) this.#table.apply(entry);
     }
   }
 

@@ -81,7 +81,7 @@ export class UnpurgedBlockTracker implements LogConsumer {
 
   async #searchNewDeletions(): Promise<void> {
     const { tombstones } = this.#options;
-    while (!tombstones.isEmpty && (this.#searchedThrough ?? -1) < tombstones.newest) {
+    while (!tombstones.isEmpty && (this.#searchedThrough ?? -1) < tombstones.newestIndex) {
       this.#searching ??= this.#searchOnce().finally(() => (this.#searching = null));
       await this.#searching;
     }
@@ -89,9 +89,9 @@ export class UnpurgedBlockTracker implements LogConsumer {
 
   async #searchOnce(): Promise<void> {
     const { tombstones, readPurgedIndex } = this.#options;
-    const { newest } = tombstones;
+    const { newestIndex } = tombstones;
     await this.#search(tombstones, this.#searchedThrough ?? (await readPurgedIndex()));
-    this.#searchedThrough = newest;
+    this.#searchedThrough = newestIndex;
   }
 
   async #recheckPurgedTraces(): Promise<void> {

@@ -10,7 +10,7 @@ import { Visibility } from '../query/visibility.ts';
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { BlockReader } from '../store/blocks/block-reader.ts';
 import { labelBits } from '../store/blocks/block-summary.ts';
-import type { Scope } from '../store/blocks/scope-table.ts';
+import type { BlockScope } from '../store/blocks/scope-table.ts';
 import { SpanCursor } from '../store/blocks/span-cursor.ts';
 
 /** Selects the spans that an event covers. A block without matching spans has no event. */
@@ -51,7 +51,7 @@ export function* readTraceCounts(
   { index, timeMs }: Entry,
   block: BlockReader,
 ): Generator<void, BlockTraceCounts, void> {
-  const services = new Map<Scope, string>();
+  const services = new Map<BlockScope, string>();
   const traces = new Map<string, ServiceSpanCounts[]>();
   // The spans of a trace are adjacent, so its ID is decoded only once.
   let traceCounts: ServiceSpanCounts[] = [];

@@ -37,7 +37,7 @@ export interface IngestOptions {
   /** Null if redaction is disabled. */
   readonly redactor: Redactor | null;
   /** Returns null if no trace has ever been deleted. */
-  readonly getTombstones: () => Pick<TombstoneSet, 'has' | 'newest'> | null;
+  readonly getTombstones: () => Pick<TombstoneSet, 'has' | 'newestIndex'> | null;
   /** Whether this node has applied deletions whose trace IDs it still has to fetch from another node. */
   readonly isFetchingTombstones: () => boolean;
   /** The error for a write whose outcome is unknown. */
@@ -122,7 +122,7 @@ export class IngestBatcher {
    * outcome is unknown, no later than the write deadline, regardless of the queue length.
    */
   async write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
-    const knownDeletionIndex = this.#options.getTombstones()?.newest;
+    const knownDeletionIndex = this.#options.getTombstones()?.newestIndex;
     const walked = await this.#walkExport(request);
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
@@ -161,7 +161,7 @@ export class IngestBatcher {
         'this node is still fetching the list of deleted traces: send the spans again',
       );
     const tombstones = this.#options.getTombstones();
-    if (tombstones === null || tombstones.newest === knownDeletionIndex) return;
+    if (tombstones === null || tombstones.newestIndex === knownDeletionIndex) return;
     if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((offset) => tombstones.has(request, offset)))
       throw new QuorateError(
         'unavailable',

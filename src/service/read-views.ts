@@ -200,7 +200,7 @@ function pinRaftLog(
   releaseCallbacks.push(() => pin.release());
   return {
     name: '',
-    windows: group.index.searchableAbove(pin.base),
+    windows: group.index.getSearchableWindowsAfter(pin.base),
     afterIndex: pin.base,
     lastIndex: group.index.applied,
     read: async (index) => {

@@ -16,7 +16,7 @@ import { ensureRanked } from '../query/search/ranking.ts';
 import { allTime } from '../query/time-range.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import type { Scope } from '../store/blocks/scope-table.ts';
+import type { BlockScope } from '../store/blocks/scope-table.ts';
 import type { ReadViewFactory } from './read-views.ts';
 
 export interface TailPage {
@@ -94,7 +94,7 @@ export class TraceTail {
 
   /** Adds to `traceIds` each trace that has a matching span in the block. */
   #collectCandidates(block: BlockReader, traceIds: Set<string>): Generator<void, void, void> {
-    const matchers = new Map<Scope, ScopeMatcher>();
+    const matchers = new Map<BlockScope, ScopeMatcher>();
     return visitBlockSpans(block, this.#views.visibility, ({ bytes, fields, scope }) => {
       const matcher = matchers.get(scope) ?? this.#spanMatcher.forScope(scope);
       matchers.set(scope, matcher);

@@ -71,10 +71,12 @@ export function parseJson(bytes: Uint8Array, location: string): unknown {
   }
 }
 
-/** Validates parsed JSON with `read`. Throws `CorruptionError` if the fields do not match the schema. */
-export function readFields<T>(read: Reader<T>, fields: unknown, location: string): T {
+/**
+ * Validates parsed JSON against `schema`, and returns the typed result. Throws `CorruptionError` if it does not match.
+ */
+export function validateFields<T>(schema: Reader<T>, fields: unknown, location: string): T {
   try {
-    return read(fields);
+    return schema(fields);
   } catch (error) {
     throw error instanceof ShapeError ? new CorruptionError(location, error.message, { cause: error }) : error;
   }

@@ -17,7 +17,7 @@ import {
 
 /**
  * Validates and returns a value decoded from msgpack or JSON. A missing field is passed as undefined. Throws
- * `ShapeError`.
+ * `ShapeError` if the value does not match.
  */
 export type Reader<T> = (value: unknown) => T;
 export type Read<Schema extends Reader<unknown>> = ReturnType<Schema>;

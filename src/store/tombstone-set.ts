@@ -13,7 +13,7 @@ export interface TombstoneSet {
   /** The number of distinct fingerprints. */
   readonly size: number;
   /** The index of the `erase` entry that completed the newest deletion, or 0 if there is none. */
-  readonly newest: LogIndex;
+  readonly newestIndex: LogIndex;
   /** Tests the 16-byte ID that starts at `offset` in `traceId`. */
   has(traceId: Uint8Array, offset?: number): boolean;
   /** Returns false if no deleted trace has this fingerprint. This is a cheap way to rule out a whole block. */
@@ -49,14 +49,14 @@ export class TombstoneTable implements TombstoneSet {
    */
   readonly #collisions = new Map<string, number>();
   readonly #checkpoints: Checkpoint[] = [];
-  #newest = emptyCheckpoint;
+  #newestCheckpoint = emptyCheckpoint;
   /** The deletion whose last part has not arrived. Its IDs are already in the table, beyond the newest checkpoint. */
-  #pending: { readonly deletion: number; readonly collisions: string[] } | null = null;
-  #applied = asIndex(0);
+  #pendingDeletion: { readonly deletion: number; readonly collisions: string[] } | null = null;
+  #appliedIndex = asIndex(0);
 
   /** The index of the last applied `erase` entry, even if its deletion is incomplete. */
-  get applied(): LogIndex {
-    return this.#applied;
+  get appliedIndex(): LogIndex {
+    return this.#appliedIndex;
   }
 
   get isEmpty(): boolean {
@@ -64,11 +64,11 @@ export class TombstoneTable implements TombstoneSet {
   }
 
   get size(): number {
-    return this.#newest.size;
+    return this.#newestCheckpoint.size;
   }
 
-  get newest(): LogIndex {
-    return this.#newest.index;
+  get newestIndex(): LogIndex {
+    return this.#newestCheckpoint.index;
   }
 
   /**
@@ -76,22 +76,22 @@ export class TombstoneTable implements TombstoneSet {
    * delay heartbeats.
    */
   apply({ index, deletion, isLast, traceIds }: PartTraceIds): void {
-    this.#applied = index;
-    if (this.#pending?.deletion !== deletion) {
+    this.#appliedIndex = index;
+    if (this.#pendingDeletion?.deletion !== deletion) {
       // Discard the IDs of an abandoned deletion, whose last part never arrived.
-      this.#fingerprints.truncate(this.#newest.size);
-      this.#pending = { deletion, collisions: [] };
+      this.#fingerprints.truncate(this.#newestCheckpoint.size);
+      this.#pendingDeletion = { deletion, collisions: [] };
     }
-    const { collisions } = this.#pending;
+    const { collisions } = this.#pendingDeletion;
     const view = toDataView(traceIds);
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
       if (!this.#add(computeFingerprintAt(view, offset), traceIds, offset))
         collisions.push(formatTraceId(traceIds, offset));
     if (!isLast) return;
     for (const collision of collisions) if (!this.#collisions.has(collision)) this.#collisions.set(collision, index);
-    this.#pending = null;
-    this.#newest = { index, size: this.#fingerprints.size };
-    this.#checkpoints.push(this.#newest);
+    this.#pendingDeletion = null;
+    this.#newestCheckpoint = { index, size: this.#fingerprints.size };
+    this.#checkpoints.push(this.#newestCheckpoint);
   }
 
   /** Returns false if a different ID already has this fingerprint. */
@@ -118,19 +118,19 @@ export class TombstoneTable implements TombstoneSet {
   }
 
   has(traceId: Uint8Array, offset = 0): boolean {
-    return !this.isEmpty && this.#hasUpTo(this.#newest, traceId, offset);
+    return !this.isEmpty && this.#hasAsOf(this.#newestCheckpoint, traceId, offset);
   }
 
   hasFingerprint(fingerprint: Fingerprint): boolean {
-    return this.#hasFingerprintUpTo(this.#newest, fingerprint);
+    return this.#hasFingerprintAsOf(this.#newestCheckpoint, fingerprint);
   }
 
-  #hasFingerprintUpTo({ size }: Checkpoint, fingerprint: Fingerprint): boolean {
+  #hasFingerprintAsOf({ size }: Checkpoint, fingerprint: Fingerprint): boolean {
     const ordinal = this.#fingerprints.find(fingerprint);
     return ordinal >= 0 && ordinal < size;
   }
 
-  #hasUpTo({ index, size }: Checkpoint, traceId: Uint8Array, offset: number): boolean {
+  #hasAsOf({ index, size }: Checkpoint, traceId: Uint8Array, offset: number): boolean {
     if (!this.#suffixFilter.mayContain(traceId, offset)) return false;
     const ordinal = this.#fingerprints.find(computeFingerprint(traceId, offset));
     if (ordinal < 0 || ordinal >= size) return false;
@@ -138,9 +138,9 @@ export class TombstoneTable implements TombstoneSet {
     return this.#collisions.size > 0 && (this.#collisions.get(formatTraceId(traceId, offset)) ?? Infinity) <= index;
   }
 
-  *fingerprintsAfter(index: LogIndex, upTo = this.#newest): Generator<Fingerprint, void, void> {
+  *fingerprintsAfter(index: LogIndex, lastCheckpoint = this.#newestCheckpoint): Generator<Fingerprint, void, void> {
     const firstOrdinal = this.#checkpoints.findLast((candidate) => candidate.index <= index)?.size ?? 0;
-    for (let ordinal = firstOrdinal; ordinal < upTo.size; ordinal += 1) yield this.#fingerprints.at(ordinal);
+    for (let ordinal = firstOrdinal; ordinal < lastCheckpoint.size; ordinal += 1) yield this.#fingerprints.at(ordinal);
   }
 
   asOf(index: LogIndex): TombstoneSet {
@@ -148,9 +148,9 @@ export class TombstoneTable implements TombstoneSet {
     return {
       isEmpty: checkpoint.size === 0,
       size: checkpoint.size,
-      newest: checkpoint.index,
-      has: (traceId, offset = 0) => this.#hasUpTo(checkpoint, traceId, offset),
-      hasFingerprint: (fingerprint) => this.#hasFingerprintUpTo(checkpoint, fingerprint),
+      newestIndex: checkpoint.index,
+      has: (traceId, offset = 0) => this.#hasAsOf(checkpoint, traceId, offset),
+      hasFingerprint: (fingerprint) => this.#hasFingerprintAsOf(checkpoint, fingerprint),
       fingerprintsAfter: (otherIndex) => this.fingerprintsAfter(otherIndex, checkpoint),
       asOf: (otherIndex) => this.asOf(asIndex(Math.min(otherIndex, index))),
     };

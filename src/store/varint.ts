@@ -4,7 +4,7 @@
  */
 /** Returns the encoded size of `value`. */
 
-export function varintBytes(value: number): number {
+export function measureVarint(value: number): number {
   let bytes = 1;
   for (let remainingBits = value >>> 7; remainingBits > 0; remainingBits >>>= 7) bytes += 1;
   return bytes;
@@ -32,19 +32,19 @@ export class ByteWriter {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  byte(value: number): void {
+  writeByte(value: number): void {
     this.#reserve(1);
     this.#buffer[this.#length] = value;
     this.#length += 1;
   }
 
-  varint(value: number): void {
+  writeVarint(value: number): void {
     this.#reserve(maxVarintBytes);
     this.#length = writeVarint(this.#buffer, this.#length, value);
   }
 
   /** Writes the numbers at positions [start, end). */
-  varints(numbers: Uint8Array | Uint32Array, start = 0, end = numbers.length): void {
+  writeVarints(numbers: Uint8Array | Uint32Array, start = 0, end = numbers.length): void {
     if (end <= start) return;
     this.#reserve(maxVarintBytes * (end - start));
     let offset = this.#length;
@@ -52,25 +52,25 @@ export class ByteWriter {
     this.#length = offset;
   }
 
-  put(bytes: Uint8Array): void {
+  writeBytes(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     this.#buffer.set(bytes, this.#length);
     this.#length += bytes.length;
   }
 
   /** Writes the number of strings, then their byte lengths, then their UTF-8 bytes. */
-  strings(strings: readonly string[]): void {
+  writeStrings(strings: readonly string[]): void {
     const encoded = strings.map((value) => Buffer.from(value, 'utf8'));
-    this.varint(strings.length);
-    for (const { length } of encoded) this.varint(length);
-    for (const bytes of encoded) this.put(bytes);
+    this.writeVarint(strings.length);
+    for (const { length } of encoded) this.writeVarint(length);
+    for (const bytes of encoded) this.writeBytes(bytes);
   }
 
-  /** Writes already encoded strings in the same layout as `strings`. */
-  stringColumn({ view, ends }: StringColumn): void {
-    this.varint(ends.length);
-    this.varints(ends.map((end, i) => end - (ends[i - 1] ?? 0)));
-    this.put(new Uint8Array(view.buffer, view.byteOffset, view.byteLength));
+  /** Writes already encoded strings in the same layout as `writeStrings`. */
+  writeStringColumn({ view, ends }: StringColumn): void {
+    this.writeVarint(ends.length);
+    this.writeVarints(ends.map((end, i) => end - (ends[i - 1] ?? 0)));
+    this.writeBytes(new Uint8Array(view.buffer, view.byteOffset, view.byteLength));
   }
 
   #reserve(bytes: number): void {
@@ -83,19 +83,19 @@ export class ByteWriter {
 
 const maxVarintBytes = 5;
 
-/** A sequential reader. After the first truncated or oversized value, `ok` is false and `next` returns zeros. */
+/** A sequential reader. After the first truncated or oversized value, `isValid` is false and `readVarint` returns 0. */
 export class VarintReader {
   readonly #bytes: Uint8Array;
   offset: number;
-  ok = true;
+  isValid = true;
 
   constructor(bytes: Uint8Array, offset = 0) {
     this.#bytes = bytes;
     this.offset = offset;
   }
 
-  get atEnd(): boolean {
-    return !this.ok || this.offset >= this.#bytes.length;
+  get isAtEnd(): boolean {
+    return !this.isValid || this.offset >= this.#bytes.length;
   }
 
   next(): number {
@@ -107,26 +107,26 @@ export class VarintReader {
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;
     }
-    this.ok = false;
+    this.isValid = false;
     return 0;
   }
 
   /** Reads `length` varints, each below 65,536. */
-  uint16s(length: number): Uint16Array {
-    return this.#fill(new Uint16Array(this.#checkLength(length)));
+  readUint16Array(length: number): Uint16Array {
+    return this.#readVarintsInto(new Uint16Array(this.#checkLength(length)));
   }
 
-  uint32s(length: number): Uint32Array {
-    return this.#fill(new Uint32Array(this.#checkLength(length)));
+  readUint32Array(length: number): Uint32Array {
+    return this.#readVarintsInto(new Uint32Array(this.#checkLength(length)));
   }
 
   /** Every value takes at least one byte, so this check keeps a corrupt length from causing a huge allocation. */
   #checkLength(length: number): number {
-    if (length > this.#bytes.length - this.offset) this.ok = false;
-    return this.ok ? length : 0;
+    if (length > this.#bytes.length - this.offset) this.isValid = false;
+    return this.isValid ? length : 0;
   }
 
-  #fill<Column extends Uint16Array | Uint32Array>(numbers: Column): Column {
+  #readVarintsInto<Column extends Uint16Array | Uint32Array>(numbers: Column): Column {
     const bytes = this.#bytes;
     let { offset } = this;
     for (let i = 0; i < numbers.length; i += 1) {
@@ -150,42 +150,42 @@ export class VarintReader {
     return numbers;
   }
 
-  byte(): number {
+  readByte(): number {
     const byte = this.#bytes[this.offset];
-    if (byte === undefined) this.ok = false;
+    if (byte === undefined) this.isValid = false;
     else this.offset += 1;
     return byte ?? 0;
   }
 
   /** Reads eight big-endian bytes. The result is not a safe integer beyond 2^53. */
-  uint64(): number {
+  readUint64(): number {
     let value = 0;
-    for (let byte = 0; byte < 8; byte += 1) value = value * 256 + this.byte();
+    for (let byte = 0; byte < 8; byte += 1) value = value * 256 + this.readByte();
     return value;
   }
 
-  /** Reads strings written by `ByteWriter.strings`. */
-  strings(): string[] {
+  /** Reads strings written by `ByteWriter.writeStrings`. */
+  readStrings(): string[] {
     const count = this.next();
     const lengths: number[] = [];
-    while (lengths.length < count && this.ok) lengths.push(this.next());
-    return lengths.map((length) => Buffer.from(this.take(length)).toString('utf8'));
+    while (lengths.length < count && this.isValid) lengths.push(this.next());
+    return lengths.map((length) => Buffer.from(this.readBytes(length)).toString('utf8'));
   }
 
-  /** Like `strings`, but leaves the strings encoded. */
-  stringColumn(): StringColumn {
-    const ends = this.uint32s(this.next());
+  /** Like `readStrings`, but leaves the strings encoded. */
+  readStringColumn(): StringColumn {
+    const ends = this.readUint32Array(this.next());
     let end = 0;
     for (let i = 0; i < ends.length; i += 1) {
       end += ends[i] as number;
       ends[i] = end;
     }
-    return new StringColumn(this.take(end), ends);
+    return new StringColumn(this.readBytes(end), ends);
   }
 
   /** Returns a view of the next `length` bytes. */
-  take(length: number): Uint8Array {
-    if (length > this.#bytes.length - this.offset) this.ok = false;
+  readBytes(length: number): Uint8Array {
+    if (length > this.#bytes.length - this.offset) this.isValid = false;
     const bytes = this.#bytes.subarray(this.offset, this.offset + length);
     this.offset += length;
     return bytes;
@@ -207,12 +207,12 @@ export class StringColumn {
     return this.ends.length;
   }
 
-  startOffset(id: number): number {
+  getStartOffset(id: number): number {
     return id === 0 ? 0 : (this.ends[id - 1] as number);
   }
 
   stringAt(id: number): string {
     const { buffer, byteOffset, byteLength } = this.view;
-    return Buffer.from(buffer, byteOffset, byteLength).toString('utf8', this.startOffset(id), this.ends[id]);
+    return Buffer.from(buffer, byteOffset, byteLength).toString('utf8', this.getStartOffset(id), this.ends[id]);
   }
 }

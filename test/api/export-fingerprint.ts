@@ -8,5 +8,7 @@ import { listExports } from '../../src/store/blocks/export-list.ts';
  */
 export function computeExportFingerprint(body: Uint8Array): number {
   const walkedExport = walkExportSync(body, limits);
-  return listExports(body, walkedExport, { from: 0, to: walkedExport.spanCount }).next().value?.fingerprint ?? 0;
+  return (
+    listExports(body, walkedExport, { firstSpan: 0, endSpan: walkedExport.spanCount }).next().value?.fingerprint ?? 0
+  );
 }

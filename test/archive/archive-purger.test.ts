@@ -50,7 +50,7 @@ function createPurger(
     context: { archiveJournal: { entries }, tombstoneJournal, platform: { clock }, limits, logger: silentLogger },
   };
   const group = {
-    tombstones: { isEmpty: false, newest: deletionIndex },
+    tombstones: { isEmpty: false, newestIndex: deletionIndex },
     tombstoneTracker: { isRebuilding: false },
     replica: { status: { applied: asIndex(20) } },
     metadata: { current: { erased: {} } },

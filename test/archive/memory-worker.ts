@@ -5,7 +5,7 @@ import { removeRanges, sweepOrphans, type SweepTask } from '../../src/archive/sw
 import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { withoutTraces } from '../../src/store/blocks/trace-removal.ts';
+import { removeTracesSync } from '../../src/store/blocks/trace-removal.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { simCodec } from '../sim/platform/codec.ts';
@@ -77,7 +77,7 @@ export class MemoryWorker implements ArchiveWorker {
     const originalEntries = this.files.get(file.name) ?? [];
     const entries = originalEntries.map((entry) => ({
       ...entry,
-      payload: withoutTraces(entry.payload, toTraceSet(traceIds), simCodec),
+      payload: removeTracesSync(entry.payload, toTraceSet(traceIds), simCodec),
     }));
     if (entries.every(({ payload }, index) => payload === originalEntries[index]?.payload)) return [file];
     const remainingEntries = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);

@@ -6,7 +6,7 @@ import type { SearchableHour } from '../../src/store/index/searchable-window.ts'
 
 /** Returns the windows, newest first. Reads of hourly rollups and of blocks are counted in `readCounts`. */
 export function getRollupWindows(node: IndexedNode, readCounts: { hours: number; blocks: number }): RollupWindow[] {
-  const windows = node.indexer.searchableAbove(node.base).toReversed();
+  const windows = node.indexer.getSearchableWindowsAfter(node.base).toReversed();
   const rollupsByHour = new Map<object, HourlyRollups>();
   const getHourlyRollups = ({ ref, rollups }: SearchableHour): HourlyRollups => {
     const hour = rollupsByHour.get(ref) ?? {

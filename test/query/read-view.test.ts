@@ -18,7 +18,7 @@ test('counts each span once while a window of an hour with hourly rollups awaits
     void indexer.maybeFlush();
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000, afterEvent: () => false });
   }
-  const windows = indexer.searchableAbove(base);
+  const windows = indexer.getSearchableWindowsAfter(base);
   const windowsSharingHour = windows.filter(
     ({ hour }, offset) => hour !== null && hour.ref === windows[offset - 1]?.hour?.ref,
   );

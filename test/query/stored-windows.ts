@@ -107,7 +107,7 @@ function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[]): R
     hour: null,
     // Round-trips the summary through its on-disk encoding.
     summary: async () => WindowSummary.decode(summary.encode(realCodec), realCodec),
-    filterShard: async (shard) => summary.filterShard(shard),
+    filterShard: async (shard) => summary.getFilterShard(shard),
     read: async (index) => entries[index - first.index] ?? null,
   };
 }

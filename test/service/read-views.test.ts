@@ -46,7 +46,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
           replicatedThrough: local.getReplicatedIndex(),
           localLog: {
             pin: () => local.node.log.pin(),
-            searchableAbove: (above: LogIndex) => local.node.indexer.searchableAbove(above),
+            searchableAbove: (above: LogIndex) => local.node.indexer.getSearchableWindowsAfter(above),
             end: local.node.log.last,
             tryRead: (index: LogIndex) => local.node.log.read(index),
             exports: local.node.indexer.exports,

@@ -10,7 +10,7 @@ import { removeRanges, sweepOrphans } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
-import { withoutTraces } from '../../src/store/blocks/trace-removal.ts';
+import { removeTracesSync } from '../../src/store/blocks/trace-removal.ts';
 import {
   type ArchivedFile,
   type ArchiveRecord,
@@ -334,7 +334,7 @@ interface PreparedFile {
 /** Rewrites a file without the deleted traces. Returns null if it contains none of them. */
 function purgeFile({ file, traceIds, cleanTo }: PurgeTask, stored: StoredFile): readonly PreparedFile[] | null {
   const deleted = toTraceSet(traceIds);
-  const payloads = stored.payloads.map((payload) => withoutTraces(payload, deleted, simCodec));
+  const payloads = stored.payloads.map((payload) => removeTracesSync(payload, deleted, simCodec));
   if (payloads.every((payload, position) => payload === stored.payloads[position])) return null;
   if (payloads.every((payload) => new BlockReader(payload, simCodec).slices().next().done)) return [];
   return [{ file: { ...file, name: toPurgedName(file.name, cleanTo), cleanTo }, stored: { ...stored, payloads } }];

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import type { SliceRange } from '../../src/store/blocks/block-reader.ts';
-import type { Scope } from '../../src/store/blocks/scope-table.ts';
+import type { BlockScope } from '../../src/store/blocks/scope-table.ts';
 import { SpanCursor } from '../../src/store/blocks/span-cursor.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 
@@ -77,7 +77,7 @@ export function decodeTestSpans(message: Uint8Array): TestSpan[] {
 export function decodeSliceSpans({ raw, start, end, scopes }: SliceRange): TestSpan[] {
   const spans: TestSpan[] = [];
   for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
-    const { resourceBytes, scopeBytes } = scopes[cursor.scope] as Scope;
+    const { resourceBytes, scopeBytes } = scopes[cursor.scope] as BlockScope;
     const scope = messageField(2, [Buffer.from(scopeBytes), bytesField(2, raw.subarray(cursor.start, cursor.end))]);
     spans.push(...decodeTestSpans(messageField(1, [Buffer.from(resourceBytes), scope])));
   }

@@ -24,7 +24,7 @@ test('an empty table contains no trace', () => {
   const table = new TombstoneTable();
   expect([
     table.isEmpty,
-    table.newest,
+    table.newestIndex,
     table.has(makeId(1)),
     table.hasFingerprint(computeFingerprint(makeId(1))),
   ]).toEqual([...[true, 0, false, false]]);
@@ -33,10 +33,10 @@ test('an empty table contains no trace', () => {
 test('hides all traces of a deletion atomically, when its last part is applied', () => {
   const table = new TombstoneTable();
   table.apply(makePart(5, 1, false, [makeId(1), makeId(2)]));
-  expect([table.isEmpty, table.has(makeId(1)), table.applied, table.newest]).toEqual([true, false, 5, 0]);
+  expect([table.isEmpty, table.has(makeId(1)), table.appliedIndex, table.newestIndex]).toEqual([true, false, 5, 0]);
   table.apply(makePart(7, 1, true, [makeId(3)]));
   expect([1, 2, 3, 4].map((id) => table.has(makeId(id)))).toEqual([true, true, true, false]);
-  expect(table.newest).toBe(7);
+  expect(table.newestIndex).toBe(7);
 });
 
 test('abandons an incomplete deletion when the next one starts', () => {
@@ -72,9 +72,9 @@ test('asOf returns the set as of an earlier log index', () => {
   table.apply(makePart(5, 1, true, [makeId(1)]));
   table.apply(makePart(9, 2, true, [makeId(2), makeId(1)]));
   const before = table.asOf(asIndex(8));
-  expect([before.newest, before.has(makeId(1)), before.has(makeId(2))]).toEqual([5, true, false]);
+  expect([before.newestIndex, before.has(makeId(1)), before.has(makeId(2))]).toEqual([5, true, false]);
   expect(before.hasFingerprint(computeFingerprint(makeId(2)))).toBe(false);
-  expect(before.asOf(asIndex(9)).newest).toBe(5);
+  expect(before.asOf(asIndex(9)).newestIndex).toBe(5);
   expect([table.asOf(asIndex(4)).isEmpty, table.asOf(asIndex(9)).has(makeId(2))]).toEqual([true, true]);
 });
 

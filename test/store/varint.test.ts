@@ -14,19 +14,19 @@ test('round-trips any sequence of values', () => {
     fc.property(fc.array(anyItem), (items) => {
       const writer = new ByteWriter();
       for (const { kind, value } of items) {
-        if (kind === 'varint') writer.varint(value);
-        else if (kind === 'byte') writer.byte(value);
-        else if (kind === 'put') writer.put(value);
-        else writer.strings(value);
+        if (kind === 'varint') writer.writeVarint(value);
+        else if (kind === 'byte') writer.writeByte(value);
+        else if (kind === 'put') writer.writeBytes(value);
+        else writer.writeStrings(value);
       }
       const reader = new VarintReader(writer.bytes);
       for (const { kind, value } of items) {
         if (kind === 'varint') expect(reader.next()).toBe(value);
-        else if (kind === 'byte') expect(reader.byte()).toBe(value);
-        else if (kind === 'put') expect(Buffer.compare(reader.take(value.length), value)).toBe(0);
-        else expect(reader.strings()).toEqual(value);
+        else if (kind === 'byte') expect(reader.readByte()).toBe(value);
+        else if (kind === 'put') expect(Buffer.compare(reader.readBytes(value.length), value)).toBe(0);
+        else expect(reader.readStrings()).toEqual(value);
       }
-      expect([reader.ok, reader.atEnd]).toEqual([true, true]);
+      expect([reader.isValid, reader.isAtEnd]).toEqual([true, true]);
     }),
   );
 });
@@ -34,12 +34,12 @@ test('round-trips any sequence of values', () => {
 test('a reader reports truncated input', () => {
   for (const read of [
     (reader: VarintReader) => reader.next(),
-    (reader: VarintReader) => reader.byte() + reader.byte(),
-    (reader: VarintReader) => reader.take(2),
-    (reader: VarintReader) => reader.strings(),
+    (reader: VarintReader) => reader.readByte() + reader.readByte(),
+    (reader: VarintReader) => reader.readBytes(2),
+    (reader: VarintReader) => reader.readStrings(),
   ]) {
     const reader = new VarintReader(Uint8Array.of(0x81));
     read(reader);
-    expect(reader.ok).toBe(false);
+    expect(reader.isValid).toBe(false);
   }
 });

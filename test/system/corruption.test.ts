@@ -12,7 +12,7 @@ import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { bucketCount, getPostingBucket } from '../../src/store/index/postings.ts';
+import { postingBucketCount, getPostingBucket } from '../../src/store/index/postings.ts';
 import { createSmallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -97,7 +97,7 @@ async function fill(fixture: Fixture, ids: readonly string[], count: number, tra
  * index.
  */
 function createTrackedExport(random: SeededRandom): SmallExport {
-  const traceId = stored.size < bucketCount ? createIdInUnusedBucket(random) : random.pick([...stored.keys()]);
+  const traceId = stored.size < postingBucketCount ? createIdInUnusedBucket(random) : random.pick([...stored.keys()]);
   if (!stored.has(traceId)) stored.set(traceId, new Set());
   return createSmallExport(random, { spans: 2, traceId });
 }
@@ -122,7 +122,7 @@ beforeAll(async () => {
     const all = [...others, victim];
     await fixture.start(all);
     // Write every tracked trace into the window that becomes the largest table of the index.
-    await fill(fixture, all, Math.ceil(bucketCount / all.length), 1);
+    await fill(fixture, all, Math.ceil(postingBucketCount / all.length), 1);
     await fixture.cluster.stop();
     await fixture.start(all);
     await fill(fixture, all, 20);

@@ -24,7 +24,7 @@ import { spanKinds, statuses } from '../../query/language/keywords.ts';
 import { readSystemName, systemKeys } from '../../query/analysis/call-graph.ts';
 import { decodeUtf8Range } from '../../query/filter/string-predicates.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { LabeledHistogram, registerHistogram, registerMetric } from './histogram.ts';
 import type { ServerMetrics } from './server-metrics.ts';
 import { Visibility } from '../../query/visibility.ts';
@@ -167,7 +167,7 @@ export class ServiceGraph implements LogConsumer {
   }
 
   *#countBlock(block: BlockReader): Generator<void, void, void> {
-    const services = new Map<Scope, string>();
+    const services = new Map<BlockScope, string>();
     yield* visitBlockSpans(block, Visibility.all, (span) => {
       let service = services.get(span.scope);
       if (service === undefined) {

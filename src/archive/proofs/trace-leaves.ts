@@ -5,10 +5,10 @@
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { merkleHashSizeBytes, hashLeaf } from './merkle-tree.ts';
 
-export function hashScope({ resourceBytes, scopeBytes }: Scope): Buffer {
+export function hashScope({ resourceBytes, scopeBytes }: BlockScope): Buffer {
   const length = Buffer.alloc(4);
   length.writeUInt32BE(resourceBytes.length);
   return fullSha256(length, resourceBytes, scopeBytes);
@@ -37,7 +37,7 @@ export class LeafBuilder {
   readonly #spanRecords = new RecordSorter(traceIdBytes + merkleHashSizeBytes);
 
   /** Each row's span is raw[start, end), and its `scope` is an index into `scopes`. */
-  addGroup({ rows, scopes }: { readonly rows: readonly LeafRow[]; readonly scopes: readonly Scope[] }): void {
+  addGroup({ rows, scopes }: { readonly rows: readonly LeafRow[]; readonly scopes: readonly BlockScope[] }): void {
     const scopeDigests = scopes.map(hashScope);
     for (const { raw, start, end, traceIdOffset, scope } of rows)
       this.#spanRecords.add(

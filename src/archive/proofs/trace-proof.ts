@@ -10,7 +10,7 @@
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import { decodeArchiveRecord } from '../../store/log/archive-record.ts';
-import { readFields } from '../../store/record.ts';
+import { validateFields } from '../../store/record.ts';
 import { list, type Read, type Reader, shape, ShapeError, string, wholeNumber } from '../../store/shape.ts';
 import { extendChainHash, type NumberedCheckpoint } from './checkpoint.ts';
 import { merkleHashSizeBytes, computeRootFromPath } from './merkle-tree.ts';
@@ -75,7 +75,7 @@ export function decodeProof(contents: string): TraceProof {
   if (!contents.startsWith(headerPrefix)) throw new Error('it is no proof of a trace');
   if (contents.slice(0, headerEnd).trimEnd() !== `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}`)
     throw new Error('it was changed or cut');
-  return readFields(proofShape, JSON.parse(body), 'a proof');
+  return validateFields(proofShape, JSON.parse(body), 'a proof');
 }
 
 /** The proven spans from one archive file, and the first checkpoint that covers the file, or null if none does. */

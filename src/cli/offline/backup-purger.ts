@@ -4,7 +4,7 @@
  */
 import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type Entry } from '../../raft/types.ts';
-import { type TraceSet, withoutTraces } from '../../store/blocks/trace-removal.ts';
+import { type TraceSet, removeTracesSync } from '../../store/blocks/trace-removal.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { encodeEntry, withPurgedPayload } from '../../store/log/entry.ts';
@@ -42,7 +42,7 @@ export class BackupPurger {
   /** Returns the same object if the entry contains no deleted trace. */
   #purgeEntry(entry: Entry): Entry {
     if (entry.kind !== 'block') return entry;
-    const payload = withoutTraces(entry.payload, this.#deletedTraces, this.#codec);
+    const payload = removeTracesSync(entry.payload, this.#deletedTraces, this.#codec);
     return payload === entry.payload ? entry : withPurgedPayload(entry, payload, this.#purgedThrough);
   }
 }

@@ -10,7 +10,7 @@ import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
-import { withoutTraces } from '../../store/blocks/trace-removal.ts';
+import { removeTracesSync } from '../../store/blocks/trace-removal.ts';
 import { TombstoneTable } from '../../store/tombstone-set.ts';
 import type { Finding } from '../../store/finding.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
@@ -95,7 +95,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
       };
     }
     const indexVerifier =
-      indexStore === null ? null : await IndexVerifier.open({ keyValue: indexStore, codec: options.codec, onFinding });
+      indexStore === null ? null : await IndexVerifier.open({ kvStore: indexStore, codec: options.codec, onFinding });
     const localBlockCount = state?.own == null ? 0 : await checkLocalLog(options);
     const node = { kvStore: logStore, log: logVerifier, state };
     const { tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
@@ -181,7 +181,7 @@ async function checkEntries(
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
   const { state } = node;
-  const isPurging = await isPurgePending(node, tombstones.newest);
+  const isPurging = await isPurgePending(node, tombstones.newestIndex);
   const positions = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
   const neededIndexes = new Set([state?.promised.index, indexVerifier?.flushRecord.applied]);
   let [entryCount, blockCount, bytes, unpurgedBlockCount] = [0, 0, 0, 0];
@@ -191,7 +191,7 @@ async function checkEntries(
       entryCount += 1;
       blockCount += entry.kind === 'block' ? 1 : 0;
       bytes += entry.payload.length;
-      if (entry.kind === 'block' && withoutTraces(entry.payload, tombstones, codec) !== entry.payload)
+      if (entry.kind === 'block' && removeTracesSync(entry.payload, tombstones, codec) !== entry.payload)
         unpurgedBlockCount += 1;
     }
     if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);

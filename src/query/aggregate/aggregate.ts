@@ -13,7 +13,7 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { emptyTimeRange } from '../../store/blocks/block-summary.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { Summarizer } from '../../store/blocks/summarizer.ts';
 import type { ResentSpans } from '../../store/index/recent-exports.ts';
@@ -56,7 +56,7 @@ export interface Aggregator<Result> {
    */
   addUnlabeled?(row: Rollup): boolean | void;
   /** `fields` describes the span in `bytes`. Without this method, scanned spans are converted to rollups. */
-  addSpan?(scope: Scope, bytes: Buffer, fields: SpanFields): void;
+  addSpan?(scope: BlockScope, bytes: Buffer, fields: SpanFields): void;
   /** Returns the result as if each span had been added `scale` times. */
   result(scale: number): Result;
 }

@@ -4,7 +4,7 @@ import { type AttributeRanges, getResourceAttributes, getScopeAttributes } from 
 import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
 import { highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import { toDataView } from '../../store/record.ts';
 import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
@@ -108,7 +108,7 @@ class AttributeValueCounter {
 
   /** `timeMs` is the timestamp of the block's entry. */
   *add(blockSpans: BlockSpans, timeMs: number): Generator<void, void, void> {
-    const scopes = new Map<Scope, ScopeValues>();
+    const scopes = new Map<BlockScope, ScopeValues>();
     const visit = ({ bytes, fields, scope }: StoredSpan): void => {
       let scopeValues = scopes.get(scope);
       if (scopeValues === undefined) scopes.set(scope, (scopeValues = this.#readScopeValues(scope)));
@@ -122,7 +122,7 @@ class AttributeValueCounter {
       for (const value of values) this.#addValue(value, spanCount, timeMs);
   }
 
-  #readScopeValues({ resourceBytes, scopeBytes }: Scope): ScopeValues {
+  #readScopeValues({ resourceBytes, scopeBytes }: BlockScope): ScopeValues {
     const values = new Set([
       ...this.#readValues(resourceBytes, getResourceAttributes(resourceBytes)),
       ...this.#readValues(scopeBytes, getScopeAttributes(scopeBytes)),
@@ -273,7 +273,7 @@ export function visitAttributes(
   spans: BlockSpans,
   visit: (bytes: Uint8Array, attributes: AttributeRanges) => void,
 ): Generator<void, void, void> {
-  const scopes = new Set<Scope>();
+  const scopes = new Set<BlockScope>();
   return spans(({ bytes, fields, scope }) => {
     visit(bytes, fields.attributes);
     if (scopes.has(scope)) return;

@@ -1,6 +1,6 @@
 /** Reads the values of a group-by key from spans and from rollup labels. */
 import { getResourceAttributes, getScopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { AttributeMatcher } from '../filter/attribute-matcher.ts';
 import type { GroupField, GroupKey } from '../language/group-key.ts';
@@ -18,7 +18,7 @@ export type SpanGroupValues = readonly string[] | null;
 
 export interface GroupValueReader {
   /** `fields` must already have been read from the span in `bytes`. */
-  read(scope: Scope, bytes: Buffer, fields: SpanFields): SpanGroupValues;
+  read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues;
 }
 
 /** A longer value could not be used in a query. */
@@ -57,7 +57,7 @@ class FieldValueReader implements GroupValueReader {
     this.#field = field;
   }
 
-  read(scope: Scope, bytes: Buffer, fields: SpanFields): SpanGroupValues {
+  read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues {
     const series = this.#rollups.getSeriesIndex(scope, bytes, fields);
     const labels = this.#rollups.labels[series] ?? null;
     const value = labels === null ? null : getLabelValue(this.#field, labels);
@@ -69,7 +69,7 @@ class AttributeValueReader implements GroupValueReader {
   readonly #collectedValues = new Set<string>();
   readonly #collectingMatcher: AttributeMatcher;
   readonly #existenceMatcher: AttributeMatcher;
-  readonly #valuesByScope = new WeakMap<Scope, SpanGroupValues>();
+  readonly #valuesByScope = new WeakMap<BlockScope, SpanGroupValues>();
 
   constructor(key: string) {
     const collect = (text: string): boolean => {
@@ -88,7 +88,7 @@ class AttributeValueReader implements GroupValueReader {
     this.#existenceMatcher = new AttributeMatcher(key, null);
   }
 
-  read(scope: Scope, bytes: Buffer, { attributes }: SpanFields): SpanGroupValues {
+  read(scope: BlockScope, bytes: Buffer, { attributes }: SpanFields): SpanGroupValues {
     let scopeValues = this.#valuesByScope.get(scope);
     if (scopeValues === undefined) this.#valuesByScope.set(scope, (scopeValues = this.#readScope(scope)));
     this.#collectedValues.clear();
@@ -101,7 +101,7 @@ class AttributeValueReader implements GroupValueReader {
     return scopeValues ?? (this.#existenceMatcher.matches(bytes, attributes) ? noValues : null);
   }
 
-  #readScope({ resourceBytes, scopeBytes }: Scope): SpanGroupValues {
+  #readScope({ resourceBytes, scopeBytes }: BlockScope): SpanGroupValues {
     const [resource, scope] = [getResourceAttributes(resourceBytes), getScopeAttributes(scopeBytes)];
     this.#collectedValues.clear();
     this.#collectingMatcher.matches(resourceBytes, resource);

@@ -14,7 +14,7 @@ import { limits } from '../../common/limits.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { toDurationHistogram, countRollupSpans, sumCounts } from '../counts.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
@@ -165,7 +165,7 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
     });
   }
 
-  addSpan(scope: Scope, bytes: Buffer, fields: SpanFields): void {
+  addSpan(scope: BlockScope, bytes: Buffer, fields: SpanFields): void {
     const { startNs, durationNs, statusCode } = fields;
     this.#add(this.#reader.read(scope, bytes, fields), {
       step: findStepIndex(this.#request.steps, Number(startNs / nsPerMs)),

@@ -5,7 +5,7 @@
 import type { CountAccuracy } from '../../common/api-types.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { ResentSpans } from '../../store/index/recent-exports.ts';
 import { sumCounts } from '../counts.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
@@ -84,7 +84,7 @@ export async function countResentSpans({ condition, time }: SpanSelection, view:
 export class SpanDeduplicator {
   readonly #capacity: number;
   readonly #seenSpanKeys = new Set<string>();
-  readonly #scopeChecksums = new WeakMap<Scope, number>();
+  readonly #scopeChecksums = new WeakMap<BlockScope, number>();
 
   /** Spans beyond the first `capacity` are not recorded, so their duplicates go undetected. */
   constructor(capacity: number) {
@@ -97,7 +97,7 @@ export class SpanDeduplicator {
   }
 
   /** `fields` must already have been read from the span in `bytes`. */
-  isNew(scope: Scope, bytes: Uint8Array, { start, end, traceIdOffset, spanIdOffset }: SpanFields): boolean {
+  isNew(scope: BlockScope, bytes: Uint8Array, { start, end, traceIdOffset, spanIdOffset }: SpanFields): boolean {
     let scopeChecksum = this.#scopeChecksums.get(scope);
     if (scopeChecksum === undefined) {
       const { resourceBytes, scopeBytes } = scope;

@@ -5,7 +5,7 @@
 import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { getResourceAttributes, readServiceName, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
@@ -31,7 +31,7 @@ export class ScannedRollups implements Rollups {
   readonly labels: (RollupLabels | null)[] = [];
   readonly #series = new Map<string, number>();
   readonly #rows = new Map<number, RowAccumulator>();
-  readonly #servicesByScope = new WeakMap<Scope, ServiceVersion>();
+  readonly #servicesByScope = new WeakMap<BlockScope, ServiceVersion>();
   readonly #servicesByKey = new Map<string, ServiceVersion>();
   readonly #maxServiceBytes: number;
 
@@ -41,7 +41,7 @@ export class ScannedRollups implements Rollups {
   }
 
   /** `fields` must already have been read from the span in `bytes`. */
-  add(scope: Scope, bytes: Buffer, fields: SpanFields): void {
+  add(scope: BlockScope, bytes: Buffer, fields: SpanFields): void {
     const series = this.getSeriesIndex(scope, bytes, fields);
     const minute = Number(fields.startNs / nsPerMinute);
     const key = minute * maxSeries + series;
@@ -67,7 +67,7 @@ export class ScannedRollups implements Rollups {
   }
 
   /** Returns the index of the span's labels in `labels`, adding them if they are new. */
-  getSeriesIndex(scope: Scope, bytes: Buffer, fields: SpanFields): number {
+  getSeriesIndex(scope: BlockScope, bytes: Buffer, fields: SpanFields): number {
     const serviceVersion = this.#getServiceVersion(scope);
     const nameEnd = fields.nameOffset + fields.nameLength;
     const kind = Math.min(fields.kind >>> 0, 7);
@@ -95,7 +95,7 @@ export class ScannedRollups implements Rollups {
     return series;
   }
 
-  #getServiceVersion(scope: Scope): ServiceVersion {
+  #getServiceVersion(scope: BlockScope): ServiceVersion {
     let serviceVersion = this.#servicesByScope.get(scope);
     if (serviceVersion === undefined) {
       const { resourceBytes } = scope;

@@ -4,7 +4,7 @@ import type { CountAccuracy } from '../../common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
 import { addToBucket, sumCounts } from '../counts.ts';
@@ -51,7 +51,7 @@ export class HistogramAggregator implements Aggregator<HistogramCounts> {
       this.#add(step, toCoarseBucket(buckets[i] as number), status === statusCodes.error, counts[i] as number);
   }
 
-  addSpan(_: Scope, __: Buffer, { startNs, durationNs, statusCode }: SpanFields): void {
+  addSpan(_: BlockScope, __: Buffer, { startNs, durationNs, statusCode }: SpanFields): void {
     const step = findStepIndex(this.#steps, Number(startNs / nsPerMs));
     if (step >= 0) this.#add(step, getDurationBucket(durationNs), statusCode === statusCodes.error, 1);
   }

@@ -11,7 +11,7 @@ import { type AttributeRanges, readServiceName, SpanFields } from '../../otlp/sp
 import type { BlockReader } from '../../store/blocks/block-reader.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
 import { addToBucket } from '../counts.ts';
 import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
@@ -94,7 +94,7 @@ export class CallGraphBuilder {
   /** Adds the spans of a block. `timeMs` is the timestamp of its entry. */
   *add(block: BlockReader, role: BlockRole, timeMs: number): Generator<void, void, void> {
     const previousSpanCount = this.spanCount;
-    const serviceByScope = new Map<Scope, string>();
+    const serviceByScope = new Map<BlockScope, string>();
     const isSampled = (fingerprint: Fingerprint): boolean =>
       role === 'all' || fingerprint % traceSamplingInterval === 0;
     yield* visitSelectedTraces(block, this.#visibility, isSampled, (span) => {

@@ -7,7 +7,7 @@ import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
@@ -126,7 +126,7 @@ interface TraceSpan {
 /** Returns the callee of each matching call in a trace. */
 function* findCallees(trace: readonly SpanSlice[], matcher: SpanMatcher): Generator<void, Callee[], void> {
   const fields = new SpanFields();
-  const services = new Map<Scope, string>();
+  const services = new Map<BlockScope, string>();
   const calls: (TraceSpan & Omit<Callee, 'service'>)[] = [];
   /**
    * By parent ID. Some clients use one span ID for both sides of a call, so a server span is also a child of its own

@@ -14,7 +14,7 @@ import {
   SpanFields,
 } from '../../otlp/span-fields.ts';
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { formatCanonicalValue, maxListedValueBytes } from '../aggregate/attribute-values.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { formatQuery } from '../language/format-query.ts';
@@ -120,7 +120,7 @@ interface Call {
 
 export class DifferenceAnalyzer {
   readonly #features = new Map<string, Feature>();
-  readonly #scopeFeatures = new WeakMap<Scope, ScopeFeatures>();
+  readonly #scopeFeatures = new WeakMap<BlockScope, ScopeFeatures>();
   readonly #fields = new SpanFields();
   readonly #traceCounts = { inside: 0, outside: 0 };
   /** By operation: the number of calls in each trace. */
@@ -135,7 +135,7 @@ export class DifferenceAnalyzer {
     const record = (key: string): boolean => this.#recordFeature(key, side, traceNumber);
     const integerCounts = new Map<string, number>();
     const callsByOperation = new Map<string, number>();
-    const scopes = new Set<Scope>();
+    const scopes = new Set<BlockScope>();
     const parents = new Set<string>();
     const calls: Call[] = [];
     for (const [index, { scope, bytes, start, end }] of spans.slice(0, maxSpansPerTrace).entries()) {
@@ -182,7 +182,7 @@ export class DifferenceAnalyzer {
     }
   }
 
-  #getScopeFeatures(scope: Scope): ScopeFeatures {
+  #getScopeFeatures(scope: BlockScope): ScopeFeatures {
     const cached = this.#scopeFeatures.get(scope);
     if (cached !== undefined) return cached;
     const { resourceBytes, scopeBytes } = scope;

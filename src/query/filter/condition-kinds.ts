@@ -8,7 +8,7 @@ import { containsMessageText } from '../../otlp/agents/message-search.ts';
 import { readScope, readSpan } from '../../otlp/read-trace.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
 import { type AttributeRanges, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { AttributeMatcher } from './attribute-matcher.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
 import type { LeafCondition, ValueTest } from '../language/query.ts';
@@ -46,7 +46,7 @@ interface ConditionHandler {
 /** Partially evaluates a condition for a scope. Returns a boolean if the scope decides it for all of its spans. */
 export type ScopePredicate = (scope: ScopeFields) => boolean | ResidualPredicate;
 
-export interface ScopeFields extends Scope {
+export interface ScopeFields extends BlockScope {
   readonly service: Uint8Array;
   readonly resource: AttributeRanges;
   readonly scope: AttributeRanges;

@@ -3,7 +3,7 @@
  * determines what a search returns.
  */
 import { getResourceAttributes, getScopeAttributes, readServiceName, type SpanFields } from '../../otlp/span-fields.ts';
-import { ScopeTable, type Scope } from '../../store/blocks/scope-table.ts';
+import { ScopeTable, type BlockScope } from '../../store/blocks/scope-table.ts';
 import {
   getConditionHandler,
   type ScopePredicate,
@@ -19,7 +19,7 @@ export interface SpanMatcher {
    */
   readonly requiredSubstring: Buffer | null;
   /** Specializes the condition for the spans of one resource and scope. */
-  forScope(scope: Scope): ScopeMatcher;
+  forScope(scope: BlockScope): ScopeMatcher;
 }
 
 export interface ScopeMatcher extends ResidualPredicate {
@@ -49,7 +49,7 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
 }
 
 /** Copies the bytes, so that the cache does not retain the whole block. */
-function copyScope({ resourceBytes, scopeBytes }: Scope): Scope {
+function copyScope({ resourceBytes, scopeBytes }: BlockScope): BlockScope {
   return { resourceBytes: Uint8Array.from(resourceBytes), scopeBytes: Uint8Array.from(scopeBytes) };
 }
 
@@ -58,7 +58,7 @@ function toScopeMatcher(result: boolean | ResidualPredicate): ScopeMatcher {
   return { verdict: result ? 'all' : 'none', requiredSubstring: null, matches: () => result };
 }
 
-function decodeScope({ resourceBytes, scopeBytes }: Scope): ScopeFields {
+function decodeScope({ resourceBytes, scopeBytes }: BlockScope): ScopeFields {
   const resource = getResourceAttributes(resourceBytes);
   return {
     resourceBytes,

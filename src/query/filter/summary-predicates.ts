@@ -5,7 +5,7 @@
 import { type SeriesLabels, highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { computeFilterHash } from '../../store/blocks/summarizer.ts';
-import { getFilterShard, filterShards, ValueFilter } from '../../store/blocks/value-filter.ts';
+import { getFilterShard, filterShardCount, ValueFilter } from '../../store/blocks/value-filter.ts';
 import {
   encodeCanonicalBool,
   encodeCanonicalDouble,
@@ -134,7 +134,7 @@ export function compileLabelTest(
 /** Compiles `*=value`: a block may match if any of its attributes may. */
 export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): SummaryPredicate {
   // The hash depends on the attribute name, which is not known yet, so all shards are needed.
-  if (test.kind === 'equals') for (let shard = 0; shard < filterShards; shard += 1) shards.add(shard);
+  if (test.kind === 'equals') for (let shard = 0; shard < filterShardCount; shard += 1) shards.add(shard);
   const types = getMatchableTypes(test);
   // The same names recur in every window.
   const probesByKey = new Map<string, readonly FilterProbe[]>();

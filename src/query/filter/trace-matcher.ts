@@ -1,7 +1,7 @@
 /** Evaluates a query on a whole trace, and summarizes the trace: its services, duration and errors. */
 import { statusCode } from '../../otlp/constants.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -73,7 +73,7 @@ export class TraceMatcher {
   readonly #time: TimeRangeNs;
   readonly #fields = new SpanFields();
   readonly #leaves = new Map<TraceCondition, Leaf>();
-  readonly #scopes = new WeakMap<Scope, CachedScope>();
+  readonly #scopes = new WeakMap<BlockScope, CachedScope>();
   #spanCount = 0;
   #errorCount = 0;
   #interval: Interval | null = null;
@@ -125,7 +125,7 @@ export class TraceMatcher {
   }
 
   /** Adds a span of the current trace. `fields` must already have been read from the span in `bytes`. */
-  add(scope: Scope, bytes: Uint8Array, fields: SpanFields): void {
+  add(scope: BlockScope, bytes: Uint8Array, fields: SpanFields): void {
     const { service, matchers } = this.#getScope(scope);
     const { startNs, endNs } = fields;
     this.#spanCount += 1;
@@ -161,7 +161,7 @@ export class TraceMatcher {
     totals.errors += errorCount;
   }
 
-  #getScope(scope: Scope): CachedScope {
+  #getScope(scope: BlockScope): CachedScope {
     let cached = this.#scopes.get(scope);
     if (cached === undefined) {
       cached = {

@@ -7,7 +7,7 @@
 
 import type { Speaker } from '../../otlp/agents/message-search.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 
 export interface Query {
   readonly traces: TraceCondition;
@@ -80,7 +80,7 @@ export type LeafCondition =
   | { readonly kind: 'attribute'; readonly key: string | null; readonly test: ValueTest };
 
 /** `fields` must already have been read from the span in `bytes`. */
-export type SpanPredicate = (scope: Scope, bytes: Uint8Array, fields: SpanFields) => boolean;
+export type SpanPredicate = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields) => boolean;
 
 export type StringTest =
   | { readonly kind: 'equals'; readonly text: string }

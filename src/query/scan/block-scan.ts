@@ -1,7 +1,7 @@
 /** Scans the bytes of a block for the spans that meet a condition and start in a time range. */
 import { limits } from '../../common/limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { SubstringFinder } from '../filter/substring-finder.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
@@ -10,7 +10,7 @@ import type { TimeRangeNs } from '../time-range.ts';
 import type { OpenBlock } from './block-cache.ts';
 
 /** `fields` describes the span in `bytes`, and is overwritten after the call. */
-export type SpanVisitor = (scope: Scope, bytes: Buffer, fields: SpanFields) => void;
+export type SpanVisitor = (scope: BlockScope, bytes: Buffer, fields: SpanFields) => void;
 
 const spansPerYield = 32;
 
@@ -43,7 +43,7 @@ export class BlockScan {
       for (const cursor = new SpanCursor(raw, 0, end); cursor.next();) {
         spanCount += 1;
         if (spanCount % spansPerYield === 0) yield;
-        const scope = scopes[cursor.scope] as Scope;
+        const scope = scopes[cursor.scope] as BlockScope;
         const matcher = (matchers[cursor.scope] ??= this.#matcher.forScope(scope));
         if (matcher.verdict === 'none') continue;
         if (matcher.requiredSubstring !== null && !substringFinder.contains(matcher.requiredSubstring, cursor))

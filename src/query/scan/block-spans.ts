@@ -5,7 +5,7 @@
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockReader, SliceRange } from '../../store/blocks/block-reader.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
-import { type Scope, getScope } from '../../store/blocks/scope-table.ts';
+import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { Visibility } from '../visibility.ts';
 
@@ -13,7 +13,7 @@ export interface StoredSpan {
   readonly bytes: Buffer;
   readonly fields: SpanFields;
   /** All spans of a block that have the same resource and scope share this object. */
-  readonly scope: Scope;
+  readonly scope: BlockScope;
 }
 
 /** Low, because matching a pattern can be slow even for a single span. */

@@ -4,7 +4,7 @@
 import { SpanCollection } from '../../otlp/span-collection.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { getUint32 } from '../../store/record.ts';
 import type { ReadView } from '../read-view.ts';
 import type { Visibility } from '../visibility.ts';
@@ -14,7 +14,7 @@ import { scanConcurrency } from './span-scan.ts';
 
 /** A span in its stored encoding. The protobuf message is bytes[start, end). */
 export interface SpanSlice {
-  readonly scope: Scope;
+  readonly scope: BlockScope;
   readonly bytes: Buffer;
   readonly start: number;
   readonly end: number;

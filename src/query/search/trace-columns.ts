@@ -1,6 +1,6 @@
 /** Extra columns in a list of traces: the values of attributes, or of fields such as `version`. */
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { parseGroupKey } from '../language/group-key.ts';
 import { type GroupValueReader, createGroupValueReader } from '../aggregate/group-values.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
@@ -20,7 +20,7 @@ const createColumnReaders = (
 
 export function createSpanColumnReader(
   names: readonly string[],
-): (scope: Scope, bytes: Buffer, fields: SpanFields) => ValuesByColumn {
+): (scope: BlockScope, bytes: Buffer, fields: SpanFields) => ValuesByColumn {
   const readers = createColumnReaders(names);
   return (scope, bytes, fields) => {
     const columns = readers.map(({ name, reader }) => [name, reader.read(scope, bytes, fields) ?? []] as const);

@@ -4,7 +4,7 @@
  */
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
 import { sumCounts } from '../counts.ts';
@@ -225,7 +225,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     return this.addRollup(null, row);
   }
 
-  addSpan(scope: Scope, bytes: Buffer, fields: SpanFields): void {
+  addSpan(scope: BlockScope, bytes: Buffer, fields: SpanFields): void {
     const { start, end } = fields;
     this.spanCount += 1;
     if (this.#needsOnlyTimes) this.#series.add(fields.startNs, fields.durationNs, []);

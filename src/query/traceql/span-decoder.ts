@@ -1,13 +1,13 @@
 /** Decodes stored spans completely, for TraceQL conditions that have no native equivalent and for responses. */
 import { readScope, readSpan, type DecodedSpan } from '../../otlp/read-trace.ts';
 import { WireReader } from '../../otlp/wire.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 
-const decodedScopes = new WeakMap<Scope, ReturnType<typeof readScope>>();
+const decodedScopes = new WeakMap<BlockScope, ReturnType<typeof readScope>>();
 
 /** The protobuf message is bytes[start, end). */
 export interface EncodedSpan {
-  readonly scope: Scope;
+  readonly scope: BlockScope;
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -22,7 +22,7 @@ export function decodeStoredSpan({ scope, bytes, start, end }: EncodedSpan): Dec
   return lastDecoded.span;
 }
 
-function decodeScopeCached(scope: Scope): ReturnType<typeof readScope> {
+function decodeScopeCached(scope: BlockScope): ReturnType<typeof readScope> {
   let decoded = decodedScopes.get(scope);
   if (decoded === undefined) decodedScopes.set(scope, (decoded = readScope(scope)));
   return decoded;

@@ -1,7 +1,7 @@
 /** Lists attribute names by level, for autocompletion. */
 import { nsPerMs } from '../../common/units.ts';
 import type { Attributes, DecodedSpan } from '../../otlp/read-trace.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
@@ -44,7 +44,7 @@ export async function listTagNames(
     maxBatches: number,
     isDone: () => boolean,
   ): Promise<boolean> => {
-    const countsByScope = new Map<Scope, Map<string, number>>();
+    const countsByScope = new Map<BlockScope, Map<string, number>>();
     let batchCount = 0;
     let spanCount = 0;
     let isSample = false;

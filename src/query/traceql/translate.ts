@@ -4,7 +4,7 @@
  */
 import { type AttributeValue, readAttribute } from '../../otlp/read-trace.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { hasBytesAt } from '../filter/string-predicates.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import {
@@ -71,7 +71,7 @@ export function toExactCondition(expression: Expression): SpanCondition | null {
 /** Matches the spans that meet both `pruningCondition` and the expression. */
 function withResidualPredicate(pruningCondition: SpanCondition, expression: Expression): SpanCondition {
   const predicate = compileExpressionPredicate(expression);
-  const testDecodedSpan = (scope: Scope, bytes: Uint8Array, fields: SpanFields): boolean =>
+  const testDecodedSpan = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields): boolean =>
     predicate(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), null);
   return {
     kind: 'checked',

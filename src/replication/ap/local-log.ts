@@ -19,7 +19,7 @@ import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, zeroHas
 import { setLocalBlockId, readSpanCount } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptEntryError, CorruptionError } from '../../store/storage-errors.ts';
-import type { RecentExports } from '../../store/index/recent-exports.ts';
+import type { RecentExportTracker } from '../../store/index/recent-exports.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import { BlockLog, type Pin } from '../../store/log/block-log.ts';
@@ -144,7 +144,7 @@ export class LocalLog {
 
   /** Whether the files of the local log contain no data from the blocks up to `blockIndex`. */
   isPurgedThrough(blockIndex: LogIndex): boolean {
-    return this.#log.compactor.hasDeletedTo(blockIndex) && this.#index.hasDeletedTo(blockIndex);
+    return this.#log.compactor.hasDeletedTo(blockIndex) && this.#index.hasDeletedThrough(blockIndex);
   }
 
   /**
@@ -153,7 +153,7 @@ export class LocalLog {
    */
   async compactTrimmedEntries(): Promise<boolean> {
     if (this.base > emptyLog.index) await this.#log.compactor.compactRange(emptyLog.index, this.base);
-    return this.#index.compactDropped();
+    return this.#index.compactDroppedWindows();
   }
 
   /** Assigns the block its ID and appends it. Resolves with its index once it is durable and visible to lookups. */
@@ -230,11 +230,11 @@ export class LocalLog {
 
   /** Returns the index windows that cover the entries after `afterIndex`. */
   searchableAbove(afterIndex: LogIndex): readonly SearchableWindow[] {
-    return this.#index.searchableAbove(afterIndex);
+    return this.#index.getSearchableWindowsAfter(afterIndex);
   }
 
   /** The exports of the last few minutes, which are used to detect resent exports. */
-  get exports(): RecentExports {
+  get exports(): RecentExportTracker {
     return this.#index.exports;
   }
 

@@ -11,7 +11,7 @@ import { emptyLog, type Entry, type LogIndex, type LogPosition, type Mode, type 
 import type { LogConsumer } from '../replica/log-consumer.ts';
 import type { ProposalOutcome } from '../replica/proposals.ts';
 import type { Replica } from '../replica/replica.ts';
-import { getOrigin, readLocalBlockId } from '../../store/blocks/block-format.ts';
+import { toLocalBlockOrigin, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
@@ -68,7 +68,7 @@ export class LocalWriteService implements LogConsumer {
 
   constructor(options: LocalWriteServiceOptions) {
     this.#options = options;
-    this.#origin = getOrigin(options.self.slice(options.self.indexOf('#') + 1));
+    this.#origin = toLocalBlockOrigin(options.self.slice(options.self.indexOf('#') + 1));
   }
 
   /** Opens the local log if the cluster has ever been in AP mode. */

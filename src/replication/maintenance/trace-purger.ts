@@ -36,7 +36,7 @@ export interface TracePurgerOptions {
     >;
   };
   readonly logReader: Pick<LogReader, 'readStored' | 'rewrite'>;
-  readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDropped'>;
+  readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDroppedWindows'>;
   readonly tombstones: TombstoneSet;
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
   readonly localLog: {
@@ -131,7 +131,7 @@ export class TracePurger {
   async #run(): Promise<void> {
     const { tombstones, index, log, localLog, unpurgedBlocks, platform } = this.#options;
     let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
-    const { newest: tombstoneIndex } = tombstones;
+    const { newestIndex: tombstoneIndex } = tombstones;
     // After a restart, the tombstones can be ahead of the index. Until the index catches up, it may miss affected
     // blocks.
     const isIndexComplete = index.applied >= tombstoneIndex;
@@ -142,7 +142,7 @@ export class TracePurger {
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
-      const newestAtStart = tombstones.newest;
+      const newestAtStart = tombstones.newestIndex;
       const candidates = (await unpurgedBlocks.listBlocks())
         .filter((block) => !failedBlocks.has(block))
         .slice(0, limits.cleanedAtOnce);
@@ -156,7 +156,7 @@ export class TracePurger {
       // Reset `cleanTo`, because previously purged traces may have reappeared.
       record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys()] });
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
-      if (tombstones.newest === newestAtStart)
+      if (tombstones.newestIndex === newestAtStart)
         for (const block of candidates) if (!failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
     }
     const [failure] = failedBlocks.values();
@@ -171,7 +171,7 @@ export class TracePurger {
     )
       return;
     if (record.cleanTo < tombstoneIndex) {
-      if (!(await index.compactDropped())) return;
+      if (!(await index.compactDroppedWindows())) return;
       // A crash may have occurred between deleting the expired entries and compacting them.
       if (pendingRemoval.baseIndex > emptyLog.index)
         await log.compactor.compactRange(emptyLog.index, pendingRemoval.baseIndex);
@@ -224,9 +224,9 @@ export class TracePurger {
     const { logReader, tombstones, platform } = this.#options;
     const entry = await logReader.readStored(block);
     if (entry === null) throw new Error(`entry ${block} is not on the disk yet`);
-    const { newest } = tombstones;
+    const { newestIndex } = tombstones;
     const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));
-    if (payload !== entry.payload) await logReader.rewrite(withPurgedPayload(entry, payload, newest));
+    if (payload !== entry.payload) await logReader.rewrite(withPurgedPayload(entry, payload, newestIndex));
   }
 
   stop(): void {

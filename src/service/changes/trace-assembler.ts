@@ -5,7 +5,7 @@
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
 import { PackedSpanBuffer } from './packed-spans.ts';
 import type { WatchedResource, WatchedSpan } from './watched-span.ts';
@@ -83,9 +83,9 @@ const maxInternedResources = 4_096;
 class ResourceInterner {
   #resources = new Map<string, WatchedResource>();
   /** Caches the scopes of the current block. */
-  readonly #byScope = new Map<Scope, WatchedResource>();
+  readonly #byScope = new Map<BlockScope, WatchedResource>();
 
-  intern(scope: Scope): WatchedResource {
+  intern(scope: BlockScope): WatchedResource {
     const cached = this.#byScope.get(scope);
     if (cached !== undefined) return cached;
     const { buffer, byteOffset, length } = scope.resourceBytes;

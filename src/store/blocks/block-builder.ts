@@ -16,13 +16,13 @@ import { FrameWriter } from './frame-writer.ts';
 import { encodeSummary, type SummaryFormat } from './block-summary.ts';
 import { Summarizer } from './summarizer.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { noId, type Scope, ScopeTable } from './scope-table.ts';
+import { noId, type BlockScope, ScopeTable } from './scope-table.ts';
 import { toDataView } from '../record.ts';
 
 /** The subset of `WalkedExport` that the builder needs. Each column has one value per span. */
 export interface WalkedSpans {
   readonly spanCount: number;
-  readonly scopes: readonly Scope[];
+  readonly scopes: readonly BlockScope[];
   readonly spans: {
     readonly scope: Uint32Array;
     readonly start: Uint32Array;
@@ -47,8 +47,8 @@ export interface SealedBlock {
 export interface BlockBuilderOptions {
   readonly codec: Codec;
   /**
-   * 32 hex digits, which must be new after every restart. Together with the counter passed to `seal`, they identify a
-   * block permanently.
+   * The node's boot ID: 32 hex digits that must differ after every restart. Together with the counter passed to `seal`,
+   * it identifies a block permanently.
    */
   readonly bootId: string;
   readonly blockRawBytesTarget?: number;
@@ -63,8 +63,8 @@ const maxReusedSpans = 32_768;
 export class BlockBuilder {
   readonly #codec: Codec;
   readonly #bootId: string;
-  readonly #rawBytesTarget: number;
-  readonly #frameBytesTarget: number;
+  readonly #targetRawBytes: number;
+  readonly #targetFrameBytes: number;
   #scopes = new ScopeTable();
   /**
    * The buffers that hold the spans, with one item per scope of each added export. `scope` is the scope's ID in the
@@ -73,16 +73,16 @@ export class BlockBuilder {
   #sources: { readonly request: Buffer; readonly scope: number }[] = [];
   #exports: ListedExport[] = [];
   readonly #traces = new FingerprintTable();
-  // Per trace: the first and last row of its linked list, plus one so that zero means empty, and an upper bound on its
-  // size.
+  // Per trace: the first and last row of its linked list of spans (stored plus one, so that zero means empty), and an
+  // upper bound on its size.
   #firstRow = new Int32Array(64);
   #lastRow = new Int32Array(64);
   #traceBytes = new Int32Array(64);
-  // Per span.
-  #source = new Int32Array(256);
-  #start = new Int32Array(256);
-  #end = new Int32Array(256);
-  #next = new Int32Array(256);
+  // Per span: its index in `#sources`, its byte range in that buffer, and the next row of the same trace.
+  #spanSource = new Int32Array(256);
+  #spanStart = new Int32Array(256);
+  #spanEnd = new Int32Array(256);
+  #nextRow = new Int32Array(256);
   #spanCount = 0;
   #rawBytes = 0;
   #minStart = { high: 0xffff_ffff, low: 0xffff_ffff };
@@ -95,17 +95,17 @@ export class BlockBuilder {
     invariant(/^[0-9a-f]{32}$/.test(options.bootId), 'a builder is named by 32 hex digits');
     this.#codec = options.codec;
     this.#bootId = options.bootId;
-    this.#rawBytesTarget = options.blockRawBytesTarget ?? limits.blockRawBytesTarget;
-    this.#frameBytesTarget = options.frameRawBytesTarget ?? limits.frameRawBytesTarget;
-    this.#frameBuffer = Buffer.allocUnsafeSlow(this.#frameBytesTarget);
+    this.#targetRawBytes = options.blockRawBytesTarget ?? limits.blockRawBytesTarget;
+    this.#targetFrameBytes = options.frameRawBytesTarget ?? limits.frameRawBytesTarget;
+    this.#frameBuffer = Buffer.allocUnsafeSlow(this.#targetFrameBytes);
   }
 
   /**
-   * Clears the builder for another block and keeps its buffers. Returns false, without clearing, if they are too large
-   * to keep.
+   * Clears the builder for another block and keeps its buffers. Returns false, without clearing, if the buffers have
+   * grown too large to reuse.
    */
   tryReset(): boolean {
-    if (this.#source.length > maxReusedSpans) return false;
+    if (this.#spanSource.length > maxReusedSpans) return false;
     this.#scopes = new ScopeTable();
     this.#sources = [];
     this.#exports = [];
@@ -132,9 +132,10 @@ export class BlockBuilder {
   }
 
   /**
-   * Adds the spans of `walked`, starting at `from`, until the block is full. An empty block accepts a span of any size.
-   * Returns the index of the first span that did not fit, or `walked.spanCount` if all did. In the first case, seal the
-   * block and add the remaining spans to the next one. `request` must not change until the block is sealed.
+   * Adds the spans of `walked`, starting at `firstSpan`, until the block is full. An empty block accepts a span of any
+   * size. Returns `walked.spanCount` if all spans fit. Otherwise returns the index of the first span that did not, and
+   * the caller must seal the block and add the remaining spans to the next one. `request` must not change until the
+   * block is sealed.
    */
   add(request: Uint8Array, walked: WalkedSpans, firstSpan = 0, origin: ExportOrigin = {}): number {
     const { scope, start, end, traceIdOffset } = walked.spans;
@@ -144,13 +145,13 @@ export class BlockBuilder {
     let span = firstSpan;
     for (; span < walked.spanCount; span += 1) {
       const newScope = scope[span] !== walkedScope ? walked.scopes[scope[span] as number] : undefined;
-      const bytes = (end[span] as number) - (start[span] as number) + maxSpanOverheadBytes;
+      const spanBytes = (end[span] as number) - (start[span] as number) + maxSpanOverheadBytes;
       const existingScope = newScope === undefined ? noId : this.#scopes.find(newScope);
       const scopeBytes =
         newScope === undefined || existingScope !== noId
           ? 0
           : newScope.resourceBytes.length + newScope.scopeBytes.length + maxSpanOverheadBytes;
-      if (this.#rawBytes + bytes + scopeBytes > this.#rawBytesTarget && this.#spanCount > 0) break;
+      if (this.#rawBytes + spanBytes + scopeBytes > this.#targetRawBytes && this.#spanCount > 0) break;
       if (newScope !== undefined) {
         walkedScope = scope[span] as number;
         this.#sources.push({
@@ -160,24 +161,24 @@ export class BlockBuilder {
         this.#rawBytes += scopeBytes;
       }
       const row = this.#addRow();
-      this.#source[row] = this.#sources.length - 1;
-      this.#start[row] = start[span] as number;
-      this.#end[row] = end[span] as number;
-      this.#appendToTrace(this.#traces.add(computeFingerprintAt(view, traceIdOffset[span] as number)), row, bytes);
-      this.#rawBytes += bytes;
+      this.#spanSource[row] = this.#sources.length - 1;
+      this.#spanStart[row] = start[span] as number;
+      this.#spanEnd[row] = end[span] as number;
+      this.#appendToTrace(this.#traces.add(computeFingerprintAt(view, traceIdOffset[span] as number)), row, spanBytes);
+      this.#rawBytes += spanBytes;
       this.#updateTimeRange(walked.spans, span);
     }
-    this.#exports.push(...listExports(request, walked, { ...origin, from: firstSpan, to: span }));
+    this.#exports.push(...listExports(request, walked, { ...origin, firstSpan, endSpan: span }));
     return span;
   }
 
   #addRow(): number {
     const row = this.#spanCount;
-    if (row === this.#source.length) {
-      this.#source = growArray(this.#source);
-      this.#start = growArray(this.#start);
-      this.#end = growArray(this.#end);
-      this.#next = growArray(this.#next);
+    if (row === this.#spanSource.length) {
+      this.#spanSource = growArray(this.#spanSource);
+      this.#spanStart = growArray(this.#spanStart);
+      this.#spanEnd = growArray(this.#spanEnd);
+      this.#nextRow = growArray(this.#nextRow);
     }
     this.#spanCount = row + 1;
     return row;
@@ -189,10 +190,10 @@ export class BlockBuilder {
       this.#lastRow = growArray(this.#lastRow);
       this.#traceBytes = growArray(this.#traceBytes);
     }
-    const last = (this.#lastRow[trace] as number) - 1;
-    this.#next[row] = noId;
-    if (last === noId) this.#firstRow[trace] = row + 1;
-    else this.#next[last] = row;
+    const lastRow = (this.#lastRow[trace] as number) - 1;
+    this.#nextRow[row] = noId;
+    if (lastRow === noId) this.#firstRow[trace] = row + 1;
+    else this.#nextRow[lastRow] = row;
     this.#lastRow[trace] = row + 1;
     this.#traceBytes[trace] = (this.#traceBytes[trace] as number) + bytes;
   }
@@ -228,9 +229,9 @@ export class BlockBuilder {
   *sealIncrementally(counter: number, timeMs: number, format: SummaryFormat = 1): Generator<void, SealedBlock, void> {
     invariant(!this.isEmpty, 'a block holds spans');
     invariant(Number.isSafeInteger(counter) && counter >= 0, `not a block counter: ${counter}`);
-    const summarizer = this.#rawBytes > this.#frameBytesTarget ? this.#summarizer : null;
+    const summarizer = this.#rawBytes > this.#targetFrameBytes ? this.#summarizer : null;
     summarizer?.begin(timeMs, format);
-    const frames = new FrameWriter(this.#codec, this.#frameBytesTarget, this.#frameBuffer, (raw, end) =>
+    const frames = new FrameWriter(this.#codec, this.#targetFrameBytes, this.#frameBuffer, (raw, end) =>
       summarizer?.add(raw, end, this.#scopes.scopes),
     );
     for (let trace = 0; trace < this.#traces.size; trace += 1) {
@@ -261,15 +262,15 @@ export class BlockBuilder {
 
   /** Writes the trace as one slice, or as several if it is larger than a frame. */
   *#writeTrace(trace: number, frames: FrameWriter): Generator<void, void, void> {
-    for (let row = (this.#firstRow[trace] as number) - 1; row !== noId; row = this.#next[row] as number) {
-      const start = this.#start[row] as number;
-      const end = this.#end[row] as number;
-      if (frames.sliceBytes > 0 && frames.wouldExceed(end - start + maxSpanOverheadBytes)) {
+    for (let row = (this.#firstRow[trace] as number) - 1; row !== noId; row = this.#nextRow[row] as number) {
+      const start = this.#spanStart[row] as number;
+      const end = this.#spanEnd[row] as number;
+      if (frames.sliceBytes > 0 && frames.wouldOverflowFrame(end - start + maxSpanOverheadBytes)) {
         frames.endSlice(trace);
         frames.closeFrame();
         yield;
       }
-      const source = this.#sources[this.#source[row] as number];
+      const source = this.#sources[this.#spanSource[row] as number];
       invariant(source !== undefined, 'every span has a group');
       frames.writeSpan(source.scope, source.request, start, end);
     }

@@ -11,7 +11,7 @@ import {
 import { fingerprintBytes, type FingerprintTable, writeFingerprint } from './fingerprint.ts';
 import type { ClosedFrame, FrameWriter } from './frame-writer.ts';
 import { setUint64, toDataView, writeChecksum } from '../record.ts';
-import { varintBytes, writeVarint } from '../varint.ts';
+import { measureVarint, writeVarint } from '../varint.ts';
 
 /** The value high * 2^32 + low. */
 export interface Uint64 {
@@ -102,7 +102,7 @@ function encodeFingerprints(sliceTraces: readonly number[], traces: FingerprintT
 }
 
 function encodeLengths(lengths: readonly number[]): Uint8Array {
-  const section = new Uint8Array(lengths.reduce((sum, length) => sum + varintBytes(length), 0));
+  const section = new Uint8Array(lengths.reduce((sum, length) => sum + measureVarint(length), 0));
   let offset = 0;
   for (const length of lengths) offset = writeVarint(section, offset, length);
   return section;

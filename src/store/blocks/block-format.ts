@@ -1,15 +1,14 @@
 /**
  * The block format. A block holds the spans of one or more exports, grouped by trace (rules C1 and C5 in
- * docs/protocol.md). It is the unit of
- * the log, of replication and of the index.
+ * docs/protocol.md). It is the unit of the log, of replication and of the index.
  *
  *   CRC-32 of header and directory | header | directory | frames
  *
  * - Each frame is compressed independently and holds whole slices. A slice holds spans of one trace, exactly as the
- *   client encoded them. Each scope, with its resource, is stored once per block (see frame-writer.ts).
+ *   client encoded them. Each instrumentation scope, with its resource, is stored once per block (see frame-writer.ts).
  * - The directory is a list of sections {tag u8, length u32, bytes}. Readers skip unknown tags, so new sections can be
- *   added. It lists the slices by trace fingerprint, in frame order. A trace that is too large for one frame has
- *   several slices.
+ *   added. The directory lists the slices by trace fingerprint, in frame order. A trace that is too large for one frame
+ *   has several slices.
  * - No data is returned from a header, directory or frame whose checksum does not match.
  */
 import { digestSizeBytes } from '../../platform/digest.ts';
@@ -63,7 +62,7 @@ export const sectionTags = {
    * - per series: service; operation; `labelBits` u8; longest duration u8 (`toDurationStep`); frame mask u8, where bit
    *   n is set if frame n, n + 8, n + 16, ... has a span of the series; first duration bucket u8; end of the duration
    *   buckets u8
-   * - per series and bucket: the span count (`durationBuckets`)
+   * - per series and bucket: the span count (`durationBucketCount`)
    *
    * Format 2, used from format level 3, also distinguishes series by service version and called address. A deployment
    * is a pair of service and version. A rollup row counts the spans of a series that start in the same minute. Format 2
@@ -119,8 +118,8 @@ export function readBlockId(payload: Uint8Array): string {
 }
 
 /**
- * Set in `flags` if the block was, or could have been, acknowledged locally. Its ID is then its position in a local
- * log.
+ * Set in `flags` for a local block: one that was, or could have been, acknowledged in AP mode before replication. The
+ * ID of a local block is its position in the node's local log.
  */
 const localFlag = 1;
 const originBytes = 8;
@@ -131,7 +130,7 @@ export interface LocalBlockId extends LocalPosition {
 }
 
 /** Returns the prefix of an incarnation that identifies its local blocks. */
-export const getOrigin = (incarnation: string): string => incarnation.slice(0, 2 * originBytes);
+export const toLocalBlockOrigin = (incarnation: string): string => incarnation.slice(0, 2 * originBytes);
 
 /** Overwrites the block's ID with its position in a local log. The payload must not have been shared yet. */
 export function setLocalBlockId(payload: Uint8Array, { origin, start, number }: LocalBlockId): void {
@@ -154,7 +153,7 @@ export function readLocalBlockId(payload: Uint8Array): LocalBlockId | null {
   };
 }
 
-/** Does not validate the payload. */
+/** Reads the span count from the header without validating the payload. */
 export const readSpanCount = (payload: Uint8Array): number => toDataView(payload).getUint32(headerOffsets.spanCount);
 
 /** Verifies the header and directory, and decodes the header. Throws `CorruptionError` or `UnsupportedFormatError`. */

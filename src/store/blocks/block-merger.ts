@@ -56,8 +56,8 @@ export class BlockMerger {
     const slices: RemappedSlice[][] = [];
     for (const reader of readers) {
       const scopeIds = reader.scopes.map((scope) => {
-        const existing = scopes.find(scope);
-        return existing === noId ? scopes.add(scope) : existing;
+        const existingId = scopes.find(scope);
+        return existingId === noId ? scopes.add(scope) : existingId;
       });
       for (const slice of reader.slices()) (slices[traces.add(slice.fingerprint)] ??= []).push({ ...slice, scopeIds });
     }
@@ -69,10 +69,10 @@ export class BlockMerger {
     frames.finish(scopes.scopes);
     const headers = payloads.map((payload) => toDataView(payload));
     const exportList = Buffer.concat(readers.map((reader) => reader.exportList));
-    const [first] = headers as [DataView, ...DataView[]];
+    const [firstHeader] = headers as [DataView, ...DataView[]];
     return encodeBlock({
-      bootId: toHex(new Uint8Array(first.buffer, first.byteOffset + headerOffsets.bootId, digestSizeBytes)),
-      counter: getUint64(first, headerOffsets.counter),
+      bootId: toHex(new Uint8Array(firstHeader.buffer, firstHeader.byteOffset + headerOffsets.bootId, digestSizeBytes)),
+      counter: getUint64(firstHeader, headerOffsets.counter),
       spanCount: headers.reduce((sum, header) => sum + header.getUint32(headerOffsets.spanCount), 0),
       minStart: findExtreme(headers, headerOffsets.minStart, (a, b) => a < b),
       maxEnd: findExtreme(headers, headerOffsets.maxEnd, (a, b) => a > b),

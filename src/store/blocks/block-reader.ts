@@ -14,7 +14,7 @@ import {
 import { type BlockSummary, decodeSummary, latestSummaryFormat, type SummaryFormat } from './block-summary.ts';
 import type { Section } from './block-encoding.ts';
 import type { ClosedFrame } from './frame-writer.ts';
-import type { Scope } from './scope-table.ts';
+import type { BlockScope } from './scope-table.ts';
 import type { Summarizer } from './summarizer.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { type Fingerprint, fingerprintBytes, readFingerprint } from './fingerprint.ts';
@@ -38,7 +38,7 @@ export interface SliceRange {
   readonly start: number;
   readonly end: number;
   /** The block's scopes, indexed by scope ID. */
-  readonly scopes: readonly Scope[];
+  readonly scopes: readonly BlockScope[];
 }
 
 /** The spans of one trace in a frame. */
@@ -64,17 +64,20 @@ export class BlockReader {
   readonly #codec: Codec;
   readonly #frames: Frame[] = [];
   readonly #fingerprints: DataView;
-  readonly #lengths: Uint32Array;
-  readonly #summary: readonly [table: Uint8Array, filter: Uint8Array] | null;
-  /** See `encodeExports`. Empty in blocks written by earlier versions. */
+  readonly #sliceLengths: Uint32Array;
+  readonly #summarySections: readonly [table: Uint8Array, filter: Uint8Array] | null;
+  /** The encoded list of exports (see `encodeExports`). Empty in blocks written by earlier versions. */
   readonly exportList: Uint8Array;
-  /** The sections that do not depend on the block's frames or spans. */
+  /**
+   * The sections that this class does not parse. They stay valid when spans are removed, so a rewrite copies them
+   * unchanged.
+   */
   readonly otherSections: readonly Section[];
   /** The last frame, cached after decompression. It holds the scopes, and may also hold slices. */
   #lastRawFrame: Uint8Array | null = null;
-  #scopes: readonly Scope[] | null = null;
+  #scopes: readonly BlockScope[] | null = null;
 
-  /** Verifies the header and directory. Throws like `readBlockHeader`. */
+  /** Verifies the header and directory. Throws `CorruptionError` or `UnsupportedFormatError`. */
   constructor(payload: Uint8Array, codec: Codec) {
     this.header = readBlockHeader(payload);
     this.#payload = payload;
@@ -82,27 +85,27 @@ export class BlockReader {
     const sections = this.#readSections();
     this.#fingerprints = toDataView(sections.get(sectionTags.fingerprints) ?? this.#throwCorrupt('it names no traces'));
     if (this.#fingerprints.byteLength % fingerprintBytes !== 0) this.#throwCorrupt('its list of traces is cut');
-    this.#lengths = this.#readLengths(
+    this.#sliceLengths = this.#readLengths(
       sections.get(sectionTags.lengths) ?? this.#throwCorrupt('it has no slice lengths'),
     );
     this.#readFrames(sections.get(sectionTags.frames) ?? this.#throwCorrupt('it lists no frames'));
     const [table, filter] = [sections.get(sectionTags.summary), sections.get(sectionTags.filter)];
-    this.#summary = table === undefined || filter === undefined ? null : [table, filter];
+    this.#summarySections = table === undefined || filter === undefined ? null : [table, filter];
     this.exportList = sections.get(sectionTags.exports) ?? noExports;
     this.otherSections = [...sections].filter(([tag]) => !parsedSections.has(tag));
   }
 
   /** Yields the fingerprint of each slice. A trace that spans several frames appears more than once. */
   *fingerprints(): Generator<Fingerprint> {
-    for (let slice = 0; slice < this.#lengths.length; slice += 1) yield this.#fingerprintAt(slice);
+    for (let slice = 0; slice < this.#sliceLengths.length; slice += 1) yield this.#fingerprintAt(slice);
   }
 
   /**
-   * Whether any fingerprint in the block is in `traces`. This runs on every block read, so it avoids `fingerprints()`,
-   * which is ten times slower.
+   * Whether any fingerprint in the block is in `traces`. This runs on every block read, so it avoids the
+   * `fingerprints()` generator, which is ten times slower.
    */
   mayContainAny(traces: { hasFingerprint(fingerprint: Fingerprint): boolean }): boolean {
-    for (let slice = 0; slice < this.#lengths.length; slice += 1)
+    for (let slice = 0; slice < this.#sliceLengths.length; slice += 1)
       if (traces.hasFingerprint(this.#fingerprintAt(slice))) return true;
     return false;
   }
@@ -125,7 +128,7 @@ export class BlockReader {
     for (const [frame, { firstSlice, sliceEnd }] of this.#frames.entries()) {
       let start = 0;
       for (let slice = firstSlice; slice < sliceEnd; slice += 1) {
-        const end = start + (this.#lengths[slice] as number);
+        const end = start + (this.#sliceLengths[slice] as number);
         if (this.#fingerprintAt(slice) === fingerprint) ranges.push({ frame, start, end });
         start = end;
       }
@@ -134,23 +137,23 @@ export class BlockReader {
   }
 
   /** The block's scopes, indexed by scope ID. */
-  get scopes(): readonly Scope[] {
+  get scopes(): readonly BlockScope[] {
     if (this.#scopes !== null) return this.#scopes;
     const frame = this.#frames.at(-1);
     if (frame === undefined) return [];
     const reader = new VarintReader(this.#getRawFrame(frame), frame.sliceBytes);
     const scopes = [];
-    while (!reader.atEnd) {
-      scopes.push({ resourceBytes: reader.take(reader.next()), scopeBytes: reader.take(reader.next()) });
+    while (!reader.isAtEnd) {
+      scopes.push({ resourceBytes: reader.readBytes(reader.next()), scopeBytes: reader.readBytes(reader.next()) });
     }
-    if (!reader.ok) this.#throwCorrupt('its parts are cut');
+    if (!reader.isValid) this.#throwCorrupt('its parts are cut');
     this.#scopes = scopes;
     return scopes;
   }
 
   /**
    * Decompresses a frame. Its slices are raw[0, end), followed in the last frame by the scopes. If `scratch` is given,
-   * it is used instead of allocating.
+   * the frame is decompressed into it instead of a new buffer.
    */
   frame(frameIndex: number, scratch?: Uint8Array): { readonly raw: Uint8Array; readonly end: number } {
     const frame = this.#frames[frameIndex];
@@ -160,7 +163,7 @@ export class BlockReader {
   }
 
   /** Returns a frame in its stored, compressed form. */
-  closedFrame(frameIndex: number): ClosedFrame {
+  getClosedFrame(frameIndex: number): ClosedFrame {
     const frame = this.#frames[frameIndex];
     if (frame === undefined) throw new RangeError(`block ${this.header.id} has no frame ${frameIndex}`);
     const { rawBytes, firstSlice, sliceEnd } = frame;
@@ -170,7 +173,7 @@ export class BlockReader {
   /** Yields the slices of one frame. */
   *frameSlices(frameIndex: number): Generator<Slice, void, void> {
     const frame = this.#frames[frameIndex];
-    if (frame !== undefined) yield* this.#frameSlices(frame);
+    if (frame !== undefined) yield* this.#iterateFrameSlices(frame);
   }
 
   /** Yields every frame, decompressing lazily. If `scratch` is given, it may be reused for each frame. */
@@ -182,22 +185,22 @@ export class BlockReader {
 
   /** Yields every slice. If `scratch` is given, it may be reused for each frame. */
   *slices(scratch?: Uint8Array): Generator<Slice, void, void> {
-    for (const frame of this.#frames) yield* this.#frameSlices(frame, scratch);
+    for (const frame of this.#frames) yield* this.#iterateFrameSlices(frame, scratch);
   }
 
-  *#frameSlices(frame: Frame, scratch?: Uint8Array): Generator<Slice, void, void> {
+  *#iterateFrameSlices(frame: Frame, scratch?: Uint8Array): Generator<Slice, void, void> {
     const { scopes } = this;
     const raw = this.#getRawFrame(frame, scratch);
     let start = 0;
     for (let slice = frame.firstSlice; slice < frame.sliceEnd; slice += 1) {
-      const end = start + (this.#lengths[slice] as number);
+      const end = start + (this.#sliceLengths[slice] as number);
       yield { fingerprint: this.#fingerprintAt(slice), raw, start, end, scopes };
       start = end;
     }
   }
 
   get hasSummary(): boolean {
-    return this.#summary !== null;
+    return this.#summarySections !== null;
   }
   /** The total size of the frames before compression. */
   get rawBytes(): number {
@@ -214,7 +217,7 @@ export class BlockReader {
 
   /** Null if the block has no stored summary. */
   get storedSummary(): BlockSummary | null {
-    return this.#summary === null ? null : decodeSummary(...this.#summary, this.#codec);
+    return this.#summarySections === null ? null : decodeSummary(...this.#summarySections, this.#codec);
   }
 
   /**
@@ -298,7 +301,7 @@ export class BlockReader {
     const lengths = new Uint32Array(this.#fingerprints.byteLength / fingerprintBytes);
     const reader = new VarintReader(section);
     for (let slice = 0; slice < lengths.length; slice += 1) lengths[slice] = reader.next();
-    if (!reader.ok || reader.offset !== section.length)
+    if (!reader.isValid || reader.offset !== section.length)
       this.#throwCorrupt('its slice lengths do not match its list of traces');
     return lengths;
   }
@@ -313,7 +316,7 @@ export class BlockReader {
       const rawBytes = view.getUint32(recordOffset);
       const isLast = recordOffset + frameRecordBytes === section.length;
       let sliceBytes = 0;
-      for (let slice = firstSlice; slice < sliceEnd; slice += 1) sliceBytes += this.#lengths[slice] ?? Infinity;
+      for (let slice = firstSlice; slice < sliceEnd; slice += 1) sliceBytes += this.#sliceLengths[slice] ?? Infinity;
       if (isLast ? sliceBytes > rawBytes : sliceBytes !== rawBytes)
         this.#throwCorrupt('the slices of a frame do not fill it');
       this.#frames.push({
@@ -329,7 +332,7 @@ export class BlockReader {
       firstSlice = sliceEnd;
     }
     if (offset !== this.#payload.length) this.#throwCorrupt('its frames do not end where it does');
-    if (firstSlice !== this.#lengths.length) this.#throwCorrupt('its frames do not hold all of its slices');
+    if (firstSlice !== this.#sliceLengths.length) this.#throwCorrupt('its frames do not hold all of its slices');
   }
 
   #throwCorrupt(reason: string): never {

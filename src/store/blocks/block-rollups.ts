@@ -38,7 +38,7 @@ export class BlockRollups implements Rollups {
     const deploymentId = deployment[series] as number;
     const service = getString(deploymentService, deploymentId);
     const isOverflow = ((flags >>> labelBits.overflow) & 1) === 1;
-    // Avoid a spread here: a week has 100,000 of these objects, and spreading is several times slower.
+    // Avoid object spread here: a week of data has 100,000 label objects, and spreading is several times slower.
     const { isTruncated, kind, status, isRoot } = decodeLabelBits(flags);
     return {
       service,
@@ -59,7 +59,7 @@ export class BlockRollups implements Rollups {
   }
 
   *#iterateRows(): Generator<Rollup, void, void> {
-    // A week has millions of rows, so one cursor object is reused for all of them.
+    // A week of data has millions of rows, so one cursor object is reused for all of them.
     const row = new RowCursor(this.columns);
     for (let i = 0; i < this.columns.series.length; i += 1) yield row.moveTo(i);
   }
@@ -70,8 +70,8 @@ class RowCursor implements Rollup {
   series = 0;
   longestUs = 0;
   readonly #columns: RollupColumns;
-  #start = 0;
-  #end = 0;
+  #bucketsStart = 0;
+  #bucketsEnd = 0;
 
   constructor(columns: RollupColumns) {
     this.#columns = columns;
@@ -82,17 +82,17 @@ class RowCursor implements Rollup {
     this.minute = minute[row] as number;
     this.series = series[row] as number;
     this.longestUs = longestUs[row] as number;
-    this.#start = getBucketsStart(bucketsEnd, row);
-    this.#end = bucketsEnd[row] as number;
+    this.#bucketsStart = getBucketsStart(bucketsEnd, row);
+    this.#bucketsEnd = bucketsEnd[row] as number;
     return this;
   }
 
   /** Created lazily, because most queries skip most rows based on their labels. */
   get buckets(): Uint16Array {
-    return this.#columns.bucket.subarray(this.#start, this.#end);
+    return this.#columns.bucket.subarray(this.#bucketsStart, this.#bucketsEnd);
   }
 
   get counts(): Uint32Array {
-    return this.#columns.counts.subarray(this.#start, this.#end);
+    return this.#columns.counts.subarray(this.#bucketsStart, this.#bucketsEnd);
   }
 }

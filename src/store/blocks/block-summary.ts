@@ -3,10 +3,11 @@
  * and attribute names, the durations and start times of its spans, and a Bloom filter over its attributes. It has no
  * false negatives:
  *
- *   if any span in the block matches a predicate, the summary evaluates it to "maybe"
+ *   if any span in the block matches a predicate, the summary evaluates that predicate to "maybe"
  *
- * A summary depends only on the block time and on the block's spans in frame order. It is stored in two sections of the
- * block's directory. A single-frame block stores none, and each node computes the summary on demand.
+ * A summary depends only on the block time (when the block was sealed) and on the block's spans in frame order. It is
+ * stored in two sections of the block's directory. A single-frame block stores no summary, and each node computes one
+ * on demand.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { sectionTags } from './block-format.ts';
@@ -18,7 +19,7 @@ import { BlockRollups } from './block-rollups.ts';
 import { validateRollupColumns, readRollupColumns, type SummaryRollupColumns } from './rollup-columns.ts';
 import { readSeries, type SeriesColumns, type SeriesWithCounts } from './series-columns.ts';
 import { type SeriesLabels, decodeLabelBits, labelBits } from './series-labels.ts';
-import { filterShards } from './value-filter.ts';
+import { filterShardCount } from './value-filter.ts';
 import { PairTable } from './pair-table.ts';
 
 export { getStepLimitNs } from './series-columns.ts';
@@ -31,8 +32,8 @@ export { labelBits, type SeriesLabels } from './series-labels.ts';
 export const nearRangeMs = { before: 600_000, after: 60_000 } as const;
 
 /**
- * Set in an attribute name's flags, next to the `valueTypes` bits, if the filter does not index the attribute by
- * service.
+ * Set in an attribute name's flags, next to the `valueTypes` bits, if the attribute has too many values for the Bloom
+ * filter to index them by service.
  */
 export const highCardinalityFlag = 0x80;
 
@@ -47,7 +48,7 @@ export const emptyTimeRange: TimeRange = { min: Infinity, max: -Infinity };
 export const toStoredRange = ({ min, max }: TimeRange): [number, number] => (min > max ? [1, 0] : [min, max]);
 export const fromStoredRange = (min: number, max: number): TimeRange => (min > max ? emptyTimeRange : { min, max });
 
-/** The decoded contents of a summary, except for its filter. */
+/** The decoded contents of a summary, except for its Bloom filter. */
 export interface SummaryColumns extends SeriesColumns {
   /** The range of span start times near the block time, and the range of all others. */
   readonly near: TimeRange;
@@ -87,10 +88,10 @@ export const getSummaryFormat = (formatLevel: number): SummaryFormat =>
 
 export class BlockSummary {
   readonly format: SummaryFormat;
-  /** Everything except the filter, as encoded by `writeTable`. */
+  /** Everything except the Bloom filter, as encoded by `encodeSummaryTable`. */
   readonly table: Uint8Array;
   readonly filter: FilterBytes;
-  #contents: ParsedTable | null = null;
+  #cachedTable: ParsedTable | null = null;
 
   constructor(format: SummaryFormat, table: Uint8Array, filter: FilterBytes) {
     this.format = format;
@@ -103,24 +104,24 @@ export class BlockSummary {
     return getUint64(toDataView(this.table), 0);
   }
 
-  get #parsed(): ParsedTable {
-    this.#contents ??= readTable(this.table, this.format);
-    return this.#contents;
+  get #parsedTable(): ParsedTable {
+    this.#cachedTable ??= decodeSummaryTable(this.table, this.format);
+    return this.#cachedTable;
   }
 
-  /** Throws `CorruptionError`. */
+  /** Parsed on first use. Throws `CorruptionError` if the table is malformed. */
   get columns(): SummaryColumns {
-    return this.#parsed.columns;
+    return this.#parsedTable.columns;
   }
 
   /** The number of spans in each series. Throws `CorruptionError`. */
   get spanCounts(): Uint32Array {
-    return this.#parsed.countSpans();
+    return this.#parsedTable.countSpans();
   }
 
   /** Span counts per minute, or null in format 1. Throws `CorruptionError`. */
   get rollups(): BlockRollups | null {
-    return this.#parsed.rollups;
+    return this.#parsedTable.rollups;
   }
 }
 
@@ -130,7 +131,7 @@ interface ParsedTable {
   readonly countSpans: () => Uint32Array;
 }
 
-/** See value-filter.ts. */
+/** A block's serialized Bloom filter (see value-filter.ts). */
 export interface FilterBytes {
   readonly salt: number;
   /** 16 shards of equal length. */
@@ -141,7 +142,7 @@ export const latestSummaryFormat: SummaryFormat = 2;
 const summaryHeaderBytes = 1 + 4;
 const location = 'the summary of a block';
 
-/** The input of `writeTable`. */
+/** The input of `encodeSummaryTable`. */
 export interface TableSource {
   readonly blockTimeMs: number;
   readonly near: TimeRange;
@@ -156,7 +157,7 @@ export interface TableSource {
 
 interface StringTable {
   readonly size: number;
-  /** Writes the strings in the layout of `ByteWriter.strings`. */
+  /** Writes the strings in the layout of `ByteWriter.writeStrings`. */
   writeTo(writer: ByteWriter): void;
 }
 
@@ -164,43 +165,48 @@ interface StringTable {
  * Encodes the table described at `sectionTags.summary`. The layout is columnar, because adjacent similar values
  * compress better.
  */
-export function writeTable(source: TableSource): Uint8Array {
+export function encodeSummaryTable(source: TableSource): Uint8Array {
   const table = new ByteWriter();
   const timestampBytes = Buffer.allocUnsafe(5 * 8);
   const timestamps = [source.blockTimeMs, ...toStoredRange(source.near), ...toStoredRange(source.far)];
   const view = toDataView(timestampBytes);
   for (const [i, ms] of timestamps.entries()) setUint64(view, 8 * i, ms);
-  table.put(timestampBytes);
+  table.writeBytes(timestampBytes);
   source.writeSeries(table);
   source.strings.writeTo(table);
   source.names.writeTo(table);
-  table.put(source.nameFlags.subarray(0, source.names.size));
-  table.byte(Number(source.hasMoreNames));
+  table.writeBytes(source.nameFlags.subarray(0, source.names.size));
+  table.writeByte(Number(source.hasMoreNames));
   return table.bytes;
 }
 
-function readTable(table: Uint8Array, format: SummaryFormat): ParsedTable {
+function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTable {
   const reader = new VarintReader(table);
-  const timestampView = toDataView(reader.take(5 * 8));
-  const readTimeMs = (i: number): number => (reader.ok ? getUint64(timestampView, 8 * i) : 0);
-  const stored =
+  const timestampView = toDataView(reader.readBytes(5 * 8));
+  const readTimeMs = (i: number): number => (reader.isValid ? getUint64(timestampView, 8 * i) : 0);
+  const storedColumns =
     format === 1
       ? { series: readSeries(reader), rollups: null }
       : { series: null, rollups: readRollupColumns(reader, readTimeMs(0)) };
-  const strings = reader.stringColumn();
-  const names = reader.stringColumn();
-  const nameFlags = reader.take(names.length);
-  const hasMoreNames = reader.byte() !== 0;
-  if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'its columns do not fill it');
+  const strings = reader.readStringColumn();
+  const names = reader.readStringColumn();
+  const nameFlags = reader.readBytes(names.length);
+  const hasMoreNames = reader.readByte() !== 0;
+  if (!reader.isValid || !reader.isAtEnd) throw new CorruptionError(location, 'its columns do not fill it');
   const [near, far] = [fromStoredRange(readTimeMs(1), readTimeMs(2)), fromStoredRange(readTimeMs(3), readTimeMs(4))];
-  if (stored.rollups !== null) validateRollupColumns(stored.rollups, strings.length, location);
-  const { series, countSpans } = stored.rollups === null ? stored.series : toSearchSeries(stored.rollups);
+  if (storedColumns.rollups !== null) validateRollupColumns(storedColumns.rollups, strings.length, location);
+  const { series, countSpans } =
+    storedColumns.rollups === null ? storedColumns.series : toSearchSeries(storedColumns.rollups);
   const { service, operation } = series;
   for (let i = 1; i < service.length; i += 1)
     if (Math.max(service[i] as number, operation[i] as number) >= strings.length)
       throw new CorruptionError(location, 'its series have names that are not there');
   const columns = { near, far, strings, ...series, names, nameFlags, hasMoreNames };
-  return { columns, rollups: stored.rollups === null ? null : new BlockRollups(stored.rollups, strings), countSpans };
+  return {
+    columns,
+    rollups: storedColumns.rollups === null ? null : new BlockRollups(storedColumns.rollups, strings),
+    countSpans,
+  };
 }
 
 /** Encodes a summary as its two directory sections. */
@@ -223,22 +229,22 @@ export function encodeSummary(
 }
 
 /**
- * Decodes both sections into copies. Throws `CorruptionError` or `UnsupportedFormatError`. The columns are parsed
- * lazily, because the index parses several blocks in a batch, which is faster.
+ * Decodes the two summary sections, copying their bytes. Throws `CorruptionError` or `UnsupportedFormatError`. The
+ * columns are parsed lazily, so that the index can parse several blocks in one batch, which is faster.
  */
 export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Codec): BlockSummary {
   const version = table[0];
   if (version !== undefined && version > latestSummaryFormat)
     throw new UnsupportedFormatError(location, `format ${version}`);
-  if (table.length <= summaryHeaderBytes || filter.length <= 4 || (filter.length - 4) % filterShards !== 0)
+  if (table.length <= summaryHeaderBytes || filter.length <= 4 || (filter.length - 4) % filterShardCount !== 0)
     throw new CorruptionError(location, 'it is cut');
-  let raw: Uint8Array;
+  let rawTable: Uint8Array;
   try {
-    raw = codec.decompress(table.subarray(summaryHeaderBytes), toDataView(table).getUint32(1));
+    rawTable = codec.decompress(table.subarray(summaryHeaderBytes), toDataView(table).getUint32(1));
   } catch (error) {
     throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
   }
-  return new BlockSummary(version === 2 ? 2 : 1, raw, {
+  return new BlockSummary(version === 2 ? 2 : 1, rawTable, {
     salt: toDataView(filter).getInt32(0),
     bytes: filter.slice(4),
   });
@@ -282,7 +288,7 @@ function countSeriesSpans(
 
 const searchLabelMask = (1 << labelBits.overflow) - 1;
 
-/** Maps each series of the block to its search series. `count` is the number of search series. */
+/** Maps each series of the block to the merged series that searches use. `count` is the number of merged series. */
 function assignSearchIds({ deployment, deploymentService, operation, bits }: SummaryRollupColumns): {
   searchIds: Uint32Array;
   count: number;
@@ -290,7 +296,7 @@ function assignSearchIds({ deployment, deploymentService, operation, bits }: Sum
   const pairs = new PairTable();
   const searchIds = new Uint32Array(deployment.length);
   for (let series = 1; series < searchIds.length; series += 1) {
-    // A block has fewer than 2^22 strings, so this fits into 32 bits.
+    // A block has fewer than 2^22 strings, so the label fits into 32 bits.
     const label = (operation[series] as number) * 2 ** 7 + ((bits[series] as number) & searchLabelMask);
     searchIds[series] = pairs.add(deploymentService[deployment[series] as number] as number, label) + 1;
   }

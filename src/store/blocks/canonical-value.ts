@@ -1,6 +1,7 @@
 /**
- * The canonical protobuf encoding of attributes. Block filters store hashes of this encoding to rule out blocks without
- * `key = value`. SDKs already send it, so the bytes of a stored span can usually be hashed in place.
+ * The canonical protobuf encoding of attributes. A block's Bloom filter stores hashes of this encoding, so that a
+ * search for `key = value` can skip blocks without that attribute. SDKs already send the canonical encoding, so the
+ * bytes of a stored span can usually be hashed in place.
  */
 import {
   arrayTag,
@@ -82,8 +83,8 @@ export function canonicalizeAttribute(bytes: Uint8Array, start: number, end: num
     reader.advance(length);
     if (tag === keyTag) key = bytes.slice(fieldStart, fieldStart + length);
     else {
-      // Protobuf merges repeated occurrences of a message field, so collect the values of all of them. Extra hashes are
-      // harmless.
+      // Protobuf merges repeated occurrences of a message field, so collect the values of every occurrence. An extra
+      // hash in the Bloom filter can cause only a false positive.
       collectValues(new WireReader(bytes, fieldStart, fieldStart + length), values);
     }
   }
@@ -163,9 +164,9 @@ export const encodeCanonicalBool = (value: boolean): Uint8Array => Uint8Array.of
 /** Accepts any 64-bit integer. A negative value may also be passed in its unsigned two's complement form. */
 export function encodeCanonicalInteger(value: bigint): Uint8Array {
   const bytes = [integerTag];
-  let rest = BigInt.asUintN(64, value);
-  for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
-  return Uint8Array.of(...bytes, Number(rest));
+  let remainingBits = BigInt.asUintN(64, value);
+  for (; remainingBits >= 0x80n; remainingBits >>= 7n) bytes.push(Number(remainingBits & 0x7fn) | 0x80);
+  return Uint8Array.of(...bytes, Number(remainingBits));
 }
 
 export function encodeCanonicalDouble(value: number): Uint8Array {

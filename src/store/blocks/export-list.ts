@@ -11,7 +11,7 @@
  */
 import { toDataView } from '../record.ts';
 import { type Fingerprint, computeFingerprintAt, mix32 } from './fingerprint.ts';
-import type { Scope } from './scope-table.ts';
+import type { BlockScope } from './scope-table.ts';
 
 export interface ListedExport {
   /** A hash of the span count and the IDs of the first and last span. A resent export has the same fingerprint. */
@@ -33,9 +33,9 @@ const spansAndFlagsRange = 2 ** 19;
 const fingerprintLowRange = 2 ** 13;
 
 /** The subset of `WalkedExport` that is needed to list its exports. */
-interface WalkedIds {
+interface WalkedSpanIds {
   readonly spanCount: number;
-  readonly scopes: readonly Scope[];
+  readonly scopes: readonly BlockScope[];
   readonly spans: {
     readonly scope: Uint32Array;
     readonly traceIdOffset: Uint32Array;
@@ -49,21 +49,21 @@ export interface ExportOrigin {
   readonly isSecondTry?: boolean;
 }
 
-/** Yields the exports that overlap the spans [from, to) of a request. */
+/** Yields the exports that overlap the spans [firstSpan, endSpan) of a request. */
 export function* listExports(
   request: Uint8Array,
-  walked: WalkedIds,
+  walked: WalkedSpanIds,
   {
-    from,
-    to,
+    firstSpan,
+    endSpan,
     isFromGateway = false,
     isSecondTry = false,
-  }: { readonly from: number; readonly to: number } & ExportOrigin,
+  }: { readonly firstSpan: number; readonly endSpan: number } & ExportOrigin,
 ): Generator<ListedExport, void, void> {
-  for (let exportStart = 0; exportStart < to;) {
+  for (let exportStart = 0; exportStart < endSpan;) {
     const end = isFromGateway ? findResourceEnd(walked, exportStart) : walked.spanCount;
-    const start = Math.max(exportStart, from);
-    const spanCount = Math.min(end, to) - start;
+    const start = Math.max(exportStart, firstSpan);
+    const spanCount = Math.min(end, endSpan) - start;
     if (spanCount > 0)
       yield {
         fingerprint: fingerprintExport(request, walked, exportStart, end),
@@ -75,14 +75,14 @@ export function* listExports(
   }
 }
 
-function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedIds, firstSpan: number): number {
+function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedSpanIds, firstSpan: number): number {
   const getResource = (span: number): Uint8Array | undefined => scopes[scope[span] as number]?.resourceBytes;
   let end = firstSpan + 1;
   while (end < spanCount && (scope[end] === scope[firstSpan] || getResource(end) === getResource(firstSpan))) end += 1;
   return end;
 }
 
-function fingerprintExport(request: Uint8Array, { spans }: WalkedIds, firstSpan: number, end: number): Fingerprint {
+function fingerprintExport(request: Uint8Array, { spans }: WalkedSpanIds, firstSpan: number, end: number): Fingerprint {
   const view = toDataView(request);
   let [high, low] = [mix32(end - firstSpan), mix32(firstSpan - end)];
   const absorb = (word: number): void => {
@@ -99,7 +99,7 @@ function fingerprintExport(request: Uint8Array, { spans }: WalkedIds, firstSpan:
 }
 
 export function encodeExports(exports: readonly ListedExport[]): Uint8Array {
-  const items = exports.flatMap((listed) => [...splitExport(listed)]);
+  const items = exports.flatMap((listedExport) => [...splitExport(listedExport)]);
   const list = new Uint8Array(items.length * listedExportBytes);
   const view = toDataView(list);
   for (const [i, { fingerprint, spanCount, isContinuation, isSecondTry }] of items.entries()) {
@@ -114,12 +114,12 @@ export function encodeExports(exports: readonly ListedExport[]): Uint8Array {
   return list;
 }
 
-function* splitExport(listed: ListedExport): Generator<ListedExport, void, void> {
-  for (let from = 0; from < listed.spanCount; from += maxSpansPerItem)
+function* splitExport(listedExport: ListedExport): Generator<ListedExport, void, void> {
+  for (let firstSpan = 0; firstSpan < listedExport.spanCount; firstSpan += maxSpansPerItem)
     yield {
-      ...listed,
-      spanCount: Math.min(maxSpansPerItem, listed.spanCount - from),
-      isContinuation: listed.isContinuation || from > 0,
+      ...listedExport,
+      spanCount: Math.min(maxSpansPerItem, listedExport.spanCount - firstSpan),
+      isContinuation: listedExport.isContinuation || firstSpan > 0,
     };
 }
 

@@ -55,7 +55,7 @@ export function readFingerprint(source: DataView, offset: number): Fingerprint {
  * per key.
  */
 export class FingerprintTable {
-  #keys = new Float64Array(64);
+  #fingerprints = new Float64Array(64);
   /** Each slot holds an ID plus one, or 0 if it is empty. The load factor is at most 0.5. */
   #slots = new Int32Array(128);
   #size = 0;
@@ -81,7 +81,7 @@ export class FingerprintTable {
   /** Returns the fingerprint with this ID. */
   at(id: number): Fingerprint {
     if (id >= this.#size) throw new RangeError(`there is no fingerprint ${id}`);
-    return this.#keys[id] as Fingerprint;
+    return this.#fingerprints[id] as Fingerprint;
   }
 
   /** Returns the ID of the fingerprint, or -1. */
@@ -92,13 +92,13 @@ export class FingerprintTable {
   /** Returns the ID of the fingerprint, assigning the next one if it is new. */
   add(fingerprint: Fingerprint): number {
     const slot = this.#findSlot(fingerprint);
-    const existing = this.#slots[slot] as number;
-    if (existing !== 0) return existing - 1;
+    const slotValue = this.#slots[slot] as number;
+    if (slotValue !== 0) return slotValue - 1;
     const id = this.#size;
-    this.#keys[id] = fingerprint;
+    this.#fingerprints[id] = fingerprint;
     this.#slots[slot] = id + 1;
     this.#size = id + 1;
-    if (this.#size === this.#keys.length) this.#grow();
+    if (this.#size === this.#fingerprints.length) this.#grow();
     return id;
   }
 
@@ -107,15 +107,15 @@ export class FingerprintTable {
     let slot = fingerprint & mask;
     for (;;) {
       const id = this.#slots[slot] as number;
-      if (id === 0 || this.#keys[id - 1] === fingerprint) return slot;
+      if (id === 0 || this.#fingerprints[id - 1] === fingerprint) return slot;
       slot = (slot + 1) & mask;
     }
   }
 
   #grow(): void {
-    const keys = new Float64Array(this.#keys.length * 2);
-    keys.set(this.#keys);
-    this.#keys = keys;
+    const keys = new Float64Array(this.#fingerprints.length * 2);
+    keys.set(this.#fingerprints);
+    this.#fingerprints = keys;
     this.#slots = new Int32Array(keys.length * 2);
     for (let id = 0; id < this.#size; id += 1) {
       this.#slots[this.#findSlot(keys[id] as Fingerprint)] = id + 1;

@@ -3,13 +3,13 @@
  *
  * A frame is a sequence of slices. A slice is a sequence of spans, each stored as a scope ID varint, a length varint
  * and the span's bytes. The last frame ends with the block's scopes, each stored as two length-prefixed byte strings.
- * That frame also holds slices only if it stays small or is the only frame. A lookup therefore decompresses the frame
- * with its trace and the one with the scopes.
+ * Every lookup must decompress that frame in addition to the one with its trace, so the last frame holds slices only if
+ * it stays small or is the only frame.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { ByteWriter, varintBytes, writeVarint } from '../varint.ts';
-import type { Scope } from './scope-table.ts';
+import { ByteWriter, measureVarint, writeVarint } from '../varint.ts';
+import type { BlockScope } from './scope-table.ts';
 
 export interface ClosedFrame {
   readonly rawBytes: number;
@@ -24,8 +24,8 @@ export class FrameWriter {
   readonly sliceLengths: number[] = [];
   readonly #codec: Codec;
   readonly #onFrame: ((raw: Uint8Array, end: number) => void) | undefined;
-  readonly #bytesTarget: number;
-  #raw: Buffer;
+  readonly #targetFrameBytes: number;
+  #frameBuffer: Buffer;
   #offset = 0;
   #sliceStart = 0;
   #sliceCount = 0;
@@ -34,11 +34,16 @@ export class FrameWriter {
    * `buffer` holds the current frame, and must not be used elsewhere until the last frame is closed. `onFrame` receives
    * the slices of each frame, raw[0, end), before compression.
    */
-  constructor(codec: Codec, bytesTarget: number, buffer: Buffer, onFrame?: (raw: Uint8Array, end: number) => void) {
+  constructor(
+    codec: Codec,
+    targetFrameBytes: number,
+    buffer: Buffer,
+    onFrame?: (raw: Uint8Array, end: number) => void,
+  ) {
     this.#onFrame = onFrame;
     this.#codec = codec;
-    this.#bytesTarget = bytesTarget;
-    this.#raw = buffer;
+    this.#targetFrameBytes = targetFrameBytes;
+    this.#frameBuffer = buffer;
   }
 
   get closedRawBytes(): number {
@@ -49,23 +54,23 @@ export class FrameWriter {
     return this.#offset - this.#sliceStart;
   }
 
-  wouldExceed(bytes: number): boolean {
-    return this.#offset + bytes > this.#bytesTarget;
+  wouldOverflowFrame(bytes: number): boolean {
+    return this.#offset + bytes > this.#targetFrameBytes;
   }
 
   /** Closes the current frame if a slice of this size does not fit. Returns whether the frame was closed. */
   closeFrameIfFull(bytes: number): boolean {
-    if (this.#offset === 0 || !this.wouldExceed(bytes)) return false;
+    if (this.#offset === 0 || !this.wouldOverflowFrame(bytes)) return false;
     this.closeFrame();
     return true;
   }
 
   /** Appends the span in source[start, end) to the current slice. */
   writeSpan(scope: number, source: Buffer, start: number, end: number): void {
-    this.#reserve(varintBytes(scope) + varintBytes(end - start) + end - start);
-    this.#offset = writeVarint(this.#raw, this.#offset, scope);
-    this.#offset = writeVarint(this.#raw, this.#offset, end - start);
-    this.#offset += source.copy(this.#raw, this.#offset, start, end);
+    this.#reserve(measureVarint(scope) + measureVarint(end - start) + end - start);
+    this.#offset = writeVarint(this.#frameBuffer, this.#offset, scope);
+    this.#offset = writeVarint(this.#frameBuffer, this.#offset, end - start);
+    this.#offset += source.copy(this.#frameBuffer, this.#offset, start, end);
   }
 
   endSlice(trace: number): void {
@@ -79,8 +84,8 @@ export class FrameWriter {
   /** Compresses the current frame, whose slices end at `slicesEnd`, and starts a new one. */
   closeFrame(slicesEnd = this.#offset): void {
     invariant(this.sliceBytes === 0, 'a slice lies in one frame');
-    this.#onFrame?.(this.#raw, slicesEnd);
-    const raw = this.#raw.subarray(0, this.#offset);
+    this.#onFrame?.(this.#frameBuffer, slicesEnd);
+    const raw = this.#frameBuffer.subarray(0, this.#offset);
     this.closedFrames.push({
       rawBytes: raw.length,
       compressed: this.#codec.compress(raw),
@@ -92,37 +97,37 @@ export class FrameWriter {
   }
 
   /** Appends the scopes and closes the last frame. */
-  finish(scopes: readonly Scope[]): void {
+  finish(scopes: readonly BlockScope[]): void {
     const totalScopeBytes = scopes.reduce(
       (sum, { resourceBytes, scopeBytes }) => sum + resourceBytes.length + scopeBytes.length,
       0,
     );
-    if (this.#offset > 0 && this.closedFrames.length > 0 && this.#offset + totalScopeBytes > this.#bytesTarget / 2)
+    if (this.#offset > 0 && this.closedFrames.length > 0 && this.#offset + totalScopeBytes > this.#targetFrameBytes / 2)
       this.closeFrame();
     const slicesEnd = this.#offset;
     const encodedScopes = encodeScopes(scopes);
     this.#reserve(encodedScopes.length);
-    this.#raw.set(encodedScopes, this.#offset);
+    this.#frameBuffer.set(encodedScopes, this.#offset);
     this.#offset += encodedScopes.length;
     this.#sliceStart = this.#offset;
     this.closeFrame(slicesEnd);
   }
 
   #reserve(bytes: number): void {
-    if (this.#offset + bytes <= this.#raw.length) return;
-    const newBuffer = Buffer.allocUnsafeSlow(Math.max(this.#offset + bytes, 2 * this.#raw.length));
-    this.#raw.copy(newBuffer, 0, 0, this.#offset);
-    this.#raw = newBuffer;
+    if (this.#offset + bytes <= this.#frameBuffer.length) return;
+    const newBuffer = Buffer.allocUnsafeSlow(Math.max(this.#offset + bytes, 2 * this.#frameBuffer.length));
+    this.#frameBuffer.copy(newBuffer, 0, 0, this.#offset);
+    this.#frameBuffer = newBuffer;
   }
 }
 
 /** Encodes the scopes as they are stored at the end of the last frame. */
-export function encodeScopes(scopes: readonly Scope[]): Uint8Array {
+export function encodeScopes(scopes: readonly BlockScope[]): Uint8Array {
   const writer = new ByteWriter();
   for (const { resourceBytes, scopeBytes } of scopes)
     for (const bytes of [resourceBytes, scopeBytes]) {
-      writer.varint(bytes.length);
-      writer.put(bytes);
+      writer.writeVarint(bytes.length);
+      writer.writeBytes(bytes);
     }
   return writer.bytes;
 }

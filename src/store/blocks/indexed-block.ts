@@ -11,7 +11,7 @@ export interface IndexedBlock {
   readonly fingerprints: Iterable<Fingerprint>;
   /** Null if the entry is not a block, or 'unknown' if computing the summary now would take too long. */
   readonly summary: BlockSummary | 'unknown' | null;
-  /** See `encodeExports`. Absent if the block lists no exports. */
+  /** The encoded list of exports (see `encodeExports`). Absent if the block lists no exports. */
   readonly exportList?: Uint8Array;
 }
 
@@ -21,8 +21,8 @@ export interface IndexingOptions {
   readonly codec: Codec;
   readonly summarizer: Summarizer;
   /**
-   * Computes a missing summary regardless of the cost. By default, this is done only for single-frame blocks, which
-   * takes 0.1 ms.
+   * Computes a missing summary regardless of the cost. By default, a summary is computed only for a single-frame block,
+   * which takes 0.1 ms.
    */
   readonly alwaysSummarize?: boolean;
 }

@@ -14,7 +14,7 @@ export class NameTable {
   #size = 0;
   /** The start of each name in `#bytes`. A name ends where the next one starts. */
   #offsets = new Int32Array(16);
-  #label = new Int32Array(16);
+  #labels = new Int32Array(16);
   /**
    * Each slot has four integers: the ID plus one (0 if the slot is empty), both halves of the hash, and the label. The
    * load factor is at most 0.5.
@@ -39,14 +39,14 @@ export class NameTable {
   }
 
   getLabel(id: number): number {
-    return this.#label[id] as number;
+    return this.#labels[id] as number;
   }
 
   /**
    * Returns the ID of the name in [start, end) of `view`. A new name gets the next ID, or `noId` if the table is full.
    */
   add(view: DataView, start: number, end: number, label = 0): number {
-    const hashLow = hashBytes(view, start, end);
+    const hashLow = computeHash64(view, start, end);
     const hashHigh = lastHashHigh.value;
     const slots = this.#slots;
     let slot = this.#getHomeSlot(hashLow, label);
@@ -76,11 +76,11 @@ export class NameTable {
     return this.add(toDataView(names.#bytes), offset, offset + names.getLength(id));
   }
 
-  /** Writes all names in the layout of `ByteWriter.strings`. */
+  /** Writes all names in the layout of `ByteWriter.writeStrings`. */
   writeTo(writer: ByteWriter): void {
-    writer.varint(this.#size);
-    for (let id = 0; id < this.#size; id += 1) writer.varint(this.getLength(id));
-    writer.put(this.#bytes.subarray(0, this.#offsets[this.#size]));
+    writer.writeVarint(this.#size);
+    for (let id = 0; id < this.#size; id += 1) writer.writeVarint(this.getLength(id));
+    writer.writeBytes(this.#bytes.subarray(0, this.#offsets[this.#size]));
   }
 
   #insert(view: DataView, start: number, end: number, label: number): number {
@@ -96,14 +96,14 @@ export class NameTable {
     for (let targetOffset = offset, sourceOffset = start; sourceOffset < end; targetOffset += 1, sourceOffset += 1)
       bytes[targetOffset] = view.getUint8(sourceOffset);
     this.#offsets[id + 1] = nameEnd;
-    this.#label[id] = label;
+    this.#labels[id] = label;
     this.#size = id + 1;
     return id;
   }
 
   #grow(): void {
     this.#offsets = growArray(this.#offsets);
-    this.#label = growArray(this.#label);
+    this.#labels = growArray(this.#labels);
     const oldSlots = this.#slots;
     const slots = new Int32Array(2 * oldSlots.length);
     this.#slots = slots;
@@ -116,11 +116,11 @@ export class NameTable {
   }
 }
 
-/** The high half of the most recent `hashBytes` result, as a signed 32-bit integer. */
+/** The high half of the most recent `computeHash64` result, as a signed 32-bit integer. */
 const lastHashHigh = { value: 0 };
 
 /** Returns the low half of a 64-bit hash as a signed 32-bit integer, and stores the high half in `lastHashHigh`. */
-function hashBytes(view: DataView, start: number, end: number): number {
+function computeHash64(view: DataView, start: number, end: number): number {
   const lastWordOffset = end - 8;
   let hashLow = 0x3c6ef372 ^ (end - start);
   let hashHigh = 0x1b873593;

@@ -20,8 +20,8 @@ export class PairTable {
   readonly #typicalSize: number;
 
   /**
-   * `typicalSize` must be a power of two and at least 32. A table starts small, because many stay nearly empty. Growing
-   * costs as much as filling, so the first resize goes straight to the typical size.
+   * `typicalSize` must be a power of two and at least 32. A table starts small, because many tables stay nearly empty.
+   * Rehashing costs as much as inserting, so the first resize goes straight to the typical size.
    */
   constructor(typicalSize = 256) {
     this.#typicalSize = typicalSize;

@@ -25,9 +25,9 @@ export interface SummaryRollupColumns {
   readonly series: Uint32Array;
   readonly minute: Uint32Array;
   readonly longestUs: Float64Array;
-  /** Per row: the end of its range in `bucket` and `counts`. The range starts where that of the previous row ends. */
+  /** Per row: the end of its range in `bucket` and `counts`. Each range starts where the previous row's range ends. */
   readonly bucketsEnd: Uint32Array;
-  /** The fine bucket numbers, ascending within each row, and their span counts. */
+  /** The non-empty histogram buckets (see duration-buckets.ts), ascending within each row, and their span counts. */
   readonly bucket: Uint16Array;
   readonly counts: Uint32Array;
 }
@@ -40,38 +40,39 @@ const minuteMs = 60_000;
 const minuteUpperBound = 2 ** 29;
 const twoPow32 = 2 ** 32;
 
-/** Minutes are stored relative to this one. */
+/** Returns the minute relative to which the rows' minutes are stored. */
 const getBaseMinute = (blockTimeMs: number): number => Math.min(minuteUpperBound, Math.floor(blockTimeMs / minuteMs));
 
 export function writeRollupColumns(table: ByteWriter, columns: SummaryRollupColumns, blockTimeMs: number): void {
   const { deployment, deploymentService, series, minute, longestUs, bucketsEnd, bucket } = columns;
-  table.varint(deploymentService.length);
-  table.varints(deploymentService);
-  table.varints(columns.deploymentVersion);
-  table.varint(deployment.length);
-  for (const column of [deployment, columns.operation, columns.address]) table.varints(column);
-  for (const column of [columns.bits, columns.longest, columns.frames]) table.put(column);
-  table.varint(series.length);
-  table.varints(series);
+  table.writeVarint(deploymentService.length);
+  table.writeVarints(deploymentService);
+  table.writeVarints(columns.deploymentVersion);
+  table.writeVarint(deployment.length);
+  for (const column of [deployment, columns.operation, columns.address]) table.writeVarints(column);
+  for (const column of [columns.bits, columns.longest, columns.frames]) table.writeBytes(column);
+  table.writeVarint(series.length);
+  table.writeVarints(series);
   const blockMinute = getBaseMinute(blockTimeMs);
   // Zigzag encoding. Nearly all minutes are shortly before the block time.
-  table.varints(
+  table.writeVarints(
     minute.map((rowMinute) =>
       rowMinute <= blockMinute ? 2 * (blockMinute - rowMinute) : 2 * (rowMinute - blockMinute) - 1,
     ),
   );
   // The high part is almost always zero, because 2^32 microseconds is 71 minutes.
-  for (let row = 0; row < longestUs.length; row += 1) table.varint((longestUs[row] as number) % twoPow32);
-  for (let row = 0; row < longestUs.length; row += 1) table.varint(Math.floor((longestUs[row] as number) / twoPow32));
-  table.varints(bucketsEnd.map((end, row) => end - getBucketsStart(bucketsEnd, row)));
+  for (let row = 0; row < longestUs.length; row += 1) table.writeVarint((longestUs[row] as number) % twoPow32);
+  for (let row = 0; row < longestUs.length; row += 1)
+    table.writeVarint(Math.floor((longestUs[row] as number) / twoPow32));
+  table.writeVarints(bucketsEnd.map((end, row) => end - getBucketsStart(bucketsEnd, row)));
   for (let row = 0; row < bucketsEnd.length; row += 1) {
     let previous = 0;
     for (let i = getBucketsStart(bucketsEnd, row); i < (bucketsEnd[row] as number); i += 1) {
-      table.varint((bucket[i] as number) - previous);
+      table.writeVarint((bucket[i] as number) - previous);
       previous = bucket[i] as number;
     }
   }
-  table.varints(columns.counts);
+  table.writeVarints(columns.counts);
 }
 
 export const getBucketsStart = (bucketsEnd: Uint32Array, row: number): number =>
@@ -80,20 +81,27 @@ export const getBucketsStart = (bucketsEnd: Uint32Array, row: number): number =>
 /** The inverse of `writeRollupColumns`. Check the result with `validateRollupColumns`. */
 export function readRollupColumns(reader: VarintReader, blockTimeMs: number): SummaryRollupColumns {
   const deploymentCount = reader.next();
-  const [deploymentService, deploymentVersion] = [reader.uint32s(deploymentCount), reader.uint32s(deploymentCount)];
+  const [deploymentService, deploymentVersion] = [
+    reader.readUint32Array(deploymentCount),
+    reader.readUint32Array(deploymentCount),
+  ];
   const seriesCount = reader.next();
   const [deployment, operation, address] = [
-    reader.uint32s(seriesCount),
-    reader.uint32s(seriesCount),
-    reader.uint32s(seriesCount),
+    reader.readUint32Array(seriesCount),
+    reader.readUint32Array(seriesCount),
+    reader.readUint32Array(seriesCount),
   ];
-  const [bits, longest, frames] = [reader.take(seriesCount), reader.take(seriesCount), reader.take(seriesCount)];
+  const [bits, longest, frames] = [
+    reader.readBytes(seriesCount),
+    reader.readBytes(seriesCount),
+    reader.readBytes(seriesCount),
+  ];
   const rowCount = reader.next();
-  const [series, minute] = [reader.uint32s(rowCount), reader.uint32s(rowCount)];
+  const [series, minute] = [reader.readUint32Array(rowCount), reader.readUint32Array(rowCount)];
   const [longestLow, longestHigh, bucketsEnd] = [
-    reader.uint32s(rowCount),
-    reader.uint32s(rowCount),
-    reader.uint32s(rowCount),
+    reader.readUint32Array(rowCount),
+    reader.readUint32Array(rowCount),
+    reader.readUint32Array(rowCount),
   ];
   const longestUs = new Float64Array(bucketsEnd.length);
   const blockMinute = getBaseMinute(blockTimeMs);
@@ -105,8 +113,8 @@ export function readRollupColumns(reader: VarintReader, blockTimeMs: number): Su
     end += bucketsEnd[row] as number;
     bucketsEnd[row] = end;
   }
-  const [bucket, counts] = [reader.uint16s(end), reader.uint32s(end)];
-  for (let row = 0, i = 0; row < bucketsEnd.length && reader.ok; row += 1) {
+  const [bucket, counts] = [reader.readUint16Array(end), reader.readUint32Array(end)];
+  for (let row = 0, i = 0; row < bucketsEnd.length && reader.isValid; row += 1) {
     let previous = 0;
     for (; i < (bucketsEnd[row] as number); i += 1) bucket[i] = previous += bucket[i] as number;
   }

@@ -37,7 +37,7 @@ export interface Rollup {
 }
 
 export interface Rollups {
-  /** By series. Null marks the catch-all series, which holds the spans of services with very long names. */
+  /** Indexed by series ID. Null marks the catch-all series, which holds the spans of services with very long names. */
   readonly labels: readonly (RollupLabels | null)[];
   /** A row is valid only until the next one is read. */
   readonly rows: Iterable<Rollup>;

@@ -9,8 +9,8 @@ import { crc32 } from '../../platform/digest.ts';
  * An instrumentation scope with its resource: the encoded fields of ResourceSpans without its scopes, and of ScopeSpans
  * without its spans.
  */
-export interface Scope {
-  /** All scopes of a resource in an export share the same object. */
+export interface BlockScope {
+  /** Within an export, all scopes of a resource share the same byte array. */
   readonly resourceBytes: Uint8Array;
   readonly scopeBytes: Uint8Array;
 }
@@ -18,7 +18,7 @@ export interface Scope {
 /** The sentinel for a missing ID. */
 export const noId = -1;
 
-interface Resource {
+interface InternedResource {
   readonly checksum: number;
   /** The interned copy, shared by all equal resources. */
   readonly bytes: Uint8Array;
@@ -26,16 +26,16 @@ interface Resource {
 
 export class ScopeTable {
   /** Indexed by scope ID. Equal resources share one object. */
-  readonly scopes: Scope[] = [];
+  readonly scopes: BlockScope[] = [];
   readonly #idsByChecksum = new Map<number, number>();
-  readonly #resources = new Map<number, Resource>();
-  readonly #lastLookup: { input: Uint8Array | null; resource: Resource } = {
+  readonly #resources = new Map<number, InternedResource>();
+  readonly #lastLookup: { input: Uint8Array | null; resource: InternedResource } = {
     input: null,
     resource: { checksum: 0, bytes: new Uint8Array(0) },
   };
 
   /** Returns the ID of the scope with these bytes, or `noId`. */
-  find({ resourceBytes, scopeBytes }: Scope): number {
+  find({ resourceBytes, scopeBytes }: BlockScope): number {
     const { checksum, bytes } = this.#internResource(resourceBytes);
     const id = this.#idsByChecksum.get(crc32(scopeBytes, checksum));
     const candidate = id === undefined ? undefined : this.scopes[id];
@@ -44,14 +44,14 @@ export class ScopeTable {
   }
 
   /** Adds a scope that `find` did not find, and returns its ID. */
-  add({ resourceBytes, scopeBytes }: Scope): number {
+  add({ resourceBytes, scopeBytes }: BlockScope): number {
     const { checksum, bytes } = this.#internResource(resourceBytes);
     const id = this.scopes.push({ resourceBytes: bytes, scopeBytes }) - 1;
     this.#idsByChecksum.set(crc32(scopeBytes, checksum), id);
     return id;
   }
 
-  #internResource(input: Uint8Array): Resource {
+  #internResource(input: Uint8Array): InternedResource {
     if (this.#lastLookup.input === input) return this.#lastLookup.resource;
     const checksum = crc32(input);
     const existing = this.#resources.get(checksum);
@@ -65,7 +65,7 @@ export class ScopeTable {
 }
 
 /** Returns the scope that a stored span refers to. Throws `CorruptionError` if the ID is out of range. */
-export function getScope(scopes: readonly Scope[], id: number): Scope {
+export function getScope(scopes: readonly BlockScope[], id: number): BlockScope {
   const scope = scopes[id];
   if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
   return scope;

@@ -3,7 +3,7 @@
  * layout of a format 1 summary (see `sectionTags.summary`).
  */
 import type { ByteWriter, VarintReader } from '../varint.ts';
-import { durationBuckets } from './summary-constants.ts';
+import { durationBucketCount } from './summary-constants.ts';
 
 /**
  * Longest durations are quantized logarithmically, with eight steps per doubling from 1 microsecond. The last step is
@@ -13,8 +13,8 @@ const maxDurationStep = 255;
 
 export interface SeriesColumns {
   /**
-   * Per series: the string IDs of its service and operation, and its `labelBits`. Series 0 is the catch-all, which is
-   * used if the block has too many series. Otherwise its frame mask is 0.
+   * Per series: the string IDs of its service and operation, and its `labelBits`. Series 0 is the catch-all, which
+   * holds spans only if the block has too many series. An unused catch-all has a frame mask of 0.
    */
   readonly service: Uint16Array | Uint32Array;
   readonly operation: Uint16Array | Uint32Array;
@@ -31,9 +31,9 @@ export interface SeriesWithCounts {
   readonly countSpans: () => Uint32Array;
 }
 
-/** Quantizes a duration, rounding up: `getStepLimitNs` of the result is never below `ns`. */
-export function toDurationStep(ns: number): number {
-  return ns <= 1_000 ? 1 : Math.min(maxDurationStep, 2 + Math.floor(8 * Math.log2(ns / 1_000)));
+/** Quantizes a duration, rounding up, so that `getStepLimitNs` of the result is never below `durationNs`. */
+export function toDurationStep(durationNs: number): number {
+  return durationNs <= 1_000 ? 1 : Math.min(maxDurationStep, 2 + Math.floor(8 * Math.log2(durationNs / 1_000)));
 }
 
 /** Precomputed, because a search looks up thousands of steps per index window. */
@@ -61,30 +61,39 @@ export interface SeriesSource {
 
 export function writeSeries(table: ByteWriter, source: SeriesSource): void {
   const { seriesCount, firstBucket, endBucket, counts } = source;
-  table.varint(seriesCount);
-  for (const column of [source.service, source.operation, source.bits]) table.varints(column);
+  table.writeVarint(seriesCount);
+  for (const column of [source.service, source.operation, source.bits]) table.writeVarints(column);
   const longest = new Uint8Array(seriesCount);
   for (let series = 0; series < seriesCount; series += 1)
     longest[series] = toDurationStep(source.longestNs[series] as number);
-  table.put(longest);
-  table.put(source.frames);
-  table.put(firstBucket);
-  table.put(endBucket);
+  table.writeBytes(longest);
+  table.writeBytes(source.frames);
+  table.writeBytes(firstBucket);
+  table.writeBytes(endBucket);
   for (let series = 0; series < seriesCount; series += 1) {
-    const countsStart = series * durationBuckets;
-    table.varints(counts, countsStart + (firstBucket[series] as number), countsStart + (endBucket[series] as number));
+    const countsStart = series * durationBucketCount;
+    table.writeVarints(
+      counts,
+      countsStart + (firstBucket[series] as number),
+      countsStart + (endBucket[series] as number),
+    );
   }
 }
 
 /** The inverse of `writeSeries`. */
 export function readSeries(reader: VarintReader): SeriesWithCounts {
   const seriesCount = reader.next();
-  const [service, operation] = [reader.uint16s(seriesCount), reader.uint16s(seriesCount)];
-  const [bits, longest, frames] = [reader.take(seriesCount), reader.take(seriesCount), reader.take(seriesCount)];
-  const [firstBucket, endBucket] = [reader.take(seriesCount), reader.take(seriesCount)];
-  // Only version 0.3 uses the individual buckets, so sum them. Format 2 has its histograms in the rollups.
+  const [service, operation] = [reader.readUint16Array(seriesCount), reader.readUint16Array(seriesCount)];
+  const [bits, longest, frames] = [
+    reader.readBytes(seriesCount),
+    reader.readBytes(seriesCount),
+    reader.readBytes(seriesCount),
+  ];
+  const [firstBucket, endBucket] = [reader.readBytes(seriesCount), reader.readBytes(seriesCount)];
+  // Only Quorate 0.3 uses the individual buckets, so only their sum is kept. Format 2 has its histograms in the
+  // rollups.
   const spanCounts = new Uint32Array(endBucket.length);
-  for (let series = 0; series < endBucket.length && reader.ok; series += 1)
+  for (let series = 0; series < endBucket.length && reader.isValid; series += 1)
     for (let bucket = firstBucket[series] as number; bucket < (endBucket[series] as number); bucket += 1)
       spanCounts[series] = (spanCounts[series] as number) + reader.next();
   return { series: { service, operation, bits, longest, frames }, countSpans: () => spanCounts };

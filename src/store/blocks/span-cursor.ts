@@ -30,7 +30,7 @@ export class SpanCursor {
     const length = reader.next();
     this.start = reader.offset;
     this.end = this.start + length;
-    if (!reader.ok || this.end > this.#slicesEnd)
+    if (!reader.isValid || this.end > this.#slicesEnd)
       throw new CorruptionError('a block', 'a slice does not hold whole spans');
     return true;
   }

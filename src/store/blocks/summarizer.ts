@@ -14,18 +14,18 @@ import {
   emptyTimeRange,
   type SummaryFormat,
   type TimeRange,
-  writeTable,
+  encodeSummaryTable,
 } from './block-summary.ts';
 import { readWasmRollups, type WasmSeries } from './wasm-rollups.ts';
 import { mix32 } from './fingerprint.ts';
 import { NameTable } from './name-table.ts';
 import { writeRollupColumns } from './rollup-columns.ts';
-import type { Scope } from './scope-table.ts';
+import type { BlockScope } from './scope-table.ts';
 import { writeSeries } from './series-columns.ts';
 import { WasmSummarizer } from './wasm-summarizer.ts';
 import {
   anyDeployment,
-  durationBuckets,
+  durationBucketCount,
   maxLowCardinalityPairs,
   labelsPerDeployment,
   maxNameBytes,
@@ -33,14 +33,14 @@ import {
   overflowDeployment,
   rareEntryBytes,
 } from './summary-constants.ts';
-import { computeShardBytes, filterShards } from './value-filter.ts';
+import { computeShardBytes, filterShardCount } from './value-filter.ts';
 import { canonicalizeAttribute } from './canonical-value.ts';
 
-/** The maximum size of the filter, as a fraction of the uncompressed block. */
+/** The maximum size of the Bloom filter, as a fraction of the uncompressed block. */
 const maxFilterRatio = 1 / 32;
 
 export class Summarizer {
-  /** Held from `begin` until `finish`. */
+  /** The pooled WebAssembly instance, which is held from `begin` until `finish`. */
   #instance: WasmSummarizer | null = null;
   readonly #services = new NameTable();
   /** Indexed by service ID. */
@@ -76,18 +76,18 @@ export class Summarizer {
   }
 
   /** Adds the next frame, whose slices are raw[0, end). `scopes` are the block's scopes, indexed by ID. */
-  add(raw: Uint8Array, end: number, scopes: readonly Scope[]): void {
+  add(raw: Uint8Array, end: number, scopes: readonly BlockScope[]): void {
     const instance = this.#activeInstance;
     if (this.#scopeCount < scopes.length) this.#addScopes(scopes.slice(this.#scopeCount));
     this.#scopeCount = scopes.length;
     this.#rawBytes += end;
     const start = instance.writeInput(end === raw.length ? raw : raw.subarray(0, end));
     instance.wasm.addFrame(start, start + end);
-    this.#addNonCanonical(raw, start);
+    this.#addNonCanonicalAttributes(raw, start);
   }
 
   /** Copies all scopes in one call, because a block can have a scope for every few spans. */
-  #addScopes(scopes: readonly Scope[]): void {
+  #addScopes(scopes: readonly BlockScope[]): void {
     const instance = this.#activeInstance;
     const { wasm } = instance;
     const bytes = Buffer.concat(scopes.flatMap(({ resourceBytes, scopeBytes }) => [resourceBytes, scopeBytes]));
@@ -105,7 +105,7 @@ export class Summarizer {
       wasm.addScope(ids.service, ids.deployment);
       wasm.addEnvelope(scopeAddress, address, scopeAttributesTag, ids.service);
     }
-    this.#addNonCanonical(bytes, start);
+    this.#addNonCanonicalAttributes(bytes, start);
   }
 
   /** Returns the service and deployment of the resource at [start, end) in WebAssembly memory. */
@@ -134,10 +134,10 @@ export class Summarizer {
   }
 
   /**
-   * Adds each value of the attributes that WebAssembly deferred (its `rare` list) because they are arrays or not
-   * canonical. `start` is the address to which `bytes` was copied.
+   * Adds the attributes that the WebAssembly module deferred to its `rare` list, because they are arrays or are not
+   * canonically encoded. `start` is the address to which `bytes` was copied.
    */
-  #addNonCanonical(bytes: Uint8Array, start: number): void {
+  #addNonCanonicalAttributes(bytes: Uint8Array, start: number): void {
     const instance = this.#activeInstance;
     const { rare, rareSize } = instance.wasm;
     if (rareSize.value === 0) return;
@@ -175,7 +175,7 @@ export class Summarizer {
       .map(
         (types, nameId) => types | ((pairCounts[nameId] as number) > maxLowCardinalityPairs ? highCardinalityFlag : 0),
       );
-    const table = writeTable({
+    const table = encodeSummaryTable({
       blockTimeMs: this.#blockTimeMs,
       near: toTimeRange(wasm.nearMin, wasm.nearMax),
       far: toTimeRange(wasm.farMin, wasm.farMax),
@@ -231,13 +231,13 @@ export class Summarizer {
 
   #buildFilter(instance: WasmSummarizer): BlockSummary['filter'] {
     const { wasm } = instance;
-    // Low-cardinality attributes are inserted twice: with and without their service. Assume that in a block with
-    // several services, each such attribute is shared by two.
+    // Low-cardinality attributes are inserted twice: with and without their service. To estimate the number of distinct
+    // hashes in a block with several services, assume that two services share each of these attributes.
     const hashCount = wasm.pairsSize.value + wasm.countFew() / Math.min(2, this.#services.size);
     const shardBytes = computeShardBytes(hashCount, this.#rawBytes * maxFilterRatio);
     const salt = mix32(wasm.spans.value ^ Math.floor(this.#blockTimeMs)) | 0;
     const serviceHashBytes = 4 * this.#serviceHashes.length;
-    const filterBytes = shardBytes * filterShards;
+    const filterBytes = shardBytes * filterShardCount;
     const buffer = Buffer.allocUnsafe(serviceHashBytes + filterBytes).fill(0);
     for (const [service, hash] of this.#serviceHashes.entries()) buffer.writeUInt32LE(hash >>> 0, 4 * service);
     const address = instance.writeInput(buffer);
@@ -274,11 +274,11 @@ function writeFormat1Series(
     frames: instance.getBytes(wasm.frames.value, seriesCount),
     firstBucket,
     endBucket,
-    counts: new Uint32Array(view.buffer, wasm.counts.value, seriesCount * durationBuckets),
+    counts: new Uint32Array(view.buffer, wasm.counts.value, seriesCount * durationBucketCount),
   });
 }
 
-/** Writes the attribute names in the layout of `ByteWriter.strings`. */
+/** Writes the attribute names in the layout of `ByteWriter.writeStrings`. */
 function writeNames(writer: ByteWriter, instance: WasmSummarizer): void {
   const { wasm, view } = instance;
   const entries = wasm.attributeNames.value;
@@ -287,10 +287,10 @@ function writeNames(writer: ByteWriter, instance: WasmSummarizer): void {
   const lengths = new Uint32Array(nameCount);
   for (let nameId = 0; nameId < nameCount; nameId += 1)
     lengths[nameId] = view.getInt32(entries + nameId * nameEntryBytes + 16, true);
-  writer.varint(nameCount);
-  writer.varints(lengths);
+  writer.writeVarint(nameCount);
+  writer.writeVarints(lengths);
   for (let nameId = 0; nameId < nameCount; nameId += 1)
-    writer.put(nameBytes.subarray(nameId * maxNameBytes, nameId * maxNameBytes + (lengths[nameId] as number)));
+    writer.writeBytes(nameBytes.subarray(nameId * maxNameBytes, nameId * maxNameBytes + (lengths[nameId] as number)));
 }
 
 /** `min` and `max` are unsigned nanoseconds, which WebAssembly exposes as signed 64-bit integers. */
@@ -299,7 +299,7 @@ function toTimeRange(min: { readonly value: bigint }, max: { readonly value: big
   return minNs > maxNs ? emptyTimeRange : { min: Number(minNs / nsPerMs), max: Number(maxNs / nsPerMs) };
 }
 
-/** Returns the 32-bit hash that block filters store for a canonical KeyValue message. */
+/** Returns the 32-bit hash that a block's Bloom filter stores for a canonical KeyValue message. */
 export function computeFilterHash(message: Uint8Array): number {
   const instance = WasmSummarizer.acquire();
   const address = instance.writeInput(message);
@@ -308,7 +308,7 @@ export function computeFilterHash(message: Uint8Array): number {
   return hash;
 }
 
-/** Returns the hash that block filters use for a service name. It is never 0. */
+/** Returns the hash that a block's Bloom filter uses for a service name. The hash is never 0. */
 export function hashServiceName(name: Uint8Array): number {
   let hash = name.length + 1;
   for (const byte of name) hash = Math.imul(hash ^ byte, 0x01000193);
@@ -316,8 +316,8 @@ export function hashServiceName(name: Uint8Array): number {
 }
 
 /** Returns the power-of-two bucket of a duration (see `durationBucketCount`). */
-export function getDurationBucket(ns: number): number {
-  if (ns <= 1) return 0;
-  const high = Math.floor((ns - 1) / 0x1_0000_0000);
-  return high > 0 ? 64 - Math.clz32(high) : 32 - Math.clz32(ns - 1);
+export function getDurationBucket(durationNs: number): number {
+  if (durationNs <= 1) return 0;
+  const high = Math.floor((durationNs - 1) / 0x1_0000_0000);
+  return high > 0 ? 64 - Math.clz32(high) : 32 - Math.clz32(durationNs - 1);
 }

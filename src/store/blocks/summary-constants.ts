@@ -9,8 +9,11 @@ export const maxNameBytes = 128;
  * The number of power-of-two duration buckets. Bucket k counts the durations in (2^(k-1), 2^k] ns, and bucket 0 those
  * up to 1 ns.
  */
-export const durationBuckets = 65;
-/** The filter also indexes an attribute by service if the block has at most this many (service, value) pairs for it. */
+export const durationBucketCount = 65;
+/**
+ * The Bloom filter also indexes an attribute by service if the block has at most this many (service, value) pairs for
+ * the attribute.
+ */
 export const maxLowCardinalityPairs = 64;
 
 /**

@@ -2,11 +2,11 @@
  * Removes traces from a stored block. Everything else is preserved: the block's IDs, exports and times, and the bytes
  * of all other spans. Removal is composable, byte for byte:
  *
- *   without(without(block, A), B) = without(block, A + B)
+ *   remove(remove(block, A), B) = remove(block, A + B)
  *
- * Every node therefore produces the same block, however many times it has purged it before. Unaffected frames keep
- * their compressed bytes. Scope IDs are stable: a scope that is no longer used becomes empty. The result may have no
- * spans.
+ * Every node therefore produces the same block, regardless of how many times it has purged that block before.
+ * Unaffected frames keep their compressed bytes. Scope IDs are stable: a scope that is no longer used becomes empty.
+ * The result may have no spans.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { runSync } from '../../platform/executor.ts';
@@ -19,7 +19,7 @@ import { BlockReader, type Slice } from './block-reader.ts';
 import { encodeSummary } from './block-summary.ts';
 import { type Fingerprint, FingerprintTable } from './fingerprint.ts';
 import { type ClosedFrame, encodeScopes } from './frame-writer.ts';
-import { type Scope, getScope } from './scope-table.ts';
+import { type BlockScope, getScope } from './scope-table.ts';
 import { SpanCursor } from './span-cursor.ts';
 import { Summarizer } from './summarizer.ts';
 
@@ -38,7 +38,7 @@ interface FilteredFrame {
   readonly isChanged: boolean;
 }
 
-const emptyScope: Scope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
+const emptyScope: BlockScope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
 
 /** Checks only the block's directory, without decompressing. Fingerprint collisions can cause false positives. */
 export function mayContainTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): boolean {
@@ -48,11 +48,11 @@ export function mayContainTraces(payload: Uint8Array, traces: TraceSet, codec: C
 /**
  * Returns the block without these traces, or `payload` itself if it contains none of them. Throws `CorruptionError`.
  */
-export function withoutTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Uint8Array {
+export function removeTracesSync(payload: Uint8Array, traces: TraceSet, codec: Codec): Uint8Array {
   return runSync(removeTraces(payload, traces, codec));
 }
 
-/** Like `withoutTraces`, but yields after each frame. */
+/** Like `removeTracesSync`, but yields after each frame. */
 export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Generator<void, Uint8Array, void> {
   if (!mayContainTraces(payload, traces, codec)) return payload;
   const reader = new BlockReader(payload, codec);
@@ -89,7 +89,7 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
         compressed: codec.compress(frameBytes),
         sliceCount: slices.length,
       });
-    } else closedFrames.push(reader.closedFrame(frame));
+    } else closedFrames.push(reader.getClosedFrame(frame));
     yield;
   }
   const view = toDataView(payload);

@@ -5,7 +5,7 @@
  */
 import { mix32 } from './fingerprint.ts';
 
-export const filterShards = 16;
+export const filterShardCount = 16;
 const bitsPerHash = 9;
 const probeCount = 5;
 /** A shard has at most 2^16 bits. */
@@ -17,11 +17,11 @@ export const getFilterShard = (hash: number): number => hash >>> 28;
 
 /** Returns the shard size for a filter with `hashCount` hashes and a total size of at most `maxBytes`. */
 export function computeShardBytes(hashCount: number, maxBytes: number): number {
-  const bytes = Math.ceil(Math.min((hashCount * bitsPerHash) / 8, maxBytes) / filterShards);
+  const bytes = Math.ceil(Math.min((hashCount * bitsPerHash) / 8, maxBytes) / filterShardCount);
   return Math.max(minShardBytes, Math.min(maxShardBytes, bytes));
 }
 
-/** The filter of one block, or a single shard of it. */
+/** The Bloom filter of one block, or a single shard of that filter. */
 export class ValueFilter {
   readonly #bytes: Uint8Array;
   readonly #shardBytes: number;

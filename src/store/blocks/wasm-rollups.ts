@@ -33,7 +33,7 @@ export interface SummaryNameTables {
 
 const twoPow32 = 2 ** 32;
 
-/** Must be called after `closeRows`. Adds the strings that the columns refer to. */
+/** Must be called after `closeRows`. Adds the strings that the columns refer to into `names.strings`. */
 export function readWasmRollups(
   instance: WasmSummarizer,
   wasmSeries: WasmSeries,
@@ -85,29 +85,30 @@ export function readWasmRollups(
 }
 
 /**
- * Assigns IDs to the overflow series, one per combination of service and label bits, after those of all regular series.
+ * Assigns an ID to each overflow series: one per combination of service and label bits. The IDs follow those of all
+ * regular series.
  */
 class OverflowSeries {
   readonly #firstId: number;
   /** Keyed by label: service ID * `labelsPerDeployment` + `labelBits`. */
-  readonly #ids = new Map<number, number>();
+  readonly #idsByLabel = new Map<number, number>();
 
   constructor(firstId: number) {
     this.#firstId = firstId;
   }
 
   getId(label: number): number {
-    const id = this.#ids.get(label) ?? this.endId;
-    this.#ids.set(label, id);
+    const id = this.#idsByLabel.get(label) ?? this.endId;
+    this.#idsByLabel.set(label, id);
     return id;
   }
 
   get endId(): number {
-    return this.#firstId + this.#ids.size;
+    return this.#firstId + this.#idsByLabel.size;
   }
 
-  [Symbol.iterator](): Iterator<[label: number, number: number]> {
-    return this.#ids.entries();
+  [Symbol.iterator](): Iterator<[label: number, seriesId: number]> {
+    return this.#idsByLabel.entries();
   }
 }
 

@@ -38,7 +38,7 @@ export class WasmSummarizer {
   readonly wasm = instantiate() as WasmExports;
   #view = toDataView(new Uint8Array(this.wasm.memory.buffer));
 
-  /** A view of the whole memory. Any call into WebAssembly can invalidate it, so do not cache it. */
+  /** A view of the whole memory. Any call into WebAssembly can invalidate the view, so do not cache it. */
   get view(): DataView {
     const { buffer } = this.wasm.memory;
     if (this.#view.buffer !== buffer) this.#view = new DataView(buffer);

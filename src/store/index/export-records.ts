@@ -5,7 +5,7 @@ import type { ResentSpans } from './recent-exports.ts';
 
 const resentItemBytes = 20;
 
-/** The record at `resentSpansKey`. Per item: block index u64, original index u64, span count u32. */
+/** Encodes the record at `resentSpansKey`. Per item: block index u64, original block index u64, span count u32. */
 export function encodeResentSpans(resentSpans: readonly ResentSpans[]): Uint8Array {
   const bytes = new Uint8Array(resentSpans.length * resentItemBytes);
   const view = toDataView(bytes);
@@ -30,13 +30,13 @@ export function decodeResentSpans(bytes: Uint8Array): ResentSpans[] {
 export interface BlockExports {
   readonly block: LogIndex;
   readonly timeMs: number;
-  /** See `encodeExports` in export-list.ts. */
+  /** The encoded list of exports (see `encodeExports` in export-list.ts). */
   readonly exportList: Uint8Array;
 }
 
 const blockExportsHeaderBytes = 20;
 
-/** The record at `exportsKey`. Per block: index u64, time u64, list length u32, export list. */
+/** Encodes the record at `exportsKey`. Per block: index u64, time u64, list length u32, export list. */
 export function encodeBlockExports(blocks: readonly BlockExports[]): Uint8Array {
   return Buffer.concat(
     blocks.flatMap(({ block, timeMs, exportList }) => {

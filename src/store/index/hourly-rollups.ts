@@ -1,13 +1,13 @@
 /**
  * Hourly rollups merge the rollups of all windows whose last entry was appended in the same hour. A query over a week
- * then reads 168 records instead of tens of thousands. They are a cache that each node builds in the background.
- * Invariant:
+ * then reads 168 records instead of tens of thousands. Hourly rollups are a cache that each node builds in the
+ * background. Invariant:
  *
  *   an hourly rollup either covers all of its windows, or is not used
  *
- * A late span is stored in the rollup for the hour of its arrival, under the hour of its start, so late data never
- * changes an existing rollup. An hourly rollup is dropped when its first window expires, and the remaining windows are
- * then read individually.
+ * A late span goes into the rollup for the hour in which it arrived, in a row labeled with the hour in which it
+ * started, so late data never changes an existing rollup. An hourly rollup is dropped when its first window expires,
+ * and the remaining windows are then read individually.
  */
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
@@ -62,13 +62,13 @@ export function findHourWindows<Window extends TimedWindow>(
   window: Window,
 ): HourWindows<Window> {
   const getHour = ({ stats }: Window): number => Math.floor(stats.timeMs / hourMs);
-  const [first = window, ...rest] = windows.filter((candidate) => getHour(candidate) === getHour(window));
-  return [first, ...rest];
+  const [firstWindow = window, ...otherWindows] = windows.filter((candidate) => getHour(candidate) === getHour(window));
+  return [firstWindow, ...otherWindows];
 }
 
 /**
- * A service's additional series in an hour go to its overflow series, as in a block. Span names can contain IDs, and an
- * hour of such names would take a gigabyte.
+ * Maximum number of series per service in one hour. Further series go to the service's overflow series, as in a block.
+ * Span names can contain IDs, and an hour of unique names would take a gigabyte.
  */
 const maxSeriesPerService = 4_096;
 const overflowBits = (1 << labelBits.overflow) | (1 << labelBits.truncated);
@@ -76,7 +76,7 @@ const overflowBits = (1 << labelBits.overflow) | (1 << labelBits.truncated);
 /** Converts the rollups of an hour's windows to hourly resolution, one window at a time. */
 export class HourlyDownsampler {
   /** The series seen so far, by service. */
-  readonly #series = new Map<string, Set<string>>();
+  readonly #seriesByService = new Map<string, Set<string>>();
 
   /** Rounds each minute down to the start of its hour, and applies the series limit. */
   downsample({ columns, strings, labels }: BlockRollups): Pick<BlockRollups, 'columns' | 'strings'> {
@@ -90,8 +90,8 @@ export class HourlyDownsampler {
   #admitSeries(labels: RollupLabels | null, bits: number): boolean {
     if (labels === null || labels.isOverflow) return true;
     const { service, version, operation, to } = labels;
-    const seriesKeys = this.#series.get(service) ?? new Set();
-    this.#series.set(service, seriesKeys);
+    const seriesKeys = this.#seriesByService.get(service) ?? new Set();
+    this.#seriesByService.set(service, seriesKeys);
     const key = [bits, version, to, operation].join('\0');
     if (seriesKeys.size < maxSeriesPerService) seriesKeys.add(key);
     return seriesKeys.has(key);

@@ -14,23 +14,23 @@ import { toDataView } from '../record.ts';
  * the same version.
  */
 const rollupVersion = 1;
-const rowsPerStep = 64;
+const rowsPerYield = 64;
 
 export class IndexDigest {
-  readonly #references = new HashSum();
-  readonly #rollups = new HashSum();
+  readonly #postingsSum = new HashSum();
+  readonly #rollupsSum = new HashSum();
   #hasAllRollups = true;
   #pairCount = 0;
 
   /** The number of (trace, block) pairs added. */
-  get count(): number {
+  get pairCount(): number {
     return this.#pairCount;
   }
 
   add(fingerprint: Fingerprint, block: LogIndex): void {
     const blockHash = mix32(block ^ 0x2545f491);
     const low = mix32((fingerprint % 0x1_0000_0000) ^ blockHash);
-    this.#references.add(low, mix32(low ^ mix32(fingerprint / 0x1_0000_0000)));
+    this.#postingsSum.add(low, mix32(low ^ mix32(fingerprint / 0x1_0000_0000)));
     this.#pairCount += 1;
   }
 
@@ -42,10 +42,10 @@ export class IndexDigest {
       const [low, high] = hashes[series] as LabelHash;
       for (const [i, bucket] of buckets.entries()) {
         const hash = mix32(low ^ mix32(minute ^ mix32(bucket + 1)));
-        this.#rollups.add(hash, mix32(hash ^ high), counts[i]);
+        this.#rollupsSum.add(hash, mix32(hash ^ high), counts[i]);
       }
       rowCount += 1;
-      if (rowCount % rowsPerStep === 0) yield;
+      if (rowCount % rowsPerYield === 0) yield;
     }
   }
 
@@ -56,11 +56,11 @@ export class IndexDigest {
 
   /** The rollup digest, prefixed with `rollupVersion`. Null if some rollups are missing. */
   get rollupDigest(): string | null {
-    return this.#hasAllRollups ? `${rollupVersion}-${this.#rollups.toString()}` : null;
+    return this.#hasAllRollups ? `${rollupVersion}-${this.#rollupsSum.toString()}` : null;
   }
 
   toString(): string {
-    return this.#references.toString();
+    return this.#postingsSum.toString();
   }
 }
 

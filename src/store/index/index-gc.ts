@@ -1,9 +1,9 @@
 /**
- * Deletes dropped windows from the index store and reclaims their space (rules E2 and F2 in docs/protocol.md). It works
- * in small unsynced steps and does not block flushes. After a crash, the remaining keys are garbage that no lookup
- * reads, and are deleted after the next trim or restart. A window's keys are deleted only when:
+ * Deletes dropped windows from the index store and reclaims their space (rules E2 and F2 in docs/protocol.md). The
+ * collector works in small unsynced steps and does not block flushes. After a crash, the remaining keys are garbage
+ * that no lookup reads, and are deleted after the next trim or restart. A window's keys are deleted only when:
  *
- * - a synced flush record has a later first window, and
+ * - a synced flush record shows that the index starts at a later window, and
  * - every lookup that started while the window existed has finished its reads.
  */
 import { limits } from '../../common/limits.ts';
@@ -26,14 +26,14 @@ interface GcJob extends GcRequest {
 
 export class IndexGarbageCollector {
   readonly #executor: Executor;
-  /** Called when a collection fails. No other one starts until `stop` has been called. */
+  /** Called when a collection fails. No further collection starts until `stop` has been called. */
   readonly #onFailure: (error: unknown) => void;
   /** All windows below this one are deleted. */
-  #collectedBelow = 0;
+  #firstUncollectedWindow = 0;
   #job: GcJob | null = null;
   /** The request to run after the current one. */
   #queuedRequest: GcRequest | null = null;
-  #running: Promise<void> = Promise.resolve();
+  #activeRun: Promise<void> = Promise.resolve();
 
   constructor(executor: Executor, onFailure: (error: unknown) => void) {
     this.#executor = executor;
@@ -42,12 +42,12 @@ export class IndexGarbageCollector {
 
   /** Whether all windows below `firstWindow` are deleted from the store. */
   hasCollected(firstWindow: number): boolean {
-    return firstWindow <= this.#collectedBelow;
+    return firstWindow <= this.#firstUncollectedWindow;
   }
 
   /** Starts a collection, or queues it behind the one in progress. */
   start(request: GcRequest): void {
-    if (request.firstWindow <= this.#collectedBelow) return;
+    if (request.firstWindow <= this.#firstUncollectedWindow) return;
     if (this.#job !== null) {
       this.#queuedRequest = request;
       return;
@@ -55,7 +55,7 @@ export class IndexGarbageCollector {
     const job = { ...request, isStopped: false };
     this.#job = job;
     void request.readsDrained.then(() => {
-      if (!job.isStopped) this.#running = this.#run(job);
+      if (!job.isStopped) this.#activeRun = this.#run(job);
     });
   }
 
@@ -67,11 +67,11 @@ export class IndexGarbageCollector {
       return;
     }
     if (job.isStopped) return;
-    this.#collectedBelow = job.firstWindow;
+    this.#firstUncollectedWindow = job.firstWindow;
     this.#job = null;
-    const next = this.#queuedRequest;
+    const nextRequest = this.#queuedRequest;
     this.#queuedRequest = null;
-    if (next !== null) this.start(next);
+    if (nextRequest !== null) this.start(nextRequest);
   }
 
   /** Resolves when the collector no longer uses the store. The next request may be for a different store. */
@@ -79,8 +79,8 @@ export class IndexGarbageCollector {
     if (this.#job !== null) this.#job.isStopped = true;
     this.#job = null;
     this.#queuedRequest = null;
-    this.#collectedBelow = 0;
-    await this.#running;
+    this.#firstUncollectedWindow = 0;
+    await this.#activeRun;
   }
 
   async #collect(job: GcJob): Promise<void> {
@@ -88,16 +88,16 @@ export class IndexGarbageCollector {
     for (let startKey = firstKey; !job.isStopped;) {
       const [key] = await store.keys({ gte: startKey, lt: windowKey(firstWindow), limit: 1 });
       if (key === undefined) return;
-      const end = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexCleanWindows));
-      await this.#deleteRange(job, key, end);
-      if (!job.isStopped) await store.compact({ gte: key, lt: end });
-      startKey = end;
+      const endKey = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexCleanWindows));
+      await this.#deleteRange(job, key, endKey);
+      if (!job.isStopped) await store.compact({ gte: key, lt: endKey });
+      startKey = endKey;
     }
   }
 
-  async #deleteRange(job: GcJob, rangeStart: Uint8Array, end: Uint8Array): Promise<void> {
+  async #deleteRange(job: GcJob, rangeStart: Uint8Array, endKey: Uint8Array): Promise<void> {
     for (let startKey = rangeStart; !job.isStopped;) {
-      const keys = await job.store.keys({ gte: startKey, lt: end, limit: limits.indexCleanKeys });
+      const keys = await job.store.keys({ gte: startKey, lt: endKey, limit: limits.indexCleanKeys });
       const lastKey = keys.at(-1);
       if (lastKey === undefined) return;
       await job.store.batch(

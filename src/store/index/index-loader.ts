@@ -16,32 +16,32 @@ import {
   windowKey,
 } from './index-records.ts';
 import { decodeBlockExports, decodeResentSpans } from './export-records.ts';
-import type { RecentExports, ResentSpans } from './recent-exports.ts';
+import type { RecentExportTracker, ResentSpans } from './recent-exports.ts';
 import { getLastWindowInGroup } from './trace-signatures.ts';
 import type { IndexStore } from './index-store.ts';
 
 const windowsPerRead = 64;
 
-/** Loads the windows numbered `first` to `last`. */
-export async function loadWindows(store: IndexStore, first: number, last: number): Promise<StoredWindow[]> {
+/** Loads the windows numbered `firstWindow` through `lastWindow`. */
+export async function loadWindows(store: IndexStore, firstWindow: number, lastWindow: number): Promise<StoredWindow[]> {
   const windows: StoredWindow[] = [];
   let signatureGroup = { last: -1, hasSignatures: false };
-  while (first + windows.length <= last) {
-    const batchStart = first + windows.length;
-    const count = Math.min(windowsPerRead, last - batchStart + 1);
+  while (firstWindow + windows.length <= lastWindow) {
+    const batchStart = firstWindow + windows.length;
+    const count = Math.min(windowsPerRead, lastWindow - batchStart + 1);
     const windowNumbers = Array.from({ length: count }, (_, offset) => batchStart + offset);
     const keys = [windowKey, timesKey, legacyTimesKey].flatMap((toKey) => windowNumbers.map(toKey));
-    const records = await store.read((keyValue) => keyValue.getMany(keys));
-    for (const [offset, number] of windowNumbers.entries()) {
+    const records = await store.read((kvStore) => kvStore.getMany(keys));
+    for (const [offset, windowNumber] of windowNumbers.entries()) {
       const record = records[offset];
-      if (record === undefined) throw new CorruptionError(`window ${number} of the index`, 'it is missing');
-      const window = StoredWindow.decode(number, record, records[count + offset], records[2 * count + offset]);
-      if (hasResentSpans(record)) window.resentSpans = await loadResentSpans(store, number);
-      const groupEnd = getLastWindowInGroup(number);
+      if (record === undefined) throw new CorruptionError(`window ${windowNumber} of the index`, 'it is missing');
+      const window = StoredWindow.decode(windowNumber, record, records[count + offset], records[2 * count + offset]);
+      if (hasResentSpans(record)) window.resentSpans = await loadResentSpans(store, windowNumber);
+      const groupEnd = getLastWindowInGroup(windowNumber);
       if (groupEnd !== signatureGroup.last)
         signatureGroup = { last: groupEnd, hasSignatures: await store.has(signaturesKey(groupEnd, 0)) };
-      // Drop the filter immediately, because the filters of all windows may not fit into memory.
-      if (signatureGroup.hasSignatures) window.dropFilter();
+      // Drop the Bloom filter immediately, because the filters of all windows together may not fit into memory.
+      if (signatureGroup.hasSignatures) window.dropBloomFilter();
       const previous = windows.at(-1);
       if (previous !== undefined && window.first !== previous.last + 1) {
         throw new CorruptionError(`window ${window.number} of the index`, 'it does not follow the one before');
@@ -52,9 +52,9 @@ export async function loadWindows(store: IndexStore, first: number, last: number
   return windows;
 }
 
-async function loadResentSpans(store: IndexStore, number: number): Promise<ResentSpans[]> {
-  const [key, location] = [resentSpansKey(number), `the repeated spans of window ${number} of the index`];
-  const record = await store.read((keyValue) => keyValue.get(key));
+async function loadResentSpans(store: IndexStore, windowNumber: number): Promise<ResentSpans[]> {
+  const [key, location] = [resentSpansKey(windowNumber), `the repeated spans of window ${windowNumber} of the index`];
+  const record = await store.read((kvStore) => kvStore.get(key));
   if (record === undefined) throw new CorruptionError(location, 'they are missing');
   return decodeResentSpans(verifyRecord(key, record, location));
 }
@@ -63,16 +63,16 @@ async function loadResentSpans(store: IndexStore, number: number): Promise<Resen
 export async function loadExports(
   store: IndexStore,
   windows: readonly StoredWindow[],
-  recentExports: RecentExports,
+  recentExports: RecentExportTracker,
 ): Promise<void> {
   const sinceMs = (windows.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
-  for (const { number, stats } of windows) {
+  for (const { number: windowNumber, stats } of windows) {
     if (stats.timeMs < sinceMs) continue;
-    const key = exportsKey(number);
-    const record = await store.read((keyValue) => keyValue.get(key));
+    const key = exportsKey(windowNumber);
+    const record = await store.read((kvStore) => kvStore.get(key));
     // Earlier versions did not write this record.
     if (record === undefined) continue;
-    const exports = decodeBlockExports(verifyRecord(key, record, `the exports of window ${number} of the index`));
+    const exports = decodeBlockExports(verifyRecord(key, record, `the exports of window ${windowNumber} of the index`));
     for (const { block, timeMs, exportList } of exports) recentExports.add(block, timeMs, exportList);
   }
 }

@@ -13,14 +13,14 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { HourlyRollupRef } from './hourly-rollups.ts';
 import type { EncodedWindow } from './index-window.ts';
 import type { ResentSpans } from './recent-exports.ts';
-import { bucketCount, getPostingBucket } from './postings.ts';
+import { postingBucketCount, getPostingBucket } from './postings.ts';
 import {
   verifyChecksum,
   checksumBytes,
   decodeJsonRecord,
   encodeJsonRecord,
   getUint64,
-  readFields,
+  validateFields,
   setUint64,
   toDataView,
   setUint32,
@@ -36,35 +36,35 @@ const formatVersion = 1;
 const recordKinds = { window: 0, bucket: 1, flush: 2 } as const;
 
 export const firstKey: Uint8Array = Uint8Array.of(0);
-export const keysEnd: Uint8Array = Uint8Array.of(255, 255, 255, 255, 255);
+export const endKey: Uint8Array = Uint8Array.of(255, 255, 255, 255, 255);
 
-function encodeKey(window: number, kind: number, ...rest: number[]): Uint8Array {
-  const key = new Uint8Array(5 + rest.length);
+function encodeKey(window: number, kind: number, ...suffixBytes: number[]): Uint8Array {
+  const key = new Uint8Array(5 + suffixBytes.length);
   setUint32(key, 0, window);
   key[4] = kind;
-  for (let i = 0; i < rest.length; i += 1) key[5 + i] = rest[i] as number;
+  for (let i = 0; i < suffixBytes.length; i += 1) key[5 + i] = suffixBytes[i] as number;
   return key;
 }
 export const windowKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window);
-/** The ranges of the window's span start times. */
+/** The key of the window's ranges of span start times. */
 export const timesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 8);
 /**
- * The key under which version 0.3 stores the span time ranges. Its summaries include span counts, and current summaries
- * do not. After a downgrade, version 0.3 must therefore not find the current time ranges, so that it rebuilds its
- * summaries.
+ * The key under which Quorate 0.3 stores the span time ranges. Its summaries include span counts, and current summaries
+ * do not. The current time ranges use a different key, so that after a downgrade, Quorate 0.3 finds none and rebuilds
+ * its summaries.
  */
 export const legacyTimesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 1);
-/** The window's search summary, without the filters. */
+/** The key of the window's search summary, which excludes the blocks' Bloom filters. */
 export const summaryKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 2);
 export const filterKey = (window: number, shard: number): Uint8Array => encodeKey(window, recordKinds.window, 3, shard);
 export const rollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 4);
-/** The window's spans that may be duplicates of earlier ones. */
+/** The key of the list of the window's spans that may be duplicates of earlier ones. */
 export const resentSpansKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 5);
-/** The window's exports, which are kept until they are too old to be matched with a resend. */
+/** The key of the window's exports, which are kept until they are too old to be matched with a resend. */
 export const exportsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 6);
-/** The rollups of the hour that ends with this window. */
+/** The key of the hourly rollups for the hour that ends with this window. */
 export const hourlyRollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 7);
-/** One bucket of the trace signatures for the group that ends with this window. */
+/** The key of one bucket of the trace signatures, for the group of windows that ends with this window. */
 export const signaturesKey = (window: number, bucket: number): Uint8Array =>
   encodeKey(window, recordKinds.window, 8, bucket);
 export const bucketKey = (window: number, bucket: number): Uint8Array => encodeKey(window, recordKinds.bucket, bucket);
@@ -107,7 +107,7 @@ export function decodeFlushRecord(key: Uint8Array, record: Uint8Array): FlushRec
   const { format } = fields;
   if (typeof format === 'number' && format > formatVersion)
     throw new UnsupportedFormatError(location, `index format ${format}`);
-  return readFields(flushRecordReader, fields, location);
+  return validateFields(flushRecordReader, fields, location);
 }
 
 /** The entry range of a window, with its size and time. */
@@ -125,7 +125,9 @@ export class StoredWindow {
   readonly stats: EntryStats;
   /** The ranges of its span start times. Null until the window has been summarized. */
   times: SpanTimes | null = null;
-  /** Whether its rollups are on disk. If so, a missing record means corruption, never an empty window. */
+  /**
+   * Whether the window's rollups are on disk. If so, a missing rollups record means corruption, never an empty window.
+   */
   hasRollups = false;
   /** The hourly rollup that includes this window, if any. */
   hour: HourlyRollupRef | null = null;
@@ -133,11 +135,12 @@ export class StoredWindow {
   resentSpans: readonly ResentSpans[] = [];
   /**
    * Non-null once `WindowUpdater.replace` has superseded this object, which earlier searches may still be using.
-   * `shardBytes` is an upper bound on the size of both the old and the new filter shards.
+   * `shardBytes` is an upper bound on the shard size of the blocks' Bloom filters, both before and after the
+   * replacement.
    */
-  replaced: { readonly shardBytes: number } | null = null;
+  replacement: { readonly shardBytes: number } | null = null;
   /** Null if the window uses trace signatures on disk instead (see trace-signatures.ts). */
-  #filter: BloomFilter | null;
+  #bloomFilter: BloomFilter | null;
   /** One bit per bucket, set if the bucket is not empty. A missing record for such a bucket means corruption. */
   readonly #bucketBitmap: Uint8Array;
 
@@ -146,36 +149,39 @@ export class StoredWindow {
     this.first = fields.first;
     this.last = fields.last;
     this.stats = fields.stats;
-    this.#filter = fields.filter;
+    this.#bloomFilter = fields.filter;
     this.#bucketBitmap = fields.buckets;
   }
 
   static from(number: number, { first, last, stats }: WindowRange, encoded: EncodedWindow): StoredWindow {
-    const buckets = new Uint8Array(bucketCount / 8);
+    const buckets = new Uint8Array(postingBucketCount / 8);
     for (const { bucket } of encoded.buckets)
       buckets[bucket >>> 3] = (buckets[bucket >>> 3] as number) | (1 << (bucket & 7));
     return new StoredWindow(number, { first, last, stats, filter: encoded.filter, buckets });
   }
 
-  /** If the window has signatures, this tests only the bucket, and the signatures can narrow the result. */
+  /**
+   * Tests the bucket bitmap and the Bloom filter. A window with signatures has no Bloom filter, so the caller should
+   * narrow the result with `SignatureReader`.
+   */
   mayContain(fingerprint: Fingerprint): boolean {
-    return this.hasBucket(getPostingBucket(fingerprint)) && (this.#filter?.mayContain(fingerprint) ?? true);
+    return this.hasBucket(getPostingBucket(fingerprint)) && (this.#bloomFilter?.mayContain(fingerprint) ?? true);
   }
 
   get hasSignatures(): boolean {
-    return this.#filter === null;
+    return this.#bloomFilter === null;
   }
 
   get filterBytes(): number {
-    return this.#filter?.bytes.length ?? 0;
+    return this.#bloomFilter?.bytes.length ?? 0;
   }
 
   /** Frees the Bloom filter once the window's signatures are on disk. */
-  dropFilter(): void {
-    this.#filter = null;
+  dropBloomFilter(): void {
+    this.#bloomFilter = null;
   }
 
-  /** Whether backfilling is finished, so that it will not rewrite the window's record. */
+  /** Whether the window has both its summary and its rollups, so that the backfill will not rewrite its record. */
   get isComplete(): boolean {
     return this.times !== null && this.hasRollups;
   }
@@ -186,14 +192,14 @@ export class StoredWindow {
   }
 
   /**
-   * Record layout:
+   * Encodes the window record:
    *
    *   checksum | format u8 | has rollups u8 | has resent spans u8 | zero u8 | first u64 | last u64 | bytes u64 |
    *   time u64 | bucket bitmap | Bloom filter
    */
   encode({ hasRollups } = { hasRollups: this.hasRollups }): Uint8Array {
-    invariant(this.#filter !== null, 'a window gets its marks once its record is complete');
-    const record = new Uint8Array(windowHeaderBytes + this.#bucketBitmap.length + this.#filter.bytes.length);
+    invariant(this.#bloomFilter !== null, 'a window gets its marks once its record is complete');
+    const record = new Uint8Array(windowHeaderBytes + this.#bucketBitmap.length + this.#bloomFilter.bytes.length);
     const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
     view.setUint8(hasRollupsOffset, Number(hasRollups));
@@ -203,7 +209,7 @@ export class StoredWindow {
     setUint64(view, 24, this.stats.bytes);
     setUint64(view, 32, this.stats.timeMs);
     record.set(this.#bucketBitmap, windowHeaderBytes);
-    record.set(this.#filter.bytes, windowHeaderBytes + this.#bucketBitmap.length);
+    record.set(this.#bloomFilter.bytes, windowHeaderBytes + this.#bucketBitmap.length);
     writeChecksum(record, crc32(windowKey(this.number)));
     return record;
   }
@@ -221,7 +227,7 @@ export class StoredWindow {
     if (view.getUint8(checksumBytes) > formatVersion) {
       throw new UnsupportedFormatError(location, `index format ${view.getUint8(checksumBytes)}`);
     }
-    const filterOffset = windowHeaderBytes + bucketCount / 8;
+    const filterOffset = windowHeaderBytes + postingBucketCount / 8;
     if (record.length <= filterOffset) throw new CorruptionError(location, 'it is cut');
     const window = new StoredWindow(number, {
       first: asIndex(getUint64(view, 8)),
@@ -275,7 +281,10 @@ export function verifyRecord(key: Uint8Array, record: Uint8Array, location: stri
   return verifyChecksum(record, location, crc32(key));
 }
 
-/** The range of span start times near the time of their block, and the range of all others. */
+/**
+ * The range of span start times that are near the time of their block (see `nearRangeMs`), and the range of all other
+ * start times.
+ */
 export interface SpanTimes {
   readonly near: TimeRange;
   readonly far: TimeRange;

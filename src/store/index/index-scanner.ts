@@ -10,12 +10,12 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { bucketKey, verifyRecord, type StoredWindow } from './index-records.ts';
 import { IndexDigest } from './index-digest.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { bucketCount, getPostingBucket, decodePostings, type Posting } from './postings.ts';
+import { postingBucketCount, getPostingBucket, decodePostings, type Posting } from './postings.ts';
 import type { IndexStore } from './index-store.ts';
 import type { WindowList } from './window-list.ts';
 
 const recordsPerRead = 64;
-const referencesPerStep = 1_024;
+const referencesPerYield = 1_024;
 
 export class IndexScanner {
   readonly #store: IndexStore;
@@ -30,7 +30,7 @@ export class IndexScanner {
 
   /** Reads all postings of a window on disk. */
   async readPostings(window: StoredWindow): Promise<readonly Posting[]> {
-    const buckets = Array.from({ length: bucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
+    const buckets = Array.from({ length: postingBucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
       window.hasBucket(bucketNumber),
     );
     const keys = buckets.map((bucket) => bucketKey(window.number, bucket));
@@ -57,22 +57,22 @@ export class IndexScanner {
     }
     const window = this.#windows.stored.find(containsBlock);
     if (window === undefined) return null;
-    const byBucket = new Map<number, Fingerprint[]>();
+    const fingerprintsByBucket = new Map<number, Fingerprint[]>();
     for (const traceFingerprint of fingerprints) {
       if (!window.mayContain(traceFingerprint)) return traceFingerprint;
-      const bucket = byBucket.get(getPostingBucket(traceFingerprint));
-      if (bucket === undefined) byBucket.set(getPostingBucket(traceFingerprint), [traceFingerprint]);
+      const bucket = fingerprintsByBucket.get(getPostingBucket(traceFingerprint));
+      if (bucket === undefined) fingerprintsByBucket.set(getPostingBucket(traceFingerprint), [traceFingerprint]);
       else bucket.push(traceFingerprint);
     }
-    const withoutSignature = await this.#store.signatures.findMissing(window, byBucket);
-    if (withoutSignature !== null) return withoutSignature;
-    const buckets = [...byBucket.keys()];
+    const unsignedFingerprint = await this.#store.signatureReader.findMissingFingerprint(window, fingerprintsByBucket);
+    if (unsignedFingerprint !== null) return unsignedFingerprint;
+    const buckets = [...fingerprintsByBucket.keys()];
     const keys = buckets.map((bucket) => bucketKey(window.number, bucket));
     const records = await this.#store.read((store) => store.getMany(keys));
     for (const [i, bucket] of buckets.entries()) {
       const blockPostings = decodeBucket(window, bucket, records[i]).filter(({ indices }) => indices.includes(block));
       const indexedFingerprints = new Set(blockPostings.map(({ fingerprint }) => fingerprint));
-      const missingFingerprint = byBucket
+      const missingFingerprint = fingerprintsByBucket
         .get(bucket)
         ?.find((traceFingerprint) => !indexedFingerprints.has(traceFingerprint));
       if (missingFingerprint !== undefined) return missingFingerprint;
@@ -84,11 +84,11 @@ export class IndexScanner {
    * Returns the digest of the postings for the blocks in (afterIndex, lastIndex]. `lastIndex` must be applied, and the
    * index must cover every entry after `afterIndex`.
    */
-  digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
-    return this.#store.protect(() => this.#digest(afterIndex, lastIndex));
+  computeDigest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
+    return this.#store.protect(() => this.#computeDigest(afterIndex, lastIndex));
   }
 
-  async #digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
+  async #computeDigest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
     invariant(
       afterIndex + 1 >= this.#windows.first,
       `the index begins at entry ${this.#windows.first}, and is asked for what follows ${afterIndex}`,
@@ -121,7 +121,7 @@ export class IndexScanner {
       for (const { fingerprint, indices } of postings) {
         for (const block of indices) if (block > afterIndex && block <= lastIndex) visit(fingerprint, block);
         referenceCount += indices.length;
-        if (referenceCount < referencesPerStep) continue;
+        if (referenceCount < referencesPerYield) continue;
         referenceCount = 0;
         yield;
       }
@@ -130,7 +130,7 @@ export class IndexScanner {
     const storedWindows = this.#windows.stored.filter(({ first, last }) => first <= lastIndex && last > afterIndex);
     for (const window of memoryWindows) await this.#executor.run(visitPostings(window.postings()));
     for (const window of storedWindows) {
-      const buckets = Array.from({ length: bucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
+      const buckets = Array.from({ length: postingBucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
         window.hasBucket(bucketNumber),
       );
       while (buckets.length > 0) {

@@ -28,44 +28,47 @@ const toCorruptionError = (cause: DiskError): CorruptionError =>
 
 export class IndexStore {
   readonly gc: IndexGarbageCollector;
-  readonly signatures = new SignatureReader((keys) => this.read((store) => store.getMany(keys)));
+  readonly signatureReader = new SignatureReader((keys) => this.read((store) => store.getMany(keys)));
   /** The reason why the index must be rebuilt from the log, or null. */
   corruption: string | null = null;
-  writeFailed = false;
+  hasWriteFailed = false;
   /** Set if dropped windows are unreadable. Lookups still work, but only a rebuild can delete those windows. */
   gcError: CorruptionError | null = null;
   readonly #options: IndexStoreOptions;
-  #keyValue: Promise<KeyValueStore>;
-  #summaries: SummaryReader;
+  #kvStore: Promise<KeyValueStore>;
+  #summaryReader: SummaryReader;
   /** The protected operations in progress. */
   readonly #protectedReads = new Set<Promise<unknown>>();
 
-  constructor(options: IndexStoreOptions, keyValue: KeyValueStore) {
+  constructor(options: IndexStoreOptions, kvStore: KeyValueStore) {
     this.#options = options;
-    this.#keyValue = Promise.resolve(keyValue);
-    this.#summaries = this.#createSummaryReader();
+    this.#kvStore = Promise.resolve(kvStore);
+    this.#summaryReader = this.#createSummaryReader();
     this.gc = new IndexGarbageCollector(options.executor, (error) => {
-      this.writeFailed = true;
+      this.hasWriteFailed = true;
       if (error instanceof DiskError && error.code === 'damaged') this.gcError = toCorruptionError(error);
     });
   }
 
-  /** Pending while the store is being reopened or reset. */
-  get keyValue(): Promise<KeyValueStore> {
-    return this.#keyValue;
+  /** The underlying store. The promise is pending while the store is being reopened or reset. */
+  get kvStore(): Promise<KeyValueStore> {
+    return this.#kvStore;
   }
-  get summaries(): SummaryReader {
-    return this.#summaries;
+  get summaryReader(): SummaryReader {
+    return this.#summaryReader;
   }
 
   #createSummaryReader(): SummaryReader {
-    return new SummaryReader({ codec: this.#options.codec, get: (keys) => this.read((store) => store.getMany(keys)) });
+    return new SummaryReader({
+      codec: this.#options.codec,
+      readRecords: (keys) => this.read((store) => store.getMany(keys)),
+    });
   }
 
   /** Rejects with `CorruptionError` if the disk fails. */
   async read<Result>(operation: (store: KeyValueStore) => Promise<Result>): Promise<Result> {
     try {
-      return await operation(await this.#keyValue);
+      return await operation(await this.#kvStore);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       throw toCorruptionError(error);
@@ -80,21 +83,21 @@ export class IndexStore {
   /** Runs `operation`, and prevents garbage collection of all current windows until it has finished. */
   async protect<Result>(operation: () => Promise<Result>): Promise<Result> {
     this.assertIntact();
-    const reads = operation();
-    this.#protectedReads.add(reads);
+    const pendingOperation = operation();
+    this.#protectedReads.add(pendingOperation);
     try {
-      return await reads;
+      return await pendingOperation;
     } finally {
-      this.#protectedReads.delete(reads);
+      this.#protectedReads.delete(pendingOperation);
     }
   }
 
-  /** Only for records that can be recomputed. */
+  /** Writes without syncing, so it must be used only for records that can be recomputed. */
   async writeUnsynced(store: KeyValueStore, operations: readonly KeyValueOperation[]): Promise<void> {
     try {
       await store.batch(operations, { sync: false });
     } catch (error) {
-      this.writeFailed = true;
+      this.hasWriteFailed = true;
       throw error;
     }
   }
@@ -103,34 +106,37 @@ export class IndexStore {
   async startGc(firstWindow: number): Promise<void> {
     if (firstWindow === 0 || this.corruption !== null) return;
     const readsDrained = Promise.allSettled(this.#protectedReads);
-    this.gc.start({ store: await this.#keyValue, firstWindow, readsDrained });
+    this.gc.start({ store: await this.#kvStore, firstWindow, readsDrained });
   }
 
   /** Replaces the store with an empty one. The index is treated as corrupt until this succeeds. */
   async reset(): Promise<void> {
     this.corruption = 'it is being reset';
     // Window numbers restart at zero, and a read in progress could still cache a summary under an old number.
-    this.#summaries = this.#createSummaryReader();
+    this.#summaryReader = this.#createSummaryReader();
     const { openStore, destroyStore } = this.#options;
-    this.#keyValue = this.close().then(destroyStore).then(openStore);
-    await this.#keyValue;
-    this.writeFailed = false;
+    this.#kvStore = this.close().then(destroyStore).then(openStore);
+    await this.#kvStore;
+    this.hasWriteFailed = false;
     this.gcError = null;
     this.corruption = null;
   }
 
-  /** Reopens the store, which rejects all writes after a failed one. Lookups wait until it is open. */
+  /**
+   * Reopens the store, which is necessary because it rejects all writes after a failed one. Lookups wait until it is
+   * open again.
+   */
   async reopen(): Promise<void> {
-    this.#keyValue = this.close().then(() => this.#options.openStore());
-    await this.#keyValue;
-    this.writeFailed = false;
+    this.#kvStore = this.close().then(() => this.#options.openStore());
+    await this.#kvStore;
+    this.hasWriteFailed = false;
   }
 
   /** Safe to call even if the store failed to open. */
   async close(): Promise<void> {
-    const store = this.#keyValue;
+    const store = this.#kvStore;
     await this.gc.stop();
-    await store.then((opened) => opened.close()).catch(() => undefined);
+    await store.then((openedStore) => openedStore.close()).catch(() => undefined);
   }
 
   assertIntact(): void {

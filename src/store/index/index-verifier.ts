@@ -21,7 +21,7 @@ import {
   filterKey,
   firstKey,
   type FlushRecord,
-  keysEnd,
+  endKey,
   rollupsKey,
   StoredWindow,
   summaryKey,
@@ -32,19 +32,19 @@ import {
 import { type IndexedBlock, nonBlockEntry } from '../blocks/indexed-block.ts';
 import { IndexDigest } from './index-digest.ts';
 import { IndexWindow } from './index-window.ts';
-import { filterShards } from '../blocks/value-filter.ts';
+import { filterShardCount } from '../blocks/value-filter.ts';
 import { WindowRollups } from './window-rollups.ts';
 import { WindowSummary } from './window-summary.ts';
-import { bucketCount, decodePostings, type Posting } from './postings.ts';
+import { postingBucketCount, decodePostings, type Posting } from './postings.ts';
 
 export interface IndexVerifierOptions {
-  readonly keyValue: KeyValueStore;
+  readonly kvStore: KeyValueStore;
   readonly codec: Codec;
   readonly onFinding: (finding: Finding) => void;
 }
 
 const emptyStats: EntryStats = { bytes: 0, timeMs: 0 };
-/** Further differences in a window are only counted. */
+/** Maximum number of differences to report for one window. Further differences are only counted. */
 const maxFindingsPerWindow = 3;
 
 export class IndexVerifier {
@@ -66,16 +66,16 @@ export class IndexVerifier {
 
   /** Returns null if the index is empty, or too corrupt to compare. */
   static async open(options: IndexVerifierOptions): Promise<IndexVerifier | null> {
-    const { keyValue, onFinding } = options;
+    const { kvStore, onFinding } = options;
     const report = (location: string, problem: string): void =>
       onFinding({ part: 'index', where: location, what: problem });
     try {
-      const keys = await keyValue.keys({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
+      const keys = await kvStore.keys({ gte: firstKey, lt: endKey, reverse: true, limit: 1 });
       const [key] = keys;
       if (key === undefined) return null;
       const lastWindow = parseFlushKey(key);
       if (lastWindow === null) throw new CorruptionError('the flush record', 'it is not the last record of the index');
-      const record = await keyValue.get(key);
+      const record = await kvStore.get(key);
       if (record === undefined) throw new CorruptionError('the flush record', 'it is missing');
       const flushRecord = decodeFlushRecord(key, record);
       return new IndexVerifier(options, flushRecord, await readWindows(options, flushRecord, lastWindow));
@@ -127,35 +127,37 @@ export class IndexVerifier {
     }
   }
 
-  async #compareWindow(window: StoredWindow, rebuilt: IndexWindow): Promise<void> {
-    const encoding = rebuilt.encode();
+  async #compareWindow(window: StoredWindow, rebuiltWindow: IndexWindow): Promise<void> {
+    const encoding = rebuiltWindow.encode();
     let step = encoding.next();
     while (step.done !== true) step = encoding.next();
     const expectedBuckets = new Map(step.value.buckets.map(({ bucket, postings }) => [bucket, postings]));
     const differences: string[] = [];
-    for (let bucket = 0; bucket < bucketCount; bucket += 1) {
+    for (let bucket = 0; bucket < postingBucketCount; bucket += 1) {
       const bytes = expectedBuckets.get(bucket) ?? new Uint8Array(0);
       const expected = toPairs(decodePostings(bytes, bucket, window.first) ?? [], this.#skippedIndexes);
-      const stored = await this.#readStoredPairs(window, bucket);
-      if (stored === null) continue;
+      const storedValue = await this.#readStoredPairs(window, bucket);
+      if (storedValue === null) continue;
       for (const [pair, { index, fingerprint }] of expected) {
-        if (!stored.has(pair)) differences.push(`block ${index} is not found through trace fingerprint ${fingerprint}`);
+        if (!storedValue.has(pair))
+          differences.push(`block ${index} is not found through trace fingerprint ${fingerprint}`);
         else if (!window.mayContain(fingerprint))
           differences.push(`its filter hides trace fingerprint ${fingerprint} of block ${index}`);
       }
-      for (const [pair, { index, fingerprint }] of stored)
+      for (const [pair, { index, fingerprint }] of storedValue)
         if (!expected.has(pair))
           differences.push(`it names block ${index} for trace fingerprint ${fingerprint}, which is not in it`);
     }
     if (this.#skippedIndexes.size === 0) {
-      const [{ stats }, { stats: expected }] = [window, rebuilt];
+      const [{ stats }, { stats: expected }] = [window, rebuiltWindow];
       if (stats.bytes !== expected.bytes || stats.timeMs !== expected.timeMs)
         differences.push(
           `it weighs ${stats.bytes} bytes up to ${stats.timeMs}, its entries ${expected.bytes} up to ${expected.timeMs}`,
         );
-      if (rebuilt.summary.isComplete) differences.push(...(await this.#checkSummary(window, rebuilt.summary)));
-      if (rebuilt.blocksWithoutRollups.size === 0)
-        differences.push(...(await this.#checkRollups(window, rebuilt.snapshotRollups()())));
+      if (rebuiltWindow.summary.isComplete)
+        differences.push(...(await this.#checkSummary(window, rebuiltWindow.summary)));
+      if (rebuiltWindow.blocksWithoutRollups.size === 0)
+        differences.push(...(await this.#checkRollups(window, rebuiltWindow.snapshotRollups()())));
     }
     const location = `window ${window.number}`;
     for (const problem of differences.slice(0, maxFindingsPerWindow))
@@ -183,7 +185,7 @@ export class IndexVerifier {
     check: (record: Uint8Array) => string | null,
   ): Promise<string[]> {
     try {
-      const record = await this.#options.keyValue.get(key);
+      const record = await this.#options.kvStore.get(key);
       const problem = record === undefined ? 'is missing' : check(verifyRecord(key, record, recordName));
       return problem === null ? [] : [`${recordName} ${problem}`];
     } catch (error) {
@@ -192,7 +194,7 @@ export class IndexVerifier {
     }
   }
 
-  /** Compares the window's search summary and filters with those of its blocks. */
+  /** Compares the window's search summary and Bloom filters with those of its blocks. */
   async #checkSummary({ number, times }: StoredWindow, expected: WindowSummary): Promise<string[]> {
     const { codec } = this.#options;
     // The summary has not been backfilled yet.
@@ -203,7 +205,7 @@ export class IndexVerifier {
       key: Uint8Array,
       recordName: string,
       bytes: Uint8Array,
-      normalize = (stored: Uint8Array) => stored,
+      normalize = (storedValue: Uint8Array) => storedValue,
     ) => {
       const check = (record: Uint8Array): string | null =>
         Buffer.compare(normalize(record), bytes) === 0 ? null : mismatchMessage;
@@ -213,16 +215,16 @@ export class IndexVerifier {
     if (Buffer.compare(encodeTimes(times), encodeTimes(expected)) !== 0)
       problems.push(`the time of its spans ${mismatchMessage}`);
     await compare(summaryKey(number), 'its search summary', expected.encodeColumns(), decodeColumns);
-    for (let shard = 0; shard < filterShards && expected.blocks.length > 0; shard += 1)
-      await compare(filterKey(number, shard), `part ${shard} of its search filters`, expected.filterShard(shard));
+    for (let shard = 0; shard < filterShardCount && expected.blocks.length > 0; shard += 1)
+      await compare(filterKey(number, shard), `part ${shard} of its search filters`, expected.getFilterShard(shard));
     return problems;
   }
 
-  async #readStoredPairs(window: StoredWindow, bucket: number): Promise<Map<string, Pair> | null> {
+  async #readStoredPairs(window: StoredWindow, bucket: number): Promise<Map<string, TraceBlockPair> | null> {
     const location = `bucket ${bucket} of window ${window.number}`;
     try {
       const key = bucketKey(window.number, bucket);
-      const record = await this.#options.keyValue.get(key);
+      const record = await this.#options.kvStore.get(key);
       if (record === undefined) {
         if (window.hasBucket(bucket)) throw new CorruptionError(location, 'it is missing');
         return new Map();
@@ -243,15 +245,15 @@ export class IndexVerifier {
 }
 
 async function readWindows(
-  { keyValue, onFinding }: IndexVerifierOptions,
+  { kvStore, onFinding }: IndexVerifierOptions,
   flushRecord: FlushRecord,
-  lastNumber: number,
+  lastWindowNumber: number,
 ): Promise<StoredWindow[]> {
   const windows: StoredWindow[] = [];
-  for (let number = flushRecord.firstWindow; number <= lastNumber; number += 1) {
+  for (let number = flushRecord.firstWindow; number <= lastWindowNumber; number += 1) {
     try {
       const keys = [windowKey, timesKey, legacyTimesKey].map((toKey) => toKey(number));
-      const [record, times, legacyTimes] = await keyValue.getMany(keys);
+      const [record, times, legacyTimes] = await kvStore.getMany(keys);
       if (record === undefined) throw new CorruptionError(`window ${number}`, 'it is missing');
       const window = StoredWindow.decode(number, record, times, legacyTimes);
       const previous = windows.at(-1);
@@ -265,7 +267,7 @@ async function readWindows(
     }
   }
   const lastWindow = windows.at(-1);
-  if (lastWindow?.number === lastNumber && lastWindow.last !== flushRecord.applied)
+  if (lastWindow?.number === lastWindowNumber && lastWindow.last !== flushRecord.applied)
     onFinding({
       part: 'index',
       where: 'the flush record',
@@ -282,14 +284,14 @@ function digestRollups(rollups: WindowRollups): string {
   return `${digest.rollupDigest} ${longestUs}`;
 }
 
-interface Pair {
+interface TraceBlockPair {
   readonly fingerprint: Fingerprint;
   readonly index: LogIndex;
 }
 
-/** Returns the (trace, block) pairs in a bucket, except those of the entries in `skipped`. */
-function toPairs(postings: readonly Posting[], skippedIndexes: ReadonlySet<LogIndex>): Map<string, Pair> {
-  const pairs = new Map<string, Pair>();
+/** Returns the (trace, block) pairs in a bucket, except those of the entries in `skippedIndexes`. */
+function toPairs(postings: readonly Posting[], skippedIndexes: ReadonlySet<LogIndex>): Map<string, TraceBlockPair> {
+  const pairs = new Map<string, TraceBlockPair>();
   for (const { fingerprint, indices } of postings) {
     for (const index of indices)
       if (!skippedIndexes.has(index)) pairs.set(`${fingerprint} ${index}`, { fingerprint, index });

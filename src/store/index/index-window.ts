@@ -18,12 +18,12 @@ import type { ResentSpans } from './recent-exports.ts';
 import { WindowSummary } from './window-summary.ts';
 import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { bucketCount, getPostingBucket, encodePostings, type Posting } from './postings.ts';
+import { postingBucketCount, getPostingBucket, encodePostings, type Posting } from './postings.ts';
 
 const noId = -1;
 /** The number of buckets to encode between yields. */
-const bucketsPerStep = 8;
-const tracesPerStep = 1_024;
+const bucketsPerYield = 8;
+const tracesPerYield = 1_024;
 /** The number of block summaries to merge at a time, which takes about half a millisecond. */
 const mergeBatchSize = 16;
 
@@ -36,11 +36,11 @@ export interface EncodedWindow {
 export class IndexWindow {
   /** The window covers the entries [first, last]. */
   readonly first: LogIndex;
-  #last: LogIndex;
+  #lastIndex: LogIndex;
   #lastHash: EntryHash;
   #bytes = 0;
   #firstTimeMs = 0;
-  #timeMs = 0;
+  #lastTimeMs = 0;
   readonly #summary = new WindowSummary();
   readonly #rollups = new RollupAccumulator();
   readonly #blocksWithoutRollups = new Set<LogIndex>();
@@ -53,29 +53,30 @@ export class IndexWindow {
     readonly summary: BlockSummary | 'unknown';
   }[] = [];
   readonly #traces = new FingerprintTable();
-  // Per trace: the first and last node of its linked list of references, plus one so that zero means empty.
+  // Per trace: the first and last node of its linked list of entry references, stored plus one so that zero means
+  // empty.
   #firstReference = new Int32Array(16);
   #lastReference = new Int32Array(16);
   // Per reference: its entry, relative to `first`, and the trace's next reference.
-  #entry = new Uint32Array(256);
-  #next = new Int32Array(256);
+  #referenceEntry = new Uint32Array(256);
+  #nextReference = new Int32Array(256);
   #referenceCount = 0;
 
-  /** Creates an empty window that starts after the entry `applied`. */
-  constructor(applied: LogIndex, hash: EntryHash) {
-    this.first = asIndex(applied + 1);
-    this.#last = applied;
+  /** Creates an empty window that starts after the entry `previousIndex`. */
+  constructor(previousIndex: LogIndex, hash: EntryHash) {
+    this.first = asIndex(previousIndex + 1);
+    this.#lastIndex = previousIndex;
     this.#lastHash = hash;
   }
 
   get last(): LogIndex {
-    return this.#last;
+    return this.#lastIndex;
   }
   get lastHash(): EntryHash {
     return this.#lastHash;
   }
   get stats(): EntryStats {
-    return { bytes: this.#bytes, timeMs: this.#timeMs };
+    return { bytes: this.#bytes, timeMs: this.#lastTimeMs };
   }
   /** The time of the first entry. */
   get firstTimeMs(): number {
@@ -84,18 +85,18 @@ export class IndexWindow {
   get traceCount(): number {
     return this.#traces.size;
   }
-  /** Includes entries without traces. */
+  /** The number of entries, including those without traces. */
   get entryCount(): number {
-    return this.#last - this.first + 1;
+    return this.#lastIndex - this.first + 1;
   }
 
   /** The merged summaries of its blocks. */
   get summary(): WindowSummary {
-    this.#mergePending();
+    this.#mergePendingSummaries();
     return this.#summary;
   }
 
-  /** Blocks that are missing from the window's rollups, because an earlier version wrote them without any. */
+  /** Blocks that are missing from the window's rollups, because an earlier version wrote them without rollups. */
   get blocksWithoutRollups(): ReadonlySet<LogIndex> {
     return this.#blocksWithoutRollups;
   }
@@ -118,7 +119,7 @@ export class IndexWindow {
 
   /** See `RollupAccumulator.snapshot`. */
   snapshotRollups(): () => WindowRollups {
-    this.#mergePending();
+    this.#mergePendingSummaries();
     return this.#rollups.snapshot();
   }
 
@@ -127,9 +128,9 @@ export class IndexWindow {
     if (this.#blocksWithoutRollups.delete(index)) this.#rollups.add(rollups);
   }
 
-  #mergePending(): void {
+  #mergePendingSummaries(): void {
     for (const { index, timeMs, summary } of this.#pendingSummaries) {
-      if (summary === 'unknown') this.#summary.addUnknown(index, timeMs);
+      if (summary === 'unknown') this.#summary.addUnknownBlock(index, timeMs);
       else this.#summary.add(index, summary);
       if (summary !== 'unknown' && summary.rollups !== null) this.#rollups.add(summary.rollups);
     }
@@ -138,15 +139,15 @@ export class IndexWindow {
 
   /** Adds the entry after `last`. */
   add(index: LogIndex, hash: EntryHash, { fingerprints, summary }: IndexedBlock, stats: EntryStats): void {
-    invariant(index === this.#last + 1, `entry ${index} does not follow entry ${this.#last} in the index`);
+    invariant(index === this.#lastIndex + 1, `entry ${index} does not follow entry ${this.#lastIndex} in the index`);
     if (index === this.first) this.#firstTimeMs = stats.timeMs;
     this.#bytes += stats.bytes;
-    this.#timeMs = stats.timeMs;
-    this.#last = index;
+    this.#lastTimeMs = stats.timeMs;
+    this.#lastIndex = index;
     this.#lastHash = hash;
     if (summary !== null) this.#pendingSummaries.push({ index, timeMs: stats.timeMs, summary });
     if (summary === 'unknown' || summary?.format === 1) this.#blocksWithoutRollups.add(index);
-    if (this.#pendingSummaries.length >= mergeBatchSize) this.#mergePending();
+    if (this.#pendingSummaries.length >= mergeBatchSize) this.#mergePendingSummaries();
     const entry = index - this.first;
     for (const fingerprint of fingerprints) this.#addReference(this.#traces.add(fingerprint), entry);
   }
@@ -156,17 +157,17 @@ export class IndexWindow {
       this.#firstReference = growArray(this.#firstReference);
       this.#lastReference = growArray(this.#lastReference);
     }
-    const last = (this.#lastReference[trace] as number) - 1;
-    if (last !== noId && this.#entry[last] === entry) return;
+    const lastReference = (this.#lastReference[trace] as number) - 1;
+    if (lastReference !== noId && this.#referenceEntry[lastReference] === entry) return;
     const reference = this.#referenceCount;
-    if (reference === this.#entry.length) {
-      this.#entry = growArray(this.#entry);
-      this.#next = growArray(this.#next);
+    if (reference === this.#referenceEntry.length) {
+      this.#referenceEntry = growArray(this.#referenceEntry);
+      this.#nextReference = growArray(this.#nextReference);
     }
-    this.#entry[reference] = entry;
-    this.#next[reference] = noId;
-    if (last === noId) this.#firstReference[trace] = reference + 1;
-    else this.#next[last] = reference;
+    this.#referenceEntry[reference] = entry;
+    this.#nextReference[reference] = noId;
+    if (lastReference === noId) this.#firstReference[trace] = reference + 1;
+    else this.#nextReference[lastReference] = reference;
     this.#lastReference[trace] = reference + 1;
     this.#referenceCount = reference + 1;
   }
@@ -188,9 +189,9 @@ export class IndexWindow {
     for (
       let reference = (this.#firstReference[trace] as number) - 1;
       reference !== noId;
-      reference = this.#next[reference] as number
+      reference = this.#nextReference[reference] as number
     ) {
-      indices.push(asIndex(this.first + (this.#entry[reference] as number)));
+      indices.push(asIndex(this.first + (this.#referenceEntry[reference] as number)));
     }
     return indices;
   }
@@ -198,22 +199,22 @@ export class IndexWindow {
   /** Encodes the window for storage, yielding periodically. The window must not change until this finishes. */
   *encode(): Generator<void, EncodedWindow, void> {
     const filter = BloomFilter.withCapacity(this.#traces.size);
-    const byBucket: number[][] = Array.from({ length: bucketCount }, () => []);
+    const tracesByBucket: number[][] = Array.from({ length: postingBucketCount }, () => []);
     for (let trace = 0; trace < this.#traces.size; trace += 1) {
       const fingerprint = this.#traces.at(trace);
       filter.add(fingerprint);
-      byBucket[getPostingBucket(fingerprint)]?.push(trace);
-      if (trace % tracesPerStep === 0) yield;
+      tracesByBucket[getPostingBucket(fingerprint)]?.push(trace);
+      if (trace % tracesPerYield === 0) yield;
     }
     const buckets: { bucket: number; postings: Uint8Array }[] = [];
-    for (const [bucket, traces] of byBucket.entries()) {
+    for (const [bucket, traces] of tracesByBucket.entries()) {
       if (traces.length > 0) {
         const postings = traces
           .map((trace) => ({ fingerprint: this.#traces.at(trace), indices: this.#getIndices(trace) }))
           .toSorted((a, b) => a.fingerprint - b.fingerprint);
         buckets.push({ bucket, postings: encodePostings(postings, this.first) });
       }
-      if (bucket % bucketsPerStep === 0) yield;
+      if (bucket % bucketsPerYield === 0) yield;
     }
     return { filter, buckets };
   }

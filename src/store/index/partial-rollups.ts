@@ -1,8 +1,8 @@
 /**
- * Rollups for part of a window, needed when the log starts inside the window or when the rest is also in another log.
- * Blocks cannot be subtracted from a window's rollups, so these are recomputed from the remaining blocks. The last
- * result is cached, because the log starts in the same window until the next trim, and every long-range query needs
- * that window.
+ * Rollups for part of a window. They are needed when the log starts inside the window, or when the window's earlier
+ * blocks are already counted in another log. Blocks cannot be subtracted from a window's rollups, so partial rollups
+ * are recomputed from the remaining blocks. The last result is cached, because the log starts in the same window until
+ * the next trim, and every long-range query needs that window.
  */
 import type { LogIndex } from '../../raft/types.ts';
 import { NotInLogError } from '../log/block-log.ts';
@@ -15,30 +15,30 @@ interface CachedRange {
   readonly rollups: Promise<WindowRollups | null>;
 }
 
-export class PartialRollups {
-  readonly #log: RollupSource;
-  #cached: CachedRange | null = null;
+export class PartialRollupCache {
+  readonly #source: RollupSource;
+  #cachedRange: CachedRange | null = null;
 
-  constructor(log: RollupSource) {
-    this.#log = log;
+  constructor(source: RollupSource) {
+    this.#source = source;
   }
 
   /** Returns the rollups of the blocks in [first, last], or null if any of them have expired. */
   getRange(first: LogIndex, last: LogIndex): Promise<WindowRollups | null> {
-    const cached = this.#cached;
+    const cached = this.#cachedRange;
     if (cached?.first === first && cached.last === last) return cached.rollups;
     const range: CachedRange = { first, last, rollups: this.#compute(first, last) };
-    this.#cached = range;
+    this.#cachedRange = range;
     range.rollups.catch(() => {
       // Do not cache a failure.
-      if (this.#cached === range) this.#cached = null;
+      if (this.#cachedRange === range) this.#cachedRange = null;
     });
     return range.rollups;
   }
 
   async #compute(first: LogIndex, last: LogIndex): Promise<WindowRollups | null> {
     try {
-      return await computeRangeRollups(this.#log, first, last);
+      return await computeRangeRollups(this.#source, first, last);
     } catch (error) {
       if (error instanceof NotInLogError) return null;
       throw error;

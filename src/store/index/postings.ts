@@ -10,12 +10,12 @@ import { asIndex } from '../../raft/types.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { VarintReader, writeVarint } from '../varint.ts';
 
-export const bucketCount = 256;
+export const postingBucketCount = 256;
 const keyBytes = 5;
 const maxVarintBytes = 5;
 
 /** A trace's bucket is the low 8 bits of its fingerprint, which depends on all 16 bytes of the ID. */
-export const getPostingBucket = (fingerprint: Fingerprint): number => fingerprint & (bucketCount - 1);
+export const getPostingBucket = (fingerprint: Fingerprint): number => fingerprint & (postingBucketCount - 1);
 
 export interface Posting {
   readonly fingerprint: Fingerprint;
@@ -30,7 +30,7 @@ export function encodePostings(postings: readonly Posting[], firstIndex: LogInde
   const view = new DataView(target.buffer);
   let offset = 0;
   for (const { fingerprint, indices } of postings) {
-    const key = Math.floor(fingerprint / bucketCount);
+    const key = Math.floor(fingerprint / postingBucketCount);
     view.setUint8(offset, key / 0x1_0000_0000);
     view.setUint32(offset + 1, key >>> 0);
     offset = writeVarint(target, offset + keyBytes, indices.length);
@@ -48,43 +48,47 @@ export function decodePostings(bytes: Uint8Array, bucket: number, firstIndex: Lo
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const reader = new VarintReader(bytes);
   const postings: Posting[] = [];
-  while (!reader.atEnd) {
+  while (!reader.isAtEnd) {
     if (reader.offset + keyBytes > bytes.length) return null;
     const key = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
     reader.offset += keyBytes;
     const count = reader.next();
     const indices: LogIndex[] = [];
     let index: number = firstIndex;
-    for (let reference = 0; reference < count && reader.ok; reference += 1) {
+    for (let reference = 0; reference < count && reader.isValid; reference += 1) {
       index += reader.next();
       indices.push(asIndex(index));
     }
-    postings.push({ fingerprint: (key * bucketCount + bucket) as Fingerprint, indices });
+    postings.push({ fingerprint: (key * postingBucketCount + bucket) as Fingerprint, indices });
   }
-  return reader.ok ? postings : null;
+  return reader.isValid ? postings : null;
 }
 
 /**
  * Returns the entries of one trace in ascending order, an empty list if it is not in the bucket, or null if the bytes
  * are malformed.
  */
-export function findPosting(bucket: Uint8Array, fingerprint: Fingerprint, firstIndex: LogIndex): LogIndex[] | null {
-  const targetKey = Math.floor(fingerprint / bucketCount);
-  const view = new DataView(bucket.buffer, bucket.byteOffset, bucket.byteLength);
-  const reader = new VarintReader(bucket);
+export function findPosting(
+  bucketBytes: Uint8Array,
+  fingerprint: Fingerprint,
+  firstIndex: LogIndex,
+): LogIndex[] | null {
+  const targetKey = Math.floor(fingerprint / postingBucketCount);
+  const view = new DataView(bucketBytes.buffer, bucketBytes.byteOffset, bucketBytes.byteLength);
+  const reader = new VarintReader(bucketBytes);
   let result: LogIndex[] = [];
-  while (!reader.atEnd) {
-    if (reader.offset + keyBytes > bucket.length) return null;
+  while (!reader.isAtEnd) {
+    if (reader.offset + keyBytes > bucketBytes.length) return null;
     const key = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
     reader.offset += keyBytes;
     const count = reader.next();
     const indices: LogIndex[] = [];
     let index: number = firstIndex;
-    for (let reference = 0; reference < count && reader.ok; reference += 1) {
+    for (let reference = 0; reference < count && reader.isValid; reference += 1) {
       index += reader.next();
       if (key === targetKey) indices.push(asIndex(index));
     }
     if (key === targetKey) result = indices;
   }
-  return reader.ok ? result : null;
+  return reader.isValid ? result : null;
 }

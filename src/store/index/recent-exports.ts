@@ -2,8 +2,9 @@
  * Detects resent exports by their fingerprints (see export-list.ts). A client resends an export if it gets no response,
  * and both copies can end up stored.
  *
- * An export counts as a resend if an equal one precedes it by at most ten minutes of entry time and at most
- * `recentExportsMax` exports. This depends only on the log, so all nodes agree regardless of when they started.
+ * An export counts as a resend if an export with the same fingerprint precedes it by at most ten minutes of entry time
+ * and at most `limits.recentExportsMax` exports. This rule depends only on the log, so all nodes agree regardless of
+ * when they started.
  */
 import { limits } from '../../common/limits.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
@@ -16,8 +17,9 @@ export interface ResentSpans {
   /** The entry that contains the duplicates. */
   readonly block: LogIndex;
   /**
-   * The entry that contains the earlier copy. Once it has expired, the spans are no longer duplicates. Equal to `block`
-   * if the other copy may be in another cell, and 0 if it is in this node's other log.
+   * The entry that contains the earlier copy. Once that entry has expired, the spans are no longer duplicates. Equal to
+   * `block` if the other copy may be in another cell. 0 if the two copies are split between this node's Raft log and
+   * its local log.
    */
   readonly original: LogIndex;
   readonly spans: number;
@@ -51,22 +53,22 @@ class ExportGeneration {
   }
 }
 
-export class RecentExports {
+export class RecentExportTracker {
   #nextSequence = 0;
   /** Two generations, which together cover the whole detection period. */
-  #current = new ExportGeneration(0);
-  #previous = new ExportGeneration(0);
+  #currentGeneration = new ExportGeneration(0);
+  #previousGeneration = new ExportGeneration(0);
 
   /** Records the exports of the next block, and returns those of its spans that were resent. */
   add(block: LogIndex, timeMs: number, exportList: Uint8Array): ResentSpans[] {
     const resentSpans: ResentSpans[] = [];
     for (const { fingerprint, spanCount, isContinuation, isSecondTry } of decodeExports(exportList)) {
       if (
-        this.#current.fingerprints.size >= limits.recentExportsMax ||
-        timeMs - this.#current.firstMs > limits.repeatedExportMs
+        this.#currentGeneration.fingerprints.size >= limits.recentExportsMax ||
+        timeMs - this.#currentGeneration.firstMs > limits.repeatedExportMs
       ) {
-        this.#previous = this.#current;
-        this.#current = new ExportGeneration(timeMs);
+        this.#previousGeneration = this.#currentGeneration;
+        this.#currentGeneration = new ExportGeneration(timeMs);
       }
       const match = this.#find(fingerprint, timeMs);
       const original = match === null ? 0 : isContinuation ? match.original : match.block;
@@ -86,7 +88,7 @@ export class RecentExports {
     fingerprint: Fingerprint,
     { block, original, timeMs, spans }: { block: number; original: number; timeMs: number; spans: number },
   ): void {
-    const exports = this.#current;
+    const exports = this.#currentGeneration;
     const row = exports.add(fingerprint);
     exports.block[row] = block;
     exports.original[row] = original;
@@ -100,7 +102,10 @@ export class RecentExports {
     fingerprint: Fingerprint,
     timeMs: number,
   ): { readonly block: number; readonly original: number; readonly spans: number } | null {
-    for (const { fingerprints, block, original, timeMs: timesMs, sequence, spans } of [this.#current, this.#previous]) {
+    for (const { fingerprints, block, original, timeMs: timesMs, sequence, spans } of [
+      this.#currentGeneration,
+      this.#previousGeneration,
+    ]) {
       const row = fingerprints.find(fingerprint);
       if (row === notFound) continue;
       const isRecent =
@@ -117,14 +122,14 @@ export class RecentExports {
    * Returns the spans after the entry `afterIndex` that are also in another log. In AP mode, a client that gets no
    * response resends its export to another node.
    */
-  findDuplicatesIn(otherLog: RecentExports, afterIndex: LogIndex): ResentSpans[] {
-    return [this.#current, this.#previous].flatMap(({ fingerprints, block, original, spans }) => {
+  findDuplicatesIn(otherLog: RecentExportTracker, afterIndex: LogIndex): ResentSpans[] {
+    return [this.#currentGeneration, this.#previousGeneration].flatMap(({ fingerprints, block, original, spans }) => {
       const duplicates: ResentSpans[] = [];
       for (let row = 0; row < fingerprints.size; row += 1) {
         if ((block[row] as number) <= afterIndex || !otherLog.#has(fingerprints.at(row))) continue;
         if (
-          fingerprints !== this.#current.fingerprints &&
-          this.#current.fingerprints.find(fingerprints.at(row)) !== notFound
+          fingerprints !== this.#currentGeneration.fingerprints &&
+          this.#currentGeneration.fingerprints.find(fingerprints.at(row)) !== notFound
         )
           continue;
         // If this log has the export twice, the second copy is already reported, so report the first.
@@ -139,8 +144,8 @@ export class RecentExports {
 
   #has(fingerprint: Fingerprint): boolean {
     return (
-      this.#current.fingerprints.find(fingerprint) !== notFound ||
-      this.#previous.fingerprints.find(fingerprint) !== notFound
+      this.#currentGeneration.fingerprints.find(fingerprint) !== notFound ||
+      this.#previousGeneration.fingerprints.find(fingerprint) !== notFound
     );
   }
 }

@@ -1,9 +1,9 @@
 /**
  * Merges the rollups of many blocks, so that one row counts all spans of a series that started in the same minute.
  * Every node runs this for every block, so it creates no object per row or bucket. The order of the blocks does not
- * matter. There are no limits here, because each block is already limited.
+ * matter. The accumulator does not limit the number of series, because each block already does.
  *
- * It also builds hourly rollups from those of windows (see hourly-rollups.ts).
+ * The accumulator also merges the rollups of windows into hourly rollups (see hourly-rollups.ts).
  */
 import { fineBucketCount } from '../../common/duration-buckets.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
@@ -16,7 +16,10 @@ import { toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 import { WindowRollups } from './window-rollups.ts';
 
-/** A cell is one bucket of one row, and a window has about this many. Growing a table costs as much as filling it. */
+/**
+ * The typical number of cells in a window, where a cell is one histogram bucket of one row. The table grows straight to
+ * this size, because rehashing costs as much as inserting.
+ */
 const typicalCellCount = 8_192;
 const emptyStringId = 0;
 /** A series label is the string ID of its called address times this constant, plus its `labelBits`. */
@@ -40,7 +43,7 @@ interface Snapshot {
 
 export class RollupAccumulator {
   readonly #strings = new NameTable();
-  // See `Snapshot`.
+  // `Snapshot` describes the contents of these tables.
   readonly #deployments = new PairTable();
   readonly #operations = new PairTable();
   readonly #series = new PairTable();
@@ -81,7 +84,7 @@ export class RollupAccumulator {
       if (stringIds[stringId] === unmapped)
         stringIds[stringId] = this.#strings.add(
           strings.view,
-          strings.startOffset(stringId),
+          strings.getStartOffset(stringId),
           strings.ends[stringId] as number,
         );
       return stringIds[stringId] as number;
@@ -106,7 +109,8 @@ export class RollupAccumulator {
 
   /**
    * Captures the current state, which later additions do not change. This takes only microseconds, because sorting is
-   * deferred to the first call of the returned function. Searches also take a snapshot, but never use it.
+   * deferred to the first call of the returned function. Searches also take snapshots but never call that function, so
+   * they do not pay for sorting.
    */
   snapshot(): () => WindowRollups {
     this.#snapshot ??= this.#createSnapshot();
@@ -128,7 +132,7 @@ export class RollupAccumulator {
       if (result !== null) return result;
       const writer = new ByteWriter();
       this.#strings.writeTo(writer);
-      result = new WindowRollups(toColumns(snapshot), new VarintReader(writer.bytes).stringColumn());
+      result = new WindowRollups(toColumns(snapshot), new VarintReader(writer.bytes).readStringColumn());
       return result;
     };
   }
@@ -147,8 +151,8 @@ function toColumns({ deployments, operations, series, rows, longestUs, cells, co
   // loop.
   const cellIds = new Uint32Array(counts.length);
   for (let cell = 0; cell < cellIds.length; cell += 1) cellIds[cell] = cell;
-  const byBucket = countingSort(cellIds, cells.second, fineBucketCount).order;
-  const { order, end } = countingSort(byBucket, cells.first, longestUs.length);
+  const cellsByBucket = countingSort(cellIds, cells.second, fineBucketCount).order;
+  const { order, end } = countingSort(cellsByBucket, cells.first, longestUs.length);
   const [bucket, orderedCounts] = [new Uint16Array(order.length), new Uint32Array(order.length)];
   for (let i = 0; i < order.length; i += 1) {
     const cell = order[i] as number;

@@ -1,4 +1,6 @@
-/** Obtains rollups from the blocks in the log, and computes them for blocks that older versions wrote without any. */
+/**
+ * Obtains rollups from the blocks in the log, and computes them for blocks that older versions wrote without rollups.
+ */
 import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -27,11 +29,12 @@ export async function loadBlockAggregates(
   { codec, executor }: Pick<Platform, 'codec'> & { readonly executor: Pick<Executor, 'run'> },
 ): Promise<BlockAggregates> {
   const reader = new BlockReader(payload, codec);
-  const stored = reader.storedSummary;
-  if (stored !== null && stored.rollups !== null) return { summary: stored, rollups: stored.rollups };
-  const computed = await executor.run(reader.summarizeIncrementally(summarizer, timeMs));
-  invariant(computed.rollups !== null, 'a summary that this version makes has rows');
-  return { summary: stored ?? computed, rollups: computed.rollups };
+  const storedSummary = reader.storedSummary;
+  if (storedSummary !== null && storedSummary.rollups !== null)
+    return { summary: storedSummary, rollups: storedSummary.rollups };
+  const computedSummary = await executor.run(reader.summarizeIncrementally(summarizer, timeMs));
+  invariant(computedSummary.rollups !== null, 'a summary that this version makes has rows');
+  return { summary: storedSummary ?? computedSummary, rollups: computedSummary.rollups };
 }
 
 export interface RollupSource {

@@ -1,13 +1,13 @@
 /**
- * The view of an index window that searches and aggregations use: its span start times, block summaries, filters and
- * rollups. A window written by an early version has none of these until summary-backfill.ts has computed them, and
- * until then all of its blocks are candidates.
+ * The view of an index window that searches and aggregations use: its span start times, block summaries, Bloom filters
+ * and rollups. A window written by an early version lacks this data until summary-backfill.ts has computed it. Until
+ * then, a search must open all of the window's blocks.
  */
 import type { Codec } from '../../platform/codec.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { nearRangeMs, emptyTimeRange } from '../blocks/block-summary.ts';
-import { filterShards } from '../blocks/value-filter.ts';
+import { filterShardCount } from '../blocks/value-filter.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import type { EntryStats } from '../log/entry.ts';
 import {
@@ -35,7 +35,7 @@ export interface SearchableWindow {
   /** The ranges of its span start times. */
   readonly times: SpanTimes;
   readonly summary: (limiter: Limiter) => Promise<WindowSummary | null>;
-  /** Returns one shard of every block's filter, concatenated. */
+  /** Returns one shard of every block's Bloom filter, concatenated. */
   readonly filterShard: (shard: number, limiter: Limiter) => Promise<Uint8Array | null>;
   /** Returns the rollups of the entries [first, last]. Also resolves with null if `hasAllRollups` is false. */
   readonly rollups: (limiter: Limiter) => Promise<WindowRollups | null>;
@@ -62,7 +62,7 @@ const noFilters = new Uint8Array(0);
 export type ReadGuard = <Result>(read: () => Promise<Result>) => Promise<Result>;
 
 /** Takes a snapshot, so that the rollups exclude any entries that are added before they are read. */
-export function toSearchableInMemory(window: IndexWindow, guard: ReadGuard): SearchableWindow {
+export function toSearchableMemoryWindow(window: IndexWindow, guard: ReadGuard): SearchableWindow {
   const { first, last, stats, summary } = window;
   const hasAllRollups = window.blocksWithoutRollups.size === 0;
   const rollups = window.snapshotRollups();
@@ -72,7 +72,7 @@ export function toSearchableInMemory(window: IndexWindow, guard: ReadGuard): Sea
     stats,
     times: summary,
     summary: () => guard(async () => summary),
-    filterShard: (shard) => guard(async () => summary.filterShard(shard)),
+    filterShard: (shard) => guard(async () => summary.getFilterShard(shard)),
     rollups: () => guard(async () => (hasAllRollups ? rollups() : null)),
     resentSpans: [...window.resentSpans],
     hour: null,
@@ -80,48 +80,48 @@ export function toSearchableInMemory(window: IndexWindow, guard: ReadGuard): Sea
   };
 }
 
-interface StoredReads {
+interface StoredWindowReader {
   readonly summaries: SummaryReader;
   /** Runs `read`, or resolves with null if the window has been dropped. */
   readonly readIfPresent: <Result>(window: StoredWindow, read: () => Promise<Result>) => Promise<Result | null>;
 }
 
 /**
- * A week has tens of thousands of windows, and every query visits all of them, so keep the allocations per window
- * small.
+ * A week of data has tens of thousands of windows, and every query visits all of them, so keep the allocations per
+ * window small.
  */
-export function toSearchableOnDisk(
+export function toSearchableStoredWindows(
   windows: readonly StoredWindow[],
-  { summaries, readIfPresent }: StoredReads,
+  { summaries, readIfPresent }: StoredWindowReader,
 ): SearchableWindow[] {
   let hour: SearchableHour | null = null;
   return windows.map((window) => {
     const { hour: ref } = window;
     if (ref === null) hour = null;
     else if (ref !== hour?.ref)
-      hour = { ref, rollups: (limiter) => readIfPresent(window, () => summaries.hourlyRollups(ref, limiter)) };
+      hour = { ref, rollups: (limiter) => readIfPresent(window, () => summaries.readHourlyRollups(ref, limiter)) };
     const { first, last, times, stats, hasRollups: hasAllRollups, resentSpans } = window;
     const rollups = async (limiter: Limiter): Promise<WindowRollups | null> =>
-      hasAllRollups ? readIfPresent(window, () => summaries.rollups(window, limiter)) : null;
-    if (times === null) return { ...toUnsummarized(window), rollups, hour };
+      hasAllRollups ? readIfPresent(window, () => summaries.readRollups(window, limiter)) : null;
+    if (times === null) return { ...toUnsummarizedWindow(window), rollups, hour };
     const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
       readIfPresent(window, () => summaries.summary(window, limiter));
     const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
       readIfPresent(window, async () => {
-        const filters = await summaries.filterShard(window, shard, limiter);
-        // The search may already have read the old summary, which does not match the new filters, so return filters
-        // that match everything.
-        return window.replaced === null ? filters : new Uint8Array(window.replaced.shardBytes).fill(0xff);
+        const filters = await summaries.readFilterShard(window, shard, limiter);
+        // The window has been replaced. The search may already have read the old summary, which does not match the new
+        // Bloom filters, so return filters that match everything.
+        return window.replacement === null ? filters : new Uint8Array(window.replacement.shardBytes).fill(0xff);
       });
     return { first, last, stats, times, summary, filterShard, rollups, hour, resentSpans, hasAllRollups };
   });
 }
 
-function toUnsummarized(window: StoredWindow): Omit<SearchableWindow, 'rollups' | 'hour'> {
+function toUnsummarizedWindow(window: StoredWindow): Omit<SearchableWindow, 'rollups' | 'hour'> {
   const { first, last, stats, resentSpans, hasRollups: hasAllRollups } = window;
-  // Windows from early versions are assumed to have correct clocks; otherwise every search would start by scanning all
-  // of them. A window with rollups has probably lost its time record, and its counts are reported as exact, so it must
-  // match any time (rule S1 in docs/protocol.md).
+  // For a window from an early version, assume that no span starts in the future; otherwise every search would begin by
+  // scanning all such windows. A window that has rollups is not from an early version, and has probably lost its time
+  // record. Its counts are reported as exact, so it must match any time range (rule S1 in docs/protocol.md).
   const latestMs = hasAllRollups ? latestTimestampMs : stats.timeMs;
   return {
     first,
@@ -130,7 +130,7 @@ function toUnsummarized(window: StoredWindow): Omit<SearchableWindow, 'rollups' 
     resentSpans,
     hasAllRollups,
     times: { near: { min: 0, max: latestMs + nearRangeMs.after }, far: emptyTimeRange },
-    summary: async () => WindowSummary.unknown(first, last, latestMs),
+    summary: async () => WindowSummary.createPlaceholder(first, last, latestMs),
     filterShard: async () => noFilters,
   };
 }
@@ -141,9 +141,9 @@ export function createPutRecord(key: Uint8Array, bytes: Uint8Array): KeyValueOpe
 
 /** Returns the records that make a window searchable by its summary. The first one holds the span time ranges. */
 export function createSummaryRecords(number: number, summary: WindowSummary, codec: Codec): KeyValueOperation[] {
-  // A window without blocks has no filters.
-  const shards = Array.from({ length: summary.blocks.length === 0 ? 0 : filterShards }, (_, shard) =>
-    createPutRecord(filterKey(number, shard), summary.filterShard(shard)),
+  // A window without blocks has no Bloom filters.
+  const shards = Array.from({ length: summary.blocks.length === 0 ? 0 : filterShardCount }, (_, shard) =>
+    createPutRecord(filterKey(number, shard), summary.getFilterShard(shard)),
   );
   return [
     createPutRecord(timesKey(number), encodeTimes(summary)),
@@ -152,6 +152,6 @@ export function createSummaryRecords(number: number, summary: WindowSummary, cod
   ];
 }
 
-/** Must be written in the same batch as the window record whose flag refers to it. */
+/** The record must be written in the same batch as the window record that sets `hasRollups`. */
 export const createRollupsRecord = (number: number, rollups: WindowRollups, codec: Codec): KeyValueOperation =>
   createPutRecord(rollupsKey(number), rollups.encode(codec));

@@ -27,7 +27,7 @@ export interface SummaryBackfillOptions {
   readonly index: Pick<TraceIndex, 'flushed' | 'updater'>;
   /** A read of a corrupt entry waits for its repair. */
   readonly entries: Pick<BlockLog, 'readRange'>;
-  /** All entries up to this one have expired. */
+  /** Returns the log's base index. All entries through that index have expired. */
   readonly base: () => LogIndex;
   readonly logger: Logger;
 }
@@ -36,13 +36,13 @@ export class SummaryBackfill {
   readonly #options: SummaryBackfillOptions;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
-  #running: Promise<void> | null = null;
+  #activeRun: Promise<void> | null = null;
   #isStopped = false;
   /**
-   * The most recent flush after which there was no work. Only a flush creates work for windows on disk, so this avoids
-   * rescanning thousands of them.
+   * The most recent flush after which there was no work. Only a flush creates work for windows on disk, so remembering
+   * it avoids rescanning thousands of windows.
    */
-  #idleAtFlush: TraceIndex['flushed'] | undefined;
+  #lastIdleFlush: TraceIndex['flushed'] | undefined;
 
   constructor(options: SummaryBackfillOptions) {
     this.#options = options;
@@ -52,10 +52,10 @@ export class SummaryBackfill {
   /** Starts the backfill if there is work. Safe to call at any time. */
   wake(): void {
     const { index } = this.#options;
-    if (this.#isStopped || this.#running !== null) return;
-    if (index.flushed === this.#idleAtFlush && index.updater.nextBlockWithoutRollups === null) return;
-    this.#running = this.#run().finally(() => {
-      this.#running = null;
+    if (this.#isStopped || this.#activeRun !== null) return;
+    if (index.flushed === this.#lastIdleFlush && index.updater.nextBlockWithoutRollups === null) return;
+    this.#activeRun = this.#run().finally(() => {
+      this.#activeRun = null;
     });
   }
 
@@ -69,7 +69,7 @@ export class SummaryBackfill {
         index.updater.nextSignatureGroup,
       ];
       if (block === null && window === null && hour === null && signatureGroup === null) {
-        this.#idleAtFlush = index.flushed;
+        this.#lastIdleFlush = index.flushed;
         return;
       }
       try {
@@ -122,7 +122,7 @@ export class SummaryBackfill {
   }
 
   /** Resolves when all background work has finished. Call it after `stop`. */
-  async idle(): Promise<void> {
-    await this.#running;
+  async waitUntilIdle(): Promise<void> {
+    await this.#activeRun;
   }
 }

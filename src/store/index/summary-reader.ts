@@ -1,4 +1,6 @@
-/** Reads and caches the summaries, filters and rollups of index windows on disk, for searches and aggregations. */
+/**
+ * Reads and caches the summaries, Bloom filters and rollups of index windows on disk, for searches and aggregations.
+ */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
@@ -17,8 +19,8 @@ import { WindowSummary } from './window-summary.ts';
 
 export interface SummaryReaderOptions {
   readonly codec: Codec;
-  /** Reads records. Rejects with `CorruptionError`. */
-  readonly get: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>;
+  /** Rejects with `CorruptionError` if the store is unreadable. */
+  readonly readRecords: (keys: readonly Uint8Array[]) => Promise<(Uint8Array | undefined)[]>;
   /** The memory limit for cached summaries. */
   readonly maxCacheBytes?: number;
 }
@@ -59,22 +61,22 @@ export class SummaryReader {
     });
   }
 
-  /** Returns the window's summary, without its filters. */
+  /** Returns the window's summary, without its Bloom filters. */
   summary({ number }: WindowRef, limiter: Limiter): Promise<WindowSummary> {
     return this.#summaries.get(number, limiter);
   }
 
-  rollups({ number }: WindowRef, limiter: Limiter): Promise<WindowRollups> {
+  readRollups({ number }: WindowRef, limiter: Limiter): Promise<WindowRollups> {
     return this.#rollups.get(number, limiter);
   }
 
   /** Returns the rollups of the hour that ends with this window. */
-  hourlyRollups({ number }: WindowRef, limiter: Limiter): Promise<WindowRollups> {
+  readHourlyRollups({ number }: WindowRef, limiter: Limiter): Promise<WindowRollups> {
     return this.#hourlyRollups.get(number, limiter);
   }
 
-  /** Returns one shard of every block's filter, concatenated. */
-  filterShard({ number }: WindowRef, shard: number, limiter: Limiter): Promise<Uint8Array> {
+  /** Returns one shard of every block's Bloom filter, concatenated. */
+  readFilterShard({ number }: WindowRef, shard: number, limiter: Limiter): Promise<Uint8Array> {
     const location = `part ${shard} of the filters of window ${number}`;
     return limiter(() => this.#readRecord(filterKey(number, shard), location));
   }
@@ -85,7 +87,7 @@ export class SummaryReader {
   }
 
   async #readRecord(key: Uint8Array, location: string): Promise<Uint8Array> {
-    const [record] = await this.#options.get([key]);
+    const [record] = await this.#options.readRecords([key]);
     if (record === undefined) throw new CorruptionError(location, 'it is missing');
     return verifyRecord(key, record, location);
   }

@@ -30,7 +30,7 @@ import {
   encodeFlushRecord,
   firstKey,
   flushKey,
-  keysEnd,
+  endKey,
   StoredWindow,
   windowKey,
   parseFlushKey,
@@ -39,13 +39,13 @@ import { groupClosedHours, getHourlyRollupRef } from './hourly-rollups.ts';
 import { encodeBlockExports, encodeResentSpans } from './export-records.ts';
 import { IndexWindow } from './index-window.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
-import { RecentExports } from './recent-exports.ts';
+import { RecentExportTracker } from './recent-exports.ts';
 import {
   type ReadGuard,
   createPutRecord,
   createRollupsRecord,
-  toSearchableInMemory,
-  toSearchableOnDisk,
+  toSearchableMemoryWindow,
+  toSearchableStoredWindows,
   type SearchableWindow,
   createSummaryRecords,
 } from './searchable-window.ts';
@@ -63,12 +63,15 @@ export interface TraceIndexOptions extends IndexStoreOptions {
   readonly clusterId: string;
   readonly incarnation: string;
   /**
-   * Returns the log metadata up to an entry. Every flush record stores it, so that a restart does not have to reread
-   * the log.
+   * Returns the log metadata as of an entry. Every flush record stores this metadata, so that a restart does not have
+   * to reread the log.
    */
-  readonly metadata?: (upTo: LogIndex) => LogMetadata | undefined;
+  readonly metadata?: (lastIndex: LogIndex) => LogMetadata | undefined;
   readonly windowTraces?: number;
-  /** A window is also closed before it would exceed this much entry time, or when its entries reach `windowBytes`. */
+  /**
+   * A window is closed when it has `windowTraces` traces, when its entries reach `windowBytes`, or before their
+   * timestamps would span more than `windowMs`.
+   */
   readonly windowMs?: number;
   readonly windowBytes?: number;
   readonly flushEntries?: number;
@@ -98,13 +101,13 @@ export class TraceIndex {
   /** The first window according to the newest flush record. */
   #durableFirstWindow = 0;
   /** All entries up to this index are trimmed. */
-  #trimmedTo: LogIndex = emptyPosition.applied;
-  #recentExports = new RecentExports();
-  #flushed: AppliedPosition | null = null;
+  #trimmedThroughIndex: LogIndex = emptyPosition.applied;
+  #recentExports = new RecentExportTracker();
+  #flushedPosition: AppliedPosition | null = null;
   #storedMetadata: LogMetadata | undefined;
-  #flushing: Promise<void> | null = null;
+  #activeFlush: Promise<void> | null = null;
   #lastFlushAttemptMs: number;
-  #hasCompactedDropped = false;
+  #hasCompactedDroppedWindows = false;
 
   private constructor(options: TraceIndexOptions, store: KeyValueStore) {
     this.#options = {
@@ -142,10 +145,10 @@ export class TraceIndex {
   }
 
   async #load(): Promise<void> {
-    const range = { gte: firstKey, lt: keysEnd, reverse: true, limit: 1 };
-    const [newest] = await this.#store.read((store) => store.range(range));
-    if (newest === undefined) return;
-    const [key, record] = newest;
+    const range = { gte: firstKey, lt: endKey, reverse: true, limit: 1 };
+    const [newestRecord] = await this.#store.read((store) => store.range(range));
+    if (newestRecord === undefined) return;
+    const [key, record] = newestRecord;
     const lastWindow = parseFlushKey(key);
     if (lastWindow === null) throw new CorruptionError('the index', 'it does not end with a flush record');
     const flushRecord = decodeFlushRecord(key, record);
@@ -158,7 +161,7 @@ export class TraceIndex {
     this.#durableFirstWindow = flushRecord.firstWindow;
     if (this.#windows.stored.at(-1)?.last !== flushRecord.applied)
       throw new CorruptionError('the index', 'its windows do not reach its end');
-    this.#flushed = { applied: flushRecord.applied, hash: flushRecord.hash };
+    this.#flushedPosition = { applied: flushRecord.applied, hash: flushRecord.hash };
     this.#storedMetadata = flushRecord.facts;
     this.#windows.open = new IndexWindow(flushRecord.applied, flushRecord.hash);
     await loadExports(this.#store, this.#windows.stored, this.#recentExports);
@@ -170,7 +173,7 @@ export class TraceIndex {
 
   /** The position of the last flush, or null if there has been none. */
   get flushed(): AppliedPosition | null {
-    return this.#flushed;
+    return this.#flushedPosition;
   }
   /** The log metadata from the flush record that was loaded at startup. */
   get storedMetadata(): LogMetadata | undefined {
@@ -184,11 +187,11 @@ export class TraceIndex {
   get applied(): LogIndex {
     return this.#windows.open.last;
   }
-  get exports(): RecentExports {
+  get exports(): RecentExportTracker {
     return this.#recentExports;
   }
   /** Whether all data about the trimmed entries up to `index` is deleted from disk. */
-  hasDeletedTo(index: LogIndex): boolean {
+  hasDeletedThrough(index: LogIndex): boolean {
     const first = this.#windows.stored[0]?.first ?? Infinity;
     return (
       first > index &&
@@ -200,14 +203,14 @@ export class TraceIndex {
    * Physically removes all dropped windows, even if a crash occurred between their deletion and their compaction.
    * Resolves with false while any are still being deleted. Rejects if the write fails.
    */
-  async compactDropped(): Promise<boolean> {
+  async compactDroppedWindows(): Promise<boolean> {
     const first = this.#durableFirstWindow;
     if (first !== this.#firstWindow || !this.#store.gc.hasCollected(first)) return false;
-    if (first > 0 && !this.#hasCompactedDropped)
+    if (first > 0 && !this.#hasCompactedDroppedWindows)
       await this.#store.protect(async () =>
-        (await this.#store.keyValue).compact({ gte: firstKey, lt: windowKey(first) }),
+        (await this.#store.kvStore).compact({ gte: firstKey, lt: windowKey(first) }),
       );
-    this.#hasCompactedDropped = true;
+    this.#hasCompactedDroppedWindows = true;
     return true;
   }
   /** The first entry that the index covers, or will cover. */
@@ -216,8 +219,8 @@ export class TraceIndex {
   }
   /** The windows on disk and in memory, oldest first, without gaps. */
   get windows(): readonly WindowInfo[] {
-    const inMemory = this.#windows.inMemory.filter(({ entryCount }) => entryCount > 0);
-    return [...this.#windows.stored, ...inMemory].map(({ first, last, stats }) => ({ first, last, ...stats }));
+    const memoryWindows = this.#windows.inMemory.filter(({ entryCount }) => entryCount > 0);
+    return [...this.#windows.stored, ...memoryWindows].map(({ first, last, stats }) => ({ first, last, ...stats }));
   }
 
   /**
@@ -225,14 +228,14 @@ export class TraceIndex {
    * an unreadable store cannot be emptied key by key. Rejects with `DiskError`, and can be retried.
    */
   async reset(position: AppliedPosition = emptyPosition): Promise<void> {
-    invariant(this.#flushing === null, 'no reset during a flush');
+    invariant(this.#activeFlush === null, 'no reset during a flush');
     this.#windows.stored = [];
     this.#firstWindow = 0;
     this.#durableFirstWindow = 0;
     this.#windows.full = [];
     this.#windows.open = new IndexWindow(position.applied, position.hash);
-    this.#recentExports = new RecentExports();
-    this.#flushed = null;
+    this.#recentExports = new RecentExportTracker();
+    this.#flushedPosition = null;
     await this.#store.reset();
   }
 
@@ -257,13 +260,13 @@ export class TraceIndex {
    * newest `expiredWindows`, which let a lookup detect that part of a trace has expired. Safe to call at any time.
    */
   trimTo(base: LogIndex): void {
-    if (base > this.#trimmedTo) this.#trimmedTo = base;
+    if (base > this.#trimmedThroughIndex) this.#trimmedThroughIndex = base;
   }
 
   /** The number of windows on disk that must be dropped. */
-  get #expiredCount(): number {
+  get #expiredWindowCount(): number {
     const { expiredWindows } = this.#options;
-    const hasLiveEntries = ({ last }: { last: LogIndex }): boolean => last > this.#trimmedTo;
+    const hasLiveEntries = ({ last }: { last: LogIndex }): boolean => last > this.#trimmedThroughIndex;
     const firstLiveOnDisk = this.#windows.stored.findIndex(hasLiveEntries);
     if (firstLiveOnDisk >= 0) return Math.max(0, firstLiveOnDisk - expiredWindows);
     const firstLiveInMemory = this.#windows.full.findIndex(hasLiveEntries);
@@ -271,13 +274,13 @@ export class TraceIndex {
     return Math.min(this.#windows.stored.length, Math.max(0, count - expiredWindows));
   }
 
-  #dropExpired(): void {
-    const count = this.#expiredCount;
+  #dropExpiredWindows(): void {
+    const count = this.#expiredWindowCount;
     this.#windows.stored = this.#windows.stored.slice(count);
     this.#firstWindow += count;
-    if (this.#options.expiredWindows > 0 || this.#flushed !== null) return;
+    if (this.#options.expiredWindows > 0 || this.#flushedPosition !== null) return;
     // Nothing has been flushed yet, so fully trimmed windows never need to be written.
-    this.#windows.full = this.#windows.full.filter(({ last }) => last > this.#trimmedTo);
+    this.#windows.full = this.#windows.full.filter(({ last }) => last > this.#trimmedThroughIndex);
   }
 
   /**
@@ -289,13 +292,13 @@ export class TraceIndex {
   }
 
   async #lookup(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
-    const inMemory = this.#windows.inMemory.flatMap((window) => window.find(fingerprint));
+    const memoryIndexes = this.#windows.inMemory.flatMap((window) => window.find(fingerprint));
     const candidates = this.#windows.stored.filter((window) => window.mayContain(fingerprint));
-    const windows = await this.#store.signatures.filterWindows(candidates, fingerprint, limiter);
-    if (windows.length === 0) return inMemory;
+    const windows = await this.#store.signatureReader.filterWindows(candidates, fingerprint, limiter);
+    if (windows.length === 0) return memoryIndexes;
     const keys = windows.map((window) => bucketKey(window.number, getPostingBucket(fingerprint)));
     const records = await limiter(() => this.#store.read((store) => store.getMany(keys)));
-    const onDisk = windows.flatMap((window, i) => {
+    const storedIndexes = windows.flatMap((window, i) => {
       const location = `bucket ${getPostingBucket(fingerprint)} of window ${window.number} of the index`;
       const record = records[i];
       if (record === undefined) throw new CorruptionError(location, 'it is missing');
@@ -304,45 +307,45 @@ export class TraceIndex {
       if (indices === null) throw new CorruptionError(location, 'it does not hold whole postings');
       return indices;
     });
-    return [...onDisk, ...inMemory];
+    return [...storedIndexes, ...memoryIndexes];
   }
 
   /** All windows, oldest first. */
-  get searchable(): readonly SearchableWindow[] {
-    return this.getSearchable((read) => read());
+  get searchableWindows(): readonly SearchableWindow[] {
+    return this.getSearchableWindows((read) => read());
   }
 
-  /** Like `searchable`, but every read goes through `guard`. */
-  getSearchable(guard: ReadGuard): readonly SearchableWindow[] {
+  /** Like `searchableWindows`, but every read goes through `guard`. */
+  getSearchableWindows(guard: ReadGuard): readonly SearchableWindow[] {
     this.#store.assertIntact();
-    const onDisk = toSearchableOnDisk(this.#windows.stored, {
-      summaries: this.#store.summaries,
+    const storedWindows = toSearchableStoredWindows(this.#windows.stored, {
+      summaries: this.#store.summaryReader,
       readIfPresent: (window, read) =>
         guard(() => this.#store.protect(async () => (this.#windows.isReadable(window) ? read() : null))),
     });
-    const inMemory = this.#windows.inMemory.filter(({ entryCount }) => entryCount > 0);
-    return [...onDisk, ...inMemory.map((window) => toSearchableInMemory(window, guard))];
+    const memoryWindows = this.#windows.inMemory.filter(({ entryCount }) => entryCount > 0);
+    return [...storedWindows, ...memoryWindows.map((window) => toSearchableMemoryWindow(window, guard))];
   }
 
   /**
-   * Flushes after `flushEntries` entries or `flushWindows` full windows, when a full window has waited for `flushMs`,
-   * or when windows must be dropped. Resolves with whether it flushed. Rejects if the write fails; no data is lost, and
-   * a later call retries. Rejects with `CorruptionError` if the index must be rebuilt.
+   * Flushes if `flushEntries` entries or `flushWindows` full windows are unflushed, if a full window has waited for
+   * `flushMs`, or if windows must be dropped. Resolves with true if it flushed. Rejects if the write fails; no data is
+   * lost, and a later call retries. Rejects with `CorruptionError` if the index must be rebuilt.
    */
   async maybeFlush(): Promise<boolean> {
-    if (this.#flushing !== null || this.#store.corruption !== null) return false;
+    if (this.#activeFlush !== null || this.#store.corruption !== null) return false;
     if (this.#store.gcError !== null) throw this.#store.gcError;
     const { clock, flushEntries, flushMs, flushWindows } = this.#options;
     const isFlushDue = clock.monotonicMs() - this.#lastFlushAttemptMs >= flushMs;
-    if (this.#store.writeFailed && !isFlushDue) return false;
+    if (this.#store.hasWriteFailed && !isFlushDue) return false;
     const unflushedEntryCount = this.applied - (this.#windows.full[0] ?? this.#windows.open).first + 1;
     if (unflushedEntryCount >= flushEntries) await this.flush();
     else if (
       this.#windows.full.length >= flushWindows ||
       (isFlushDue && this.#windows.full.length > 0) ||
       // Even with nothing to write, a flush reopens the store and resumes garbage collection.
-      this.#store.writeFailed ||
-      this.#shouldTrim
+      this.#store.hasWriteFailed ||
+      this.#shouldDropWindows
     )
       await this.#flushFullWindows();
     else return false;
@@ -350,35 +353,35 @@ export class TraceIndex {
   }
 
   /** Whether windows must be dropped, or have been dropped in memory but not yet in a flush record. */
-  get #shouldTrim(): boolean {
-    return this.#expiredCount > 0 || this.#durableFirstWindow < this.#firstWindow;
+  get #shouldDropWindows(): boolean {
+    return this.#expiredWindowCount > 0 || this.#durableFirstWindow < this.#firstWindow;
   }
 
   /** Writes all windows that are in memory. Rejects if the write fails, but no data is lost. */
   async flush(): Promise<void> {
     this.#store.assertIntact();
-    await this.#flushing?.catch(() => undefined);
+    await this.#activeFlush?.catch(() => undefined);
     if (this.#windows.open.entryCount > 0) this.#windows.closeOpenWindow();
     await this.#flushFullWindows();
   }
 
   /** Resolves when the flush in progress, if any, has succeeded or failed. */
   async waitForFlush(): Promise<void> {
-    await this.#flushing?.catch(() => undefined);
+    await this.#activeFlush?.catch(() => undefined);
   }
 
   #flushFullWindows(): Promise<void> {
-    this.#flushing ??= this.#writeFullWindows().finally(() => {
-      this.#flushing = null;
+    this.#activeFlush ??= this.#writeFullWindows().finally(() => {
+      this.#activeFlush = null;
     });
-    return this.#flushing;
+    return this.#activeFlush;
   }
 
   async #writeFullWindows(): Promise<void> {
     this.#lastFlushAttemptMs = this.#options.clock.monotonicMs();
-    if (this.#store.writeFailed) await this.#store.reopen();
+    if (this.#store.hasWriteFailed) await this.#store.reopen();
     // After a replay or a period without disk space, there can be more full windows than one batch should hold.
-    this.#dropExpired();
+    this.#dropExpiredWindows();
     for (let remaining = this.#windows.full.length; remaining > 0; remaining -= this.#options.flushWindows) {
       await this.#writeWindows(this.#windows.full.slice(0, Math.min(remaining, this.#options.flushWindows)));
     }
@@ -389,12 +392,13 @@ export class TraceIndex {
   /** Writes `windows`, which are the oldest in memory, and a flush record in one synced batch. */
   async #writeWindows(windows: readonly IndexWindow[]): Promise<void> {
     const lastWindow = windows.at(-1);
-    const flushed = lastWindow === undefined ? this.#flushed : { applied: lastWindow.last, hash: lastWindow.lastHash };
+    const flushed =
+      lastWindow === undefined ? this.#flushedPosition : { applied: lastWindow.last, hash: lastWindow.lastHash };
     invariant(flushed !== null, 'a flush has windows, or follows one that had');
     const firstWindow = this.#firstWindow;
     const storedWindows: StoredWindow[] = [];
     const operations: KeyValueOperation[] = [];
-    const put = (key: Uint8Array, value: Uint8Array): number => operations.push({ type: 'put', key, value });
+    const addPut = (key: Uint8Array, value: Uint8Array): number => operations.push({ type: 'put', key, value });
     for (const window of windows) {
       const number = firstWindow + this.#windows.stored.length + storedWindows.length;
       const encoded = await this.#options.executor.run(window.encode());
@@ -408,10 +412,10 @@ export class TraceIndex {
         operations.push(createPutRecord(exportsKey(number), encodeBlockExports(window.exports)));
       if (storedWindow.hasRollups)
         operations.push(createRollupsRecord(number, window.snapshotRollups()(), this.#options.codec));
-      put(windowKey(number), storedWindow.encode());
+      addPut(windowKey(number), storedWindow.encode());
       for (const { bucket, postings } of encoded.buckets) {
         const key = bucketKey(number, bucket);
-        put(key, addRecordChecksum(key, postings));
+        addPut(key, addRecordChecksum(key, postings));
       }
       if (!window.summary.isComplete) continue;
       storedWindow.times = { near: window.summary.near, far: window.summary.far };
@@ -421,22 +425,22 @@ export class TraceIndex {
     const key = flushKey(firstWindow + this.#windows.stored.length + storedWindows.length - 1);
     const { clusterId, incarnation } = this.#options;
     const metadata = this.#options.metadata(flushed.applied);
-    put(key, encodeFlushRecord(key, { clusterId, incarnation, ...flushed, firstWindow, facts: metadata }));
+    addPut(key, encodeFlushRecord(key, { clusterId, incarnation, ...flushed, firstWindow, facts: metadata }));
     try {
-      await (await this.#store.keyValue).batch(operations, { sync: true });
+      await (await this.#store.kvStore).batch(operations, { sync: true });
     } catch (error) {
-      this.#store.writeFailed = true;
+      this.#store.hasWriteFailed = true;
       throw error;
     }
     this.#windows.stored.push(...storedWindows);
     this.#windows.full = this.#windows.full.slice(windows.length);
-    this.#flushed = flushed;
+    this.#flushedPosition = flushed;
     this.#durableFirstWindow = firstWindow;
   }
 
   /**
-   * Returns deletions for the export records that the new windows make too old. Any that a crash leaves behind are
-   * garbage-collected with their window.
+   * Returns operations that delete the export records that are now too old to match a resend. Any records that a crash
+   * leaves behind are garbage-collected with their window.
    */
   #createOldExportDeletions(newWindows: readonly StoredWindow[]): KeyValueOperation[] {
     const previousSinceMs = (this.#windows.stored.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;

@@ -24,11 +24,11 @@ import { getEntryStats } from '../log/entry.ts';
 import { type LogMetadataTracker, toStoredMetadata } from '../log/log-metadata.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { readIndexedBlock } from '../blocks/indexed-block.ts';
-import { PartialRollups } from './partial-rollups.ts';
+import { PartialRollupCache } from './partial-rollups.ts';
 import { rebuildWindow } from './window-rebuild.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
 import type { IndexDigest } from './index-digest.ts';
-import type { RecentExports } from './recent-exports.ts';
+import type { RecentExportTracker } from './recent-exports.ts';
 import type { SearchableWindow } from './searchable-window.ts';
 import type { WindowRollups } from './window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
@@ -63,15 +63,15 @@ export class TraceIndexer {
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
   readonly #backfill: SummaryBackfill;
-  readonly #partialRollups: PartialRollups;
+  readonly #partialRollups: PartialRollupCache;
   /**
-   * All committed entries up to this one have been applied or have expired. During a rebuild, the index may lack some
-   * of them.
+   * All committed entries through this index have been applied or have expired. During a rebuild, the trace index may
+   * still lack some of them.
    */
-  #applied: LogIndex;
-  /** The newest installed base that was beyond the applied index. The log may not have it yet. */
+  #appliedIndex: LogIndex;
+  /** The newest base passed to `installBase` that was beyond the applied index. The log may not have stored it yet. */
   #installedBase: LogPosition = emptyLog;
-  #rebuilding: Promise<void> | null = null;
+  #activeRebuild: Promise<void> | null = null;
   #resetCount = 0;
   #isStopped = false;
 
@@ -80,8 +80,8 @@ export class TraceIndexer {
     options.metadata?.merge(index.storedMetadata);
     this.#index = index;
     this.#sleeper = new Sleeper(options.platform.clock);
-    this.#applied = applied;
-    this.#partialRollups = new PartialRollups(options);
+    this.#appliedIndex = applied;
+    this.#partialRollups = new PartialRollupCache(options);
     this.#backfill = new SummaryBackfill({ ...options, index, base: () => this.#base.index });
   }
 
@@ -95,7 +95,7 @@ export class TraceIndexer {
     const { position } = log.base;
     const index = await TraceIndex.open({
       ...options,
-      metadata: (upTo) => metadata && toStoredMetadata(metadata.snapshotAt(upTo)),
+      metadata: (lastIndex) => metadata && toStoredMetadata(metadata.snapshotAt(lastIndex)),
       openStore: () => openIndexStore(platform.disk, store, (message) => logger.warn({}, message)),
       destroyStore: () => platform.disk.destroyKeyValue(store),
       clock: platform.clock,
@@ -104,8 +104,8 @@ export class TraceIndexer {
       clusterId: log.base.clusterId,
     });
     index.trimTo(position.index);
-    // This usually happens after a crash that follows a trim. Everything in the index has expired, and later entries
-    // are replayed.
+    // An index usually ends below the base after a crash that follows a trim. Everything in the index has then expired,
+    // and later entries are replayed.
     const endsBelowBase = index.corruption === null && index.applied < position.index;
     const reason = endsBelowBase ? null : (index.corruption ?? (await findLogMismatch(log, index)));
     if (reason === null && !endsBelowBase) return new TraceIndexer(options, index, index.applied);
@@ -123,7 +123,7 @@ export class TraceIndexer {
 
   /** The last committed entry that was applied. */
   get applied(): LogIndex {
-    return this.#applied;
+    return this.#appliedIndex;
   }
 
   /** See `TraceIndex.first`. */
@@ -131,23 +131,23 @@ export class TraceIndexer {
     return this.#index.first;
   }
 
-  /** See `TraceIndex.hasDeletedTo`. */
-  hasDeletedTo(index: LogIndex): boolean {
-    return this.#rebuilding === null && this.#index.hasDeletedTo(index);
+  /** See `TraceIndex.hasDeletedThrough`. False during a rebuild. */
+  hasDeletedThrough(index: LogIndex): boolean {
+    return this.#activeRebuild === null && this.#index.hasDeletedThrough(index);
   }
 
-  /** See `TraceIndex.compactDropped`. Also rejects like `lookup`. */
-  compactDropped(): Promise<boolean> {
-    return this.#runGuarded(() => this.#index.compactDropped());
+  /** See `TraceIndex.compactDroppedWindows`. Rejects with `not-ready` during a rebuild. */
+  compactDroppedWindows(): Promise<boolean> {
+    return this.#runGuarded(() => this.#index.compactDroppedWindows());
   }
 
   get isRebuilding(): boolean {
-    return this.#rebuilding !== null;
+    return this.#activeRebuild !== null;
   }
 
   /** See `TraceIndex.windows`. Empty during a rebuild. */
   get windows(): readonly WindowInfo[] {
-    return this.#rebuilding === null ? this.#index.windows : [];
+    return this.#activeRebuild === null ? this.#index.windows : [];
   }
 
   /** Records that the log was trimmed up to `base`, which this node has already applied. */
@@ -161,21 +161,21 @@ export class TraceIndexer {
    */
   installBase(base: LogPosition): void {
     this.#index.trimTo(base.index);
-    if (base.index <= this.#applied) return;
-    this.#applied = base.index;
+    if (base.index <= this.#appliedIndex) return;
+    this.#appliedIndex = base.index;
     if (base.index > this.#installedBase.index) this.#installedBase = base;
-    if (this.#rebuilding !== null || this.#isStopped) return;
+    if (this.#activeRebuild !== null || this.#isStopped) return;
     this.#options.logger.info(
       { base: base.index },
       'the index is rebuilt, because all that it covered has expired; no action is needed',
     );
-    this.#rebuilding = this.#rebuildWithRetry();
+    this.#activeRebuild = this.#rebuildWithRetry();
   }
 
   /** Applies the next committed entry. */
   apply(entry: Entry): void {
-    this.#applied = entry.index;
-    if (this.#rebuilding === null) this.#indexEntry(entry);
+    this.#appliedIndex = entry.index;
+    if (this.#activeRebuild === null) this.#indexEntry(entry);
   }
 
   #indexEntry(entry: Entry): void {
@@ -192,7 +192,7 @@ export class TraceIndexer {
     return this.#runGuarded(() => this.#index.lookup(fingerprint, limiter));
   }
 
-  /** See `IndexScanner.findBlocks`. Rejects like `lookup`. */
+  /** See `IndexScanner.findBlocks`. Rejects with `not-ready` during a rebuild. */
   findBlocks(predicate: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
     const abortablePredicate = (fingerprint: Fingerprint): boolean => {
       if (this.#isStopped) throw this.#createNotReadyError();
@@ -202,24 +202,25 @@ export class TraceIndexer {
   }
 
   /**
-   * See `TraceIndex.searchable`. The rollups of the window that contains `afterIndex` cover only the later entries.
-   * During a rebuild, this throws `not-ready`, and reads of the returned windows reject with it.
+   * See `TraceIndex.searchableWindows`. The rollups of the window that contains `afterIndex` cover only the later
+   * entries. During a rebuild, this method throws `not-ready`, and reads of the returned windows reject with the same
+   * error.
    */
-  searchableAbove(afterIndex: LogIndex): readonly SearchableWindow[] {
-    if (this.#rebuilding !== null) throw this.#createNotReadyError();
+  getSearchableWindowsAfter(afterIndex: LogIndex): readonly SearchableWindow[] {
+    if (this.#activeRebuild !== null) throw this.#createNotReadyError();
     // After a reset, a window from the old index would appear to have expired, so reject its reads instead.
     const resetCount = this.#resetCount;
-    const lastExcluded = asIndex(Math.max(afterIndex, this.#base.index));
+    const lastExcludedIndex = asIndex(Math.max(afterIndex, this.#base.index));
     return this.#index
-      .getSearchable((read) => this.#runGuarded(read, resetCount))
+      .getSearchableWindows((read) => this.#runGuarded(read, resetCount))
       .map((window) => {
-        const isFullyIncluded = window.first > lastExcluded;
-        const hour = window.hour !== null && window.hour.ref.first > lastExcluded ? window.hour : null;
+        const isFullyIncluded = window.first > lastExcludedIndex;
+        const hour = window.hour !== null && window.hour.ref.first > lastExcludedIndex ? window.hour : null;
         // Fast path: nearly all windows need no adjustment.
         if (isFullyIncluded && hour === window.hour && window.resentSpans.length === 0) return window;
         const readPartialRollups = (): Promise<WindowRollups | null> =>
-          window.last > lastExcluded
-            ? this.#partialRollups.getRange(asIndex(lastExcluded + 1), window.last)
+          window.last > lastExcludedIndex
+            ? this.#partialRollups.getRange(asIndex(lastExcludedIndex + 1), window.last)
             : Promise.resolve(null);
         return {
           ...window,
@@ -227,27 +228,27 @@ export class TraceIndexer {
           hasAllRollups: window.hasAllRollups || !isFullyIncluded,
           hour,
           // Spans whose earlier copy has expired are no longer duplicates.
-          resentSpans: window.resentSpans.filter(({ original }) => original > lastExcluded),
+          resentSpans: window.resentSpans.filter(({ original }) => original > lastExcludedIndex),
         };
       });
   }
 
-  get exports(): RecentExports {
+  get exports(): RecentExportTracker {
     return this.#index.exports;
   }
 
   /**
-   * See `IndexScanner.digest`. Rejects with `not-ready` during a rebuild, or if the index starts after
+   * See `IndexScanner.computeDigest`. Rejects with `not-ready` during a rebuild, or if the index starts after
    * `afterIndex + 1`.
    */
   async digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
-    const windows = this.searchableAbove(afterIndex).filter(
+    const windows = this.getSearchableWindowsAfter(afterIndex).filter(
       ({ first, last }) => first <= lastIndex && last > afterIndex,
     );
     const digest = await this.#runGuarded(async () => {
       if (afterIndex + 1 < this.#index.first)
         throw new QuorateError('not-ready', `log entries after ${afterIndex} expired in the meantime: retry`);
-      return this.#index.scanner.digest(afterIndex, lastIndex);
+      return this.#index.scanner.computeDigest(afterIndex, lastIndex);
     });
     for (const { first, last, rollups: readRollups } of windows) {
       const rollups = await (last <= lastIndex
@@ -264,7 +265,7 @@ export class TraceIndexer {
    * has been reset since `resetCount` was read.
    */
   async #runGuarded<Result>(operation: () => Promise<Result>, resetCount = this.#resetCount): Promise<Result> {
-    if (this.#rebuilding !== null || resetCount !== this.#resetCount) throw this.#createNotReadyError();
+    if (this.#activeRebuild !== null || resetCount !== this.#resetCount) throw this.#createNotReadyError();
     try {
       const result = await operation();
       if (resetCount === this.#resetCount) return result;
@@ -277,22 +278,22 @@ export class TraceIndexer {
   }
 
   /**
-   * Verifies that every trace in a block maps to that block, and starts a rebuild if not (rule F2). Also returns true
-   * if the check is not possible now, for example during a rebuild.
+   * Verifies that the index maps every trace in a block to that block (rule F2). If not, starts a rebuild and returns
+   * false. Returns true if the check passes or is currently impossible, for example during a rebuild.
    */
   async verifyBlock(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<boolean> {
-    if (this.#rebuilding !== null || block > this.#index.applied) return true;
+    if (this.#activeRebuild !== null || block > this.#index.applied) return true;
     const resetCount = this.#resetCount;
     let reason: string;
     try {
-      const unindexed = await this.#index.scanner.findUnindexed(block, fingerprints);
-      if (unindexed === null) return true;
+      const unindexedFingerprint = await this.#index.scanner.findUnindexed(block, fingerprints);
+      if (unindexedFingerprint === null) return true;
       reason = `entry ${block} is not found through a trace in it`;
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       reason = error.message;
     }
-    if (this.#rebuilding !== null || resetCount !== this.#resetCount) return true;
+    if (this.#activeRebuild !== null || resetCount !== this.#resetCount) return true;
     this.#startRebuild(reason);
     return false;
   }
@@ -333,9 +334,9 @@ export class TraceIndexer {
   }
 
   #startRebuild(reason: string): void {
-    if (this.#rebuilding !== null || this.#isStopped) return;
+    if (this.#activeRebuild !== null || this.#isStopped) return;
     this.#options.logger.warn({}, `the index is rebuilt from the log, because ${reason}; no action is needed`);
-    this.#rebuilding = this.#rebuildWithRetry();
+    this.#activeRebuild = this.#rebuildWithRetry();
   }
 
   /**
@@ -351,7 +352,7 @@ export class TraceIndexer {
       } catch (error) {
         if (this.#isStopped) return;
         // The log was trimmed past the entry that was being read.
-        if (error instanceof NotInLogError && this.#isBelowBase) continue;
+        if (error instanceof NotInLogError && this.#endsBelowBase) continue;
         if (!hasLogged)
           this.#options.logger.error(
             { error: toError(error).message },
@@ -367,12 +368,16 @@ export class TraceIndexer {
     const { entries: reader, platform } = this.#options;
     await this.#index.waitForFlush();
     await this.#resetToBase();
-    while (this.#index.applied < this.#applied && !this.#isStopped) {
-      if (this.#isBelowBase) {
+    while (this.#index.applied < this.#appliedIndex && !this.#isStopped) {
+      if (this.#endsBelowBase) {
         await this.#resetToBase();
         continue;
       }
-      const entries = await reader.readRange(asIndex(this.#index.applied + 1), this.#applied, limits.appendBytesMax);
+      const entries = await reader.readRange(
+        asIndex(this.#index.applied + 1),
+        this.#appliedIndex,
+        limits.appendBytesMax,
+      );
       for (const entry of entries) this.#indexEntry(entry);
       // If the flush fails, the windows stay in memory and the rebuild continues.
       if (this.#canFlush) await this.#index.maybeFlush().catch(() => false);
@@ -380,7 +385,7 @@ export class TraceIndexer {
     }
     // This must run in the same event loop turn as the last check of the loop condition. Otherwise an entry applied in
     // between would be missing from the index.
-    if (!this.#isStopped) this.#rebuilding = null;
+    if (!this.#isStopped) this.#activeRebuild = null;
   }
 
   /** The log's base, or a later installed base that the log does not have yet. */
@@ -389,7 +394,7 @@ export class TraceIndexer {
     return base.index > this.#installedBase.index ? base : this.#installedBase;
   }
 
-  get #isBelowBase(): boolean {
+  get #endsBelowBase(): boolean {
     return this.#index.applied < this.#base.index;
   }
 
@@ -411,7 +416,7 @@ export class TraceIndexer {
 
   /** Flushes the index if a flush is due. A failure costs memory, not data: it is logged and retried (rule A5). */
   async maybeFlush(): Promise<void> {
-    if (this.#rebuilding !== null || !this.#canFlush) return;
+    if (this.#activeRebuild !== null || !this.#canFlush) return;
     this.#backfill.wake();
     try {
       await this.#index.maybeFlush();
@@ -433,8 +438,8 @@ export class TraceIndexer {
 
   async close(): Promise<void> {
     this.stop();
-    await this.#rebuilding;
-    await this.#backfill.idle();
+    await this.#activeRebuild;
+    await this.#backfill.waitUntilIdle();
     try {
       await this.#index.close({ shouldFlush: this.#canFlush });
     } catch (error) {
@@ -476,7 +481,7 @@ async function findLogMismatch(log: TraceIndexerOptions['log'], index: TraceInde
   if (index.first > baseIndex + 1) return `it begins with entry ${index.first}, the log with entry ${baseIndex + 1}`;
   if (flushed === null) return null;
   const position = await log.positionAt(flushed.applied).catch((error: unknown) =>
-    // A hole in the log does not require a rebuild, because the next entry still has the corrupt entry's hash.
+    // A corrupt log entry does not require a rebuild, because the next entry still records its hash.
     error instanceof CorruptEntryError ? log.getExpectedHash(flushed.applied).catch(() => null) : null,
   );
   return position?.hash === flushed.hash ? null : 'it was made from another log';

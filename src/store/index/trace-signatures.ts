@@ -14,31 +14,31 @@ import { CorruptionError } from '../storage-errors.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 import { signaturesKey, verifyRecord, addRecordChecksum, type StoredWindow } from './index-records.ts';
-import { bucketCount, getPostingBucket, type Posting } from './postings.ts';
+import { postingBucketCount, getPostingBucket, type Posting } from './postings.ts';
 
-/** The signatures of a group of windows share their records. */
+/** The number of consecutive windows whose signatures are stored in the same records. */
 const windowsPerGroup = 64;
 
 /** A group's signatures are stored under its last window, and expire with it. */
 export const getLastWindowInGroup = (window: number): number =>
   window - (window % windowsPerGroup) + windowsPerGroup - 1;
 
-const getSignature = (fingerprint: Fingerprint): number => Math.floor(fingerprint / bucketCount) & 0xffff;
+const getSignature = (fingerprint: Fingerprint): number => Math.floor(fingerprint / postingBucketCount) & 0xffff;
 
 /**
- * Returns the oldest group of windows that is ready for signatures. Returns null if there is none, or if all filters
- * fit into `maxBytes`.
+ * Returns the oldest group of windows that is ready for signatures. Returns null if there is none, or if all Bloom
+ * filters fit into `maxBytes`.
  */
 export function findNextSignatureGroup(
   windows: readonly StoredWindow[],
   maxBytes: number,
 ): readonly StoredWindow[] | null {
-  const withFilters = windows.filter(({ hasSignatures }) => !hasSignatures);
-  if (withFilters.reduce((sum, { filterBytes }) => sum + filterBytes, 0) <= maxBytes) return null;
-  const groupStart = withFilters.findIndex(({ number }) => number % windowsPerGroup === 0);
-  const group = groupStart < 0 ? [] : withFilters.slice(groupStart, groupStart + windowsPerGroup);
-  // A window's record includes its filter, so the filter can be dropped only if the record will not be rewritten by a
-  // backfill.
+  const windowsWithFilters = windows.filter(({ hasSignatures }) => !hasSignatures);
+  if (windowsWithFilters.reduce((sum, { filterBytes }) => sum + filterBytes, 0) <= maxBytes) return null;
+  const groupStart = windowsWithFilters.findIndex(({ number }) => number % windowsPerGroup === 0);
+  const group = groupStart < 0 ? [] : windowsWithFilters.slice(groupStart, groupStart + windowsPerGroup);
+  // A window's record includes its Bloom filter, so the filter can be dropped only if no backfill will rewrite the
+  // record.
   return group.length === windowsPerGroup && group.every(({ isComplete }) => isComplete) ? group : null;
 }
 
@@ -52,7 +52,7 @@ interface SignatureBucket {
 /** Builds the signature records of one group of windows. */
 export class SignatureWriter {
   readonly #lastWindow: number;
-  readonly #buckets: readonly SignatureBucket[] = Array.from({ length: bucketCount }, () => ({
+  readonly #buckets: readonly SignatureBucket[] = Array.from({ length: postingBucketCount }, () => ({
     counts: new Uint32Array(windowsPerGroup),
     signatures: new ByteWriter(),
   }));
@@ -67,17 +67,17 @@ export class SignatureWriter {
     counts[number % windowsPerGroup] = postings.length;
     for (const { fingerprint } of postings) {
       const signature = getSignature(fingerprint);
-      signatures.byte(signature >>> 8);
-      signatures.byte(signature & 0xff);
+      signatures.writeByte(signature >>> 8);
+      signatures.writeByte(signature & 0xff);
     }
   }
 
-  /** Must be written in one batch, because the presence of the first record implies that all exist. */
+  /** The records must be written in one batch, because the presence of the first one implies that all exist. */
   get records(): KeyValueOperation[] {
     return this.#buckets.map(({ counts, signatures }, bucket) => {
       const record = new ByteWriter();
-      record.varints(counts);
-      record.put(signatures.bytes);
+      record.writeVarints(counts);
+      record.writeBytes(signatures.bytes);
       const key = signaturesKey(this.#lastWindow, bucket);
       return { type: 'put', key, value: addRecordChecksum(key, record.bytes) };
     });
@@ -97,8 +97,8 @@ export class SignatureReader {
     fingerprint: Fingerprint,
     limiter: Limiter,
   ): Promise<StoredWindow[]> {
-    const withSignatures = windows.filter(({ hasSignatures }) => hasSignatures);
-    const groupLastWindows = [...new Set(withSignatures.map(({ number }) => getLastWindowInGroup(number)))];
+    const windowsWithSignatures = windows.filter(({ hasSignatures }) => hasSignatures);
+    const groupLastWindows = [...new Set(windowsWithSignatures.map(({ number }) => getLastWindowInGroup(number)))];
     if (groupLastWindows.length === 0) return [...windows];
     const keys = groupLastWindows.map((lastWindow) => signaturesKey(lastWindow, getPostingBucket(fingerprint)));
     const records = await limiter(() => this.#readRecords(keys));
@@ -116,16 +116,18 @@ export class SignatureReader {
 
   /**
    * Returns the first fingerprint whose signature the window lacks. Returns null if there is none, or if the window
-   * still uses its filter.
+   * still uses its Bloom filter.
    */
-  async findMissing(
+  async findMissingFingerprint(
     window: StoredWindow,
-    byBucket: ReadonlyMap<number, readonly Fingerprint[]>,
+    fingerprintsByBucket: ReadonlyMap<number, readonly Fingerprint[]>,
   ): Promise<Fingerprint | null> {
     if (!window.hasSignatures) return null;
-    const keys = [...byBucket.keys()].map((bucket) => signaturesKey(getLastWindowInGroup(window.number), bucket));
+    const keys = [...fingerprintsByBucket.keys()].map((bucket) =>
+      signaturesKey(getLastWindowInGroup(window.number), bucket),
+    );
     const records = await this.#readRecords(keys);
-    for (const [i, fingerprints] of [...byBucket.values()].entries())
+    for (const [i, fingerprints] of [...fingerprintsByBucket.values()].entries())
       for (const fingerprint of fingerprints)
         if (matchWindows(keys[i] as Uint8Array, records[i], fingerprint)[window.number % windowsPerGroup] !== true)
           return fingerprint;
@@ -139,7 +141,7 @@ function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerpri
   if (record === undefined) throw new CorruptionError(location, 'they are missing');
   const bytes = verifyRecord(key, record, location);
   const reader = new VarintReader(bytes);
-  const counts = reader.uint32s(windowsPerGroup);
+  const counts = reader.readUint32Array(windowsPerGroup);
   const signature = getSignature(fingerprint);
   const [high, low] = [signature >>> 8, signature & 0xff];
   let { offset } = reader;

@@ -19,51 +19,51 @@ export interface WindowCacheOptions<Value> {
 export class WindowCache<Value extends Sized> {
   readonly #options: WindowCacheOptions<Value>;
   /** Keyed by window number. */
-  readonly #cached = new Map<number, { readonly value: Value; readonly bytes: number }>();
+  readonly #entries = new Map<number, { readonly value: Value; readonly bytes: number }>();
   #cachedBytes = 0;
   /** Reads in progress, keyed by window number. A failed read resolves with null. */
-  readonly #reads = new Map<number, Promise<Value | null>>();
+  readonly #pendingReads = new Map<number, Promise<Value | null>>();
 
   constructor(options: WindowCacheOptions<Value>) {
     this.#options = options;
   }
 
-  /** Rejects like `read`. */
+  /** Returns the cached value, or loads it. Rejects if the `read` option rejects. */
   async get(windowNumber: number, limiter: Limiter): Promise<Value> {
-    const cached = this.#cached.get(windowNumber);
+    const cached = this.#entries.get(windowNumber);
     if (cached !== undefined) return cached.value;
     // Share concurrent reads: a dashboard sends many queries at once, and all of them need the same windows.
-    const inFlight = this.#reads.get(windowNumber);
-    if (inFlight !== undefined) return (await inFlight) ?? this.get(windowNumber, limiter);
+    const concurrentRead = this.#pendingReads.get(windowNumber);
+    if (concurrentRead !== undefined) return (await concurrentRead) ?? this.get(windowNumber, limiter);
     const pendingRead = this.#options.read(windowNumber, limiter);
     const sharedRead = pendingRead.catch(() => null);
-    this.#reads.set(windowNumber, sharedRead);
-    const isCurrent = (): boolean => this.#reads.get(windowNumber) === sharedRead;
+    this.#pendingReads.set(windowNumber, sharedRead);
+    const isCurrent = (): boolean => this.#pendingReads.get(windowNumber) === sharedRead;
     try {
       const value = await pendingRead;
       if (isCurrent()) this.#insert(windowNumber, value);
       return value;
     } finally {
-      if (isCurrent()) this.#reads.delete(windowNumber);
+      if (isCurrent()) this.#pendingReads.delete(windowNumber);
     }
   }
 
   /** Call this when the window has changed on disk. Reads in progress may still return the old value. */
   invalidate(windowNumber: number): void {
-    this.#reads.delete(windowNumber);
-    this.#cachedBytes -= this.#cached.get(windowNumber)?.bytes ?? 0;
-    this.#cached.delete(windowNumber);
+    this.#pendingReads.delete(windowNumber);
+    this.#cachedBytes -= this.#entries.get(windowNumber)?.bytes ?? 0;
+    this.#entries.delete(windowNumber);
   }
 
   #insert(windowNumber: number, value: Value): void {
-    if (this.#cached.has(windowNumber)) return;
+    if (this.#entries.has(windowNumber)) return;
     const { memoryBytes: bytes } = value;
-    this.#cached.set(windowNumber, { value, bytes });
+    this.#entries.set(windowNumber, { value, bytes });
     this.#cachedBytes += bytes;
-    while (this.#cachedBytes > this.#options.maxBytes && this.#cached.size > 1) {
-      const oldest = Math.min(...this.#cached.keys());
-      this.#cachedBytes -= this.#cached.get(oldest)?.bytes ?? 0;
-      this.#cached.delete(oldest);
+    while (this.#cachedBytes > this.#options.maxBytes && this.#entries.size > 1) {
+      const oldestWindow = Math.min(...this.#entries.keys());
+      this.#cachedBytes -= this.#entries.get(oldestWindow)?.bytes ?? 0;
+      this.#entries.delete(oldestWindow);
     }
   }
 }

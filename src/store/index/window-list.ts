@@ -41,7 +41,7 @@ export class WindowList {
   /** Whether the window's records are still on disk, possibly those of its replacement. */
   isReadable(window: StoredWindow): boolean {
     const current = this.#find(window.number);
-    return current === window || (window.replaced !== null && current?.first === window.first);
+    return current === window || (window.replacement !== null && current?.first === window.first);
   }
 
   #find(number: number): StoredWindow | undefined {

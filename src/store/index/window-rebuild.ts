@@ -19,7 +19,7 @@ import type { WindowInfo } from './window-list.ts';
 export interface WindowRebuildOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly entries: Pick<LogReader, 'readRange'>;
-  /** All entries up to this one have expired. */
+  /** The log's base index. All entries through this index have expired. */
   readonly base: LogIndex;
   /** The postings of the existing window. */
   readonly postings: readonly Posting[];
@@ -30,12 +30,12 @@ export async function rebuildWindow(
   { first, last, timeMs }: WindowInfo,
   { platform, entries, base, postings, isDeleted }: WindowRebuildOptions,
 ): Promise<IndexWindow> {
-  const rebuilt = new IndexWindow(asIndex(first - 1), zeroHash);
+  const rebuiltWindow = new IndexWindow(asIndex(first - 1), zeroHash);
   const summarizer = new Summarizer();
   const expiredTraces = groupExpiredTraces(postings, base, isDeleted);
   for (let index = first; index <= last; index = asIndex(index + 1)) {
     if (index <= base) {
-      rebuilt.add(
+      rebuiltWindow.add(
         index,
         zeroHash,
         { fingerprints: expiredTraces.get(index) ?? [], summary: null },
@@ -50,12 +50,12 @@ export async function rebuildWindow(
     if (entry.kind === 'block') {
       const { summary, rollups } = await loadBlockAggregates(entry, summarizer, platform);
       const fingerprints = new BlockReader(entry.payload, platform.codec).fingerprints();
-      rebuilt.add(index, entry.hash, { fingerprints, summary }, getEntryStats(entry));
-      rebuilt.addRollups(index, rollups);
-    } else rebuilt.add(index, entry.hash, { fingerprints: [], summary: null }, getEntryStats(entry));
+      rebuiltWindow.add(index, entry.hash, { fingerprints, summary }, getEntryStats(entry));
+      rebuiltWindow.addRollups(index, rollups);
+    } else rebuiltWindow.add(index, entry.hash, { fingerprints: [], summary: null }, getEntryStats(entry));
     await platform.executor.nextTurn();
   }
-  return rebuilt;
+  return rebuiltWindow;
 }
 
 function groupExpiredTraces(
@@ -68,9 +68,9 @@ function groupExpiredTraces(
     if (isDeleted(fingerprint)) continue;
     for (const index of indices) {
       if (index > base) break;
-      const existing = traces.get(index);
-      if (existing === undefined) traces.set(index, [fingerprint]);
-      else existing.push(fingerprint);
+      const fingerprints = traces.get(index);
+      if (fingerprints === undefined) traces.set(index, [fingerprint]);
+      else fingerprints.push(fingerprint);
     }
   }
   return traces;

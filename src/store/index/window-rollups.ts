@@ -33,19 +33,19 @@ export class WindowRollups extends BlockRollups {
    * same columns as in a block.
    */
   encode(codec: Codec): Uint8Array {
-    const raw = new ByteWriter();
+    const rawContent = new ByteWriter();
     const timeBytes = new Uint8Array(8);
     const timeMs = minuteMs * (this.columns.minute.at(-1) ?? 0);
     setUint64(toDataView(timeBytes), 0, timeMs);
-    raw.put(timeBytes);
-    raw.stringColumn(this.strings);
+    rawContent.writeBytes(timeBytes);
+    rawContent.writeStringColumn(this.strings);
     // Only searches need the `longest` and `frames` columns. Zeros compress to almost nothing.
     const zeros = new Uint8Array(this.columns.bits.length);
-    writeRollupColumns(raw, { ...this.columns, longest: zeros, frames: zeros }, timeMs);
-    const frame = codec.compress(raw.bytes);
+    writeRollupColumns(rawContent, { ...this.columns, longest: zeros, frames: zeros }, timeMs);
+    const frame = codec.compress(rawContent.bytes);
     const record = new Uint8Array(headerBytes + frame.length);
     record[0] = formatVersion;
-    toDataView(record).setUint32(1, raw.bytes.length);
+    toDataView(record).setUint32(1, rawContent.bytes.length);
     record.set(frame, headerBytes);
     return record;
   }
@@ -55,18 +55,18 @@ export class WindowRollups extends BlockRollups {
     const [version = 0] = record;
     if (version > formatVersion) throw new UnsupportedFormatError(location, `format ${version}`);
     if (record.length <= headerBytes) throw new CorruptionError(location, 'they are cut');
-    let raw: Uint8Array;
+    let rawContent: Uint8Array;
     try {
-      raw = codec.decompress(record.subarray(headerBytes), toDataView(record).getUint32(1));
+      rawContent = codec.decompress(record.subarray(headerBytes), toDataView(record).getUint32(1));
     } catch (error) {
       throw new CorruptionError(location, 'they cannot be decompressed', { cause: error });
     }
-    const reader = new VarintReader(raw);
-    const timeBytes = reader.take(8);
-    const timeMs = reader.ok ? getUint64(toDataView(timeBytes), 0) : 0;
-    const strings = reader.stringColumn();
+    const reader = new VarintReader(rawContent);
+    const timeBytes = reader.readBytes(8);
+    const timeMs = reader.isValid ? getUint64(toDataView(timeBytes), 0) : 0;
+    const strings = reader.readStringColumn();
     const columns: RollupColumns = readRollupColumns(reader, timeMs);
-    if (!reader.ok || !reader.atEnd) throw new CorruptionError(location, 'their columns do not fill them');
+    if (!reader.isValid || !reader.isAtEnd) throw new CorruptionError(location, 'their columns do not fill them');
     validateRollupColumns(columns, strings.length, location);
     return new WindowRollups(columns, strings);
   }

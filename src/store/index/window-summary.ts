@@ -20,14 +20,14 @@ import {
 } from '../blocks/block-summary.ts';
 import { NameTable } from '../blocks/name-table.ts';
 import { noId } from '../blocks/scope-table.ts';
-import { filterShards } from '../blocks/value-filter.ts';
+import { filterShardCount } from '../blocks/value-filter.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 
 /**
- * Beyond these limits, blocks are treated as possibly containing anything. Otherwise names that contain IDs would bloat
- * the index.
+ * Maximum numbers of series and attribute names in a window. A block that exceeds them is treated as possibly
+ * containing anything. Without these limits, names that contain IDs would bloat the index.
  */
 const maxSeries = 8_192;
 const maxNames = 8_192;
@@ -48,7 +48,7 @@ export interface SummarizedBlock {
   readonly nameFlags: Uint8Array;
   readonly hasMoreNames: boolean;
   readonly salt: number;
-  /** The size of one shard of the block's filter. */
+  /** The size of one shard of the block's Bloom filter. */
   readonly shardBytes: number;
 }
 
@@ -60,19 +60,19 @@ export class WindowSummary {
   near = emptyTimeRange;
   far = emptyTimeRange;
   #isComplete = true;
-  /** Created when the first block is added, because a summary read from disk does not need them. */
+  /** Created when the first block is added, because a summary read from disk does not need the tables. */
   #tables: InternTables | null = null;
-  /** The blocks' filters. Empty if the summary was read from disk. */
+  /** The blocks' Bloom filters. Empty if the summary was read from disk. */
   readonly #filters: FilterBytes[] = [];
 
   /** Returns a placeholder for a window that has not been summarized. `timeMs` is the time of its last entry. */
-  static unknown(first: LogIndex, last: LogIndex, timeMs: number): WindowSummary {
+  static createPlaceholder(first: LogIndex, last: LogIndex, timeMs: number): WindowSummary {
     const summary = new WindowSummary();
-    for (let index = first; index <= last; index = asIndex(index + 1)) summary.addUnknown(index, timeMs);
+    for (let index = first; index <= last; index = asIndex(index + 1)) summary.addUnknownBlock(index, timeMs);
     return summary;
   }
 
-  /** The approximate memory usage, excluding filters. */
+  /** The approximate memory usage, excluding the Bloom filters. */
   get memoryBytes(): number {
     const blockBytes = this.blocks.reduce(
       (sum, { series, names }) => sum + 4 * series.length + 3 * names.length + 500,
@@ -90,7 +90,7 @@ export class WindowSummary {
    * Adds an entry that may be a block with any spans. The only assumption is that the spans' timestamps are not in the
    * future.
    */
-  addUnknown(index: LogIndex, timeMs: number): void {
+  addUnknownBlock(index: LogIndex, timeMs: number): void {
     this.#isComplete = false;
     this.#appendBlock({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearRangeMs.after } });
     this.#filters.push(noFilter);
@@ -122,7 +122,7 @@ export class WindowSummary {
       nameFlags,
       hasMoreNames: columns.hasMoreNames || packedNames.length < columns.names.length,
       salt: filter.salt,
-      shardBytes: filter.bytes.length / filterShards,
+      shardBytes: filter.bytes.length / filterShardCount,
     });
     this.#filters.push(filter);
   }
@@ -149,16 +149,16 @@ export class WindowSummary {
    * Returns the block's attribute names in ascending order, each packed as its window ID followed by 8 bits of flags.
    */
   #mapNames({ names, nameFlags }: SummaryColumns, tables: InternTables): Uint32Array {
-    const packed = new Uint32Array(names.length);
+    const packedNames = new Uint32Array(names.length);
     let length = 0;
     for (let i = 0; i < names.length; i += 1) {
       const id = internString(tables.names, names, i);
       if (id === noId) continue;
       if (id === this.names.length) this.names.push(names.stringAt(i));
-      packed[length] = (id << 8) | (nameFlags[i] as number);
+      packedNames[length] = (id << 8) | (nameFlags[i] as number);
       length += 1;
     }
-    return packed.subarray(0, length).sort();
+    return packedNames.subarray(0, length).sort();
   }
 
   #appendBlock(block: SummarizedBlock): void {
@@ -167,19 +167,19 @@ export class WindowSummary {
     this.far = unionRanges(this.far, block.far);
   }
 
-  /** Returns one shard of every block's filter, concatenated. Not available on a summary read from disk. */
-  filterShard(shard: number): Uint8Array {
+  /** Returns one shard of every block's Bloom filter, concatenated. Not available on a summary read from disk. */
+  getFilterShard(shard: number): Uint8Array {
     const result = new Uint8Array(this.blocks.reduce((sum, { shardBytes }) => sum + shardBytes, 0));
     let offset = 0;
     for (const { bytes } of this.#filters) {
-      const length = bytes.length / filterShards;
+      const length = bytes.length / filterShardCount;
       result.set(bytes.subarray(shard * length, (shard + 1) * length), offset);
       offset += length;
     }
     return result;
   }
 
-  /** Encodes everything except the filters: version u8, raw size u32, and the columns as one compressed frame. */
+  /** Encodes everything except the Bloom filters: version u8, raw size u32, and the columns as one compressed frame. */
   encode(codec: Codec): Uint8Array {
     const columns = this.encodeColumns();
     const frame = codec.compress(columns);
@@ -192,31 +192,32 @@ export class WindowSummary {
 
   /** Encodes the uncompressed columns. The output is deterministic for the same blocks in the same order. */
   encodeColumns(): Uint8Array {
-    const raw = new ByteWriter();
-    writeLabels(raw, this.labels.slice(1) as SeriesLabels[]);
-    raw.strings(this.names);
-    raw.varint(this.blocks.length);
+    const writer = new ByteWriter();
+    writeLabels(writer, this.labels.slice(1) as SeriesLabels[]);
+    writer.writeStrings(this.names);
+    writer.writeVarint(this.blocks.length);
     const scratch = new Uint8Array(8);
     const writeUint64 = (value: number): void => {
       setUint64(toDataView(scratch), 0, value);
-      raw.put(scratch);
+      writer.writeBytes(scratch);
     };
     for (const { index } of this.blocks) writeUint64(index);
     for (const { near, far } of this.blocks)
       for (const range of [near, far]) for (const ms of toStoredRange(range)) writeUint64(ms);
-    for (const { series } of this.blocks) raw.varint(series.length);
-    for (const { series } of this.blocks) for (const id of series) raw.varint(id);
-    for (const { longest } of this.blocks) raw.put(longest);
-    for (const { frames } of this.blocks) raw.put(frames);
-    for (const { names } of this.blocks) raw.varint(names.length);
-    for (const { names } of this.blocks) for (const [i, id] of names.entries()) raw.varint(id - (names[i - 1] ?? 0));
-    for (const { nameFlags } of this.blocks) raw.put(nameFlags);
-    for (const { hasMoreNames } of this.blocks) raw.byte(Number(hasMoreNames));
-    for (const { salt } of this.blocks) raw.varint(salt >>> 0);
-    for (const { shardBytes } of this.blocks) raw.varint(shardBytes);
+    for (const { series } of this.blocks) writer.writeVarint(series.length);
+    for (const { series } of this.blocks) for (const id of series) writer.writeVarint(id);
+    for (const { longest } of this.blocks) writer.writeBytes(longest);
+    for (const { frames } of this.blocks) writer.writeBytes(frames);
+    for (const { names } of this.blocks) writer.writeVarint(names.length);
+    for (const { names } of this.blocks)
+      for (const [i, id] of names.entries()) writer.writeVarint(id - (names[i - 1] ?? 0));
+    for (const { nameFlags } of this.blocks) writer.writeBytes(nameFlags);
+    for (const { hasMoreNames } of this.blocks) writer.writeByte(Number(hasMoreNames));
+    for (const { salt } of this.blocks) writer.writeVarint(salt >>> 0);
+    for (const { shardBytes } of this.blocks) writer.writeVarint(shardBytes);
     // An empty list in place of the per-minute span counts that version 0.3 stored here.
-    raw.varint(0);
-    return raw.bytes;
+    writer.writeVarint(0);
+    return writer.bytes;
   }
 
   /** Throws `CorruptionError` or `UnsupportedFormatError`. */
@@ -229,22 +230,22 @@ export class WindowSummary {
       throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
     }
     const summary = new WindowSummary();
-    summary.#read(reader);
-    // Trailing bytes are allowed: they are the unused counts of version 0.3.
-    if (!reader.ok) throw new CorruptionError(location, 'its columns are cut');
+    summary.#readColumns(reader);
+    // Trailing bytes are allowed, because Quorate 0.3 stored span counts there, which are no longer used.
+    if (!reader.isValid) throw new CorruptionError(location, 'its columns are cut');
     return summary;
   }
 
-  #read(reader: VarintReader): void {
+  #readColumns(reader: VarintReader): void {
     this.labels.push(...readLabels(reader));
-    this.names.push(...reader.strings());
+    this.names.push(...reader.readStrings());
     const blockCount = reader.next();
     const readVarint = (): number => reader.next();
-    const readByte = (): number => reader.byte();
-    const readUint64 = (): number => reader.uint64();
+    const readByte = (): number => reader.readByte();
+    const readUint64 = (): number => reader.readUint64();
     /** Reads the lists of all blocks into one backing array, because a window has thousands of them. */
     const readUint16Lists = (lengths: readonly number[]): Uint16Array[] => {
-      const backingArray = reader.uint16s(lengths.reduce((sum, length) => sum + length, 0));
+      const backingArray = reader.readUint16Array(lengths.reduce((sum, length) => sum + length, 0));
       let end = 0;
       return lengths.map((length) => backingArray.subarray(end, (end += length)));
     };
@@ -253,13 +254,13 @@ export class WindowSummary {
     const ranges = readColumn(blockCount, reader, () => [readRange(), readRange()] as const);
     const seriesCounts = readColumn(blockCount, reader, readVarint);
     const series = readUint16Lists(seriesCounts);
-    const longest = seriesCounts.map((length) => reader.take(length));
-    const frames = seriesCounts.map((length) => reader.take(length));
+    const longest = seriesCounts.map((length) => reader.readBytes(length));
+    const frames = seriesCounts.map((length) => reader.readBytes(length));
     const nameCounts = readColumn(blockCount, reader, readVarint);
     const names = readUint16Lists(nameCounts);
     for (const ids of names)
       for (let i = 1; i < ids.length; i += 1) ids[i] = (ids[i] as number) + (ids[i - 1] as number);
-    const nameFlags = nameCounts.map((length) => reader.take(length));
+    const nameFlags = nameCounts.map((length) => reader.readBytes(length));
     const hasMoreNames = readColumn(blockCount, reader, readByte);
     const salts = readColumn(blockCount, reader, readVarint);
     const shardBytes = readColumn(blockCount, reader, readVarint);
@@ -313,22 +314,22 @@ export const unknownBlock: SummarizedBlock = {
 const location = 'the search summary of an index window';
 const headerBytes = 5;
 
-function writeLabels(raw: ByteWriter, labels: readonly SeriesLabels[]): void {
+function writeLabels(writer: ByteWriter, labels: readonly SeriesLabels[]): void {
   const services = [...new Set(labels.map(({ service }) => service))];
   const ids = new Map(services.map((service, id) => [service, id]));
-  raw.strings(services);
-  raw.strings(labels.map(({ operation }) => operation));
-  for (const { service } of labels) raw.varint(ids.get(service) as number);
+  writer.writeStrings(services);
+  writer.writeStrings(labels.map(({ operation }) => operation));
+  for (const { service } of labels) writer.writeVarint(ids.get(service) as number);
   for (const { kind, status, isRoot, isTruncated } of labels)
-    raw.byte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isTruncated) << 6));
+    writer.writeByte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isTruncated) << 6));
 }
 
 function readLabels(reader: VarintReader): SeriesLabels[] {
-  const services = reader.strings();
-  const operations = reader.strings();
+  const services = reader.readStrings();
+  const operations = reader.readStrings();
   const serviceIds = readColumn(operations.length, reader, () => reader.next());
   return operations.map((operation, i) => {
-    const bits = reader.byte();
+    const bits = reader.readByte();
     return {
       service: services[serviceIds[i] as number] ?? '',
       operation,
@@ -342,13 +343,13 @@ function readLabels(reader: VarintReader): SeriesLabels[] {
 
 /** Returns the string's ID in `table`, or `noId` if the table is full. */
 function internString(table: NameTable, strings: StringColumn, stringId: number, label = 0): number {
-  return table.add(strings.view, strings.startOffset(stringId), strings.ends[stringId] as number, label);
+  return table.add(strings.view, strings.getStartOffset(stringId), strings.ends[stringId] as number, label);
 }
 
 /** Reads `length` values, or fewer if the reader fails. */
 function readColumn<Value>(length: number, reader: VarintReader, readValue: () => Value): Value[] {
   const values: Value[] = [];
-  while (values.length < length && reader.ok) values.push(readValue());
+  while (values.length < length && reader.isValid) values.push(readValue());
   return values;
 }
 

@@ -20,14 +20,14 @@ import {
   findHourWindows,
 } from './hourly-rollups.ts';
 import type { IndexWindow } from './index-window.ts';
-import { filterShards } from '../blocks/value-filter.ts';
+import { filterShardCount } from '../blocks/value-filter.ts';
 import { createPutRecord, createRollupsRecord, createSummaryRecords } from './searchable-window.ts';
 import { RollupAccumulator } from './rollup-accumulator.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
 import type { WindowRollups } from './window-rollups.ts';
 import type { WindowSummary } from './window-summary.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { bucketCount, encodePostings } from './postings.ts';
+import { postingBucketCount, encodePostings } from './postings.ts';
 import { SignatureWriter, findNextSignatureGroup } from './trace-signatures.ts';
 import { decodeBucket } from './index-scanner.ts';
 import type { IndexStore } from './index-store.ts';
@@ -54,8 +54,8 @@ export class WindowUpdater {
 
   /** The newest block in memory that has no rollups, or null. */
   get nextBlockWithoutRollups(): LogIndex | null {
-    const newest = this.#windows.inMemory.findLast(({ blocksWithoutRollups }) => blocksWithoutRollups.size > 0);
-    return [...(newest?.blocksWithoutRollups ?? [])].at(-1) ?? null;
+    const newestWindow = this.#windows.inMemory.findLast(({ blocksWithoutRollups }) => blocksWithoutRollups.size > 0);
+    return [...(newestWindow?.blocksWithoutRollups ?? [])].at(-1) ?? null;
   }
 
   /** Adds the backfilled rollups of a block in memory. */
@@ -69,7 +69,10 @@ export class WindowUpdater {
     return window === undefined ? null : { first: window.first, last: window.last, ...window.stats };
   }
 
-  /** Writes whichever of the summary and rollups the window lacks. Rejects if the write fails, but no data is lost. */
+  /**
+   * Writes the summary and the rollups of a window, skipping any that it already has. Rejects if the write fails, but
+   * no data is lost.
+   */
   async addSummary({ first, last }: WindowInfo, summary: WindowSummary, rollups: WindowRollups): Promise<void> {
     await this.#store.protect(async () => {
       const window = this.#windows.stored.find((candidate) => candidate.first === first && candidate.last === last);
@@ -77,7 +80,7 @@ export class WindowUpdater {
       if (window === undefined || window.isComplete || !summary.isComplete) return;
       const { number } = window;
       const { codec } = this.#options;
-      const store = await this.#store.keyValue;
+      const store = await this.#store.kvStore;
       const write = (operations: KeyValueOperation[]): Promise<void> => this.#store.writeUnsynced(store, operations);
       // The times record makes the summary visible to searches, so it is written last.
       const [timesRecord, ...summaryRecords] =
@@ -110,11 +113,11 @@ export class WindowUpdater {
     const [accumulator, downsampler, summaries] = [
       new RollupAccumulator(),
       new HourlyDownsampler(),
-      this.#store.summaries,
+      this.#store.summaryReader,
     ];
     for (const window of windows) {
       const rollups = await this.#store.protect(async () =>
-        this.#windows.isCurrent(window) ? summaries.rollups(window, unlimited) : null,
+        this.#windows.isCurrent(window) ? summaries.readRollups(window, unlimited) : null,
       );
       if (rollups === null) return;
       accumulator.add(downsampler.downsample(rollups));
@@ -122,8 +125,8 @@ export class WindowUpdater {
     }
     const hour = getHourlyRollupRef(windows);
     const record = createPutRecord(hourlyRollupsKey(hour.number), accumulator.snapshot()().encode(codec));
-    const store = await this.#store.keyValue;
-    // After a reset, these numbers belong to different windows.
+    const store = await this.#store.kvStore;
+    // If the index has been reset in the meantime, these window numbers now belong to different windows.
     if (!windows.every((window) => this.#windows.isCurrent(window))) return;
     await this.#store.writeUnsynced(store, [record]);
     summaries.invalidate(hour);
@@ -144,56 +147,59 @@ export class WindowUpdater {
   }
 
   /**
-   * Replaces a window on disk with `rebuilt` in one synced batch, then compacts away the old records. `rebuilt` must
-   * cover the same entries and have a complete summary and rollups. Lookups and searches in progress continue to work.
-   * Rejects if the write fails.
+   * Replaces a window on disk with `rebuiltWindow` in one synced batch, then compacts away the old records.
+   * `rebuiltWindow` must cover the same entries and have a complete summary and rollups. Lookups and searches in
+   * progress continue to work. Rejects if the write fails.
    */
-  async replace(window: StoredWindow, rebuilt: IndexWindow): Promise<void> {
+  async replace(window: StoredWindow, rebuiltWindow: IndexWindow): Promise<void> {
     const { codec, executor } = this.#options;
     const { number } = window;
-    const { summary } = rebuilt;
-    invariant(summary.isComplete && rebuilt.blocksWithoutRollups.size === 0, 'a window is replaced by a complete one');
-    const encoded = await executor.run(rebuilt.encode());
-    const replacement = StoredWindow.from(number, rebuilt, encoded);
+    const { summary } = rebuiltWindow;
+    invariant(
+      summary.isComplete && rebuiltWindow.blocksWithoutRollups.size === 0,
+      'a window is replaced by a complete one',
+    );
+    const encoded = await executor.run(rebuiltWindow.encode());
+    const replacement = StoredWindow.from(number, rebuiltWindow, encoded);
     replacement.hasRollups = true;
     replacement.times = { near: summary.near, far: summary.far };
     replacement.resentSpans = window.resentSpans;
     replacement.hour = window.hour;
-    // Records must not be empty.
+    // Overwrites the old Bloom filter shards in case the new window has none. Records must not be empty.
     const placeholderShard = new Uint8Array(1);
     const encodeEmptyBucket = (bucket: number): Uint8Array =>
       encodePostings([{ fingerprint: bucket as Fingerprint, indices: [] }], window.first);
     const operations = [
       { type: 'put' as const, key: windowKey(number), value: replacement.encode() },
       // Overwrite newly empty buckets instead of deleting them, because a lookup may be about to read one.
-      ...Array.from({ length: bucketCount }, (_, bucket) => bucket)
+      ...Array.from({ length: postingBucketCount }, (_, bucket) => bucket)
         .filter((bucket) => window.hasBucket(bucket) && !replacement.hasBucket(bucket))
         .map((bucket) => createPutRecord(bucketKey(number, bucket), encodeEmptyBucket(bucket))),
       ...encoded.buckets.map(({ bucket, postings }) => createPutRecord(bucketKey(number, bucket), postings)),
-      ...Array.from({ length: filterShards }, (_, shard) =>
+      ...Array.from({ length: filterShardCount }, (_, shard) =>
         createPutRecord(filterKey(number, shard), placeholderShard),
       ),
       ...createSummaryRecords(number, summary, codec),
-      createRollupsRecord(number, rebuilt.snapshotRollups()(), codec),
+      createRollupsRecord(number, rebuiltWindow.snapshotRollups()(), codec),
       { type: 'del' as const, key: legacyTimesKey(number) },
     ];
-    if (window.hasSignatures) replacement.dropFilter();
+    if (window.hasSignatures) replacement.dropBloomFilter();
     await this.#store.protect(async () => {
-      const store = await this.#store.keyValue;
-      const oldShard = await this.#store.read((keyValue) => keyValue.get(filterKey(number, 0)));
+      const store = await this.#store.kvStore;
+      const oldShard = await this.#store.read((kvStore) => kvStore.get(filterKey(number, 0)));
       if (!this.#windows.isCurrent(window)) return;
-      // From here on, a search may read either the old or the new filters.
-      window.replaced = { shardBytes: Math.max(oldShard?.length ?? 0, summary.filterShard(0).length) };
+      // From here on, a search may read either the old or the new Bloom filters.
+      window.replacement = { shardBytes: Math.max(oldShard?.length ?? 0, summary.getFilterShard(0).length) };
       try {
         await store.batch(operations, { sync: true });
       } catch (error) {
-        window.replaced = null;
-        this.#store.writeFailed = true;
+        window.replacement = null;
+        this.#store.hasWriteFailed = true;
         throw error;
       }
       if (!this.#windows.isCurrent(window)) return;
       this.#windows.stored = this.#windows.stored.map((stored) => (stored === window ? replacement : stored));
-      this.#store.summaries.invalidate(window);
+      this.#store.summaryReader.invalidate(window);
       const hourWindows = findHourWindows(this.#windows.stored, replacement);
       const { number: lastWindowOfHour } = getHourlyRollupRef(hourWindows);
       if (await this.#store.has(hourlyRollupsKey(lastWindowOfHour))) await this.rollUpHour(hourWindows);
@@ -202,16 +208,19 @@ export class WindowUpdater {
     });
   }
 
-  /** The next group of old windows whose filters should be replaced by signatures to save memory, or null. */
+  /** The next group of old windows whose Bloom filters should be replaced by signatures to save memory, or null. */
   get nextSignatureGroup(): readonly StoredWindow[] | null {
     return findNextSignatureGroup(this.#windows.stored, this.#options.maxFilterBytes);
   }
 
-  /** Writes the windows' trace signatures and drops their filters. Rejects if the write fails, but no data is lost. */
+  /**
+   * Writes the windows' trace signatures and drops their Bloom filters. Rejects if the write fails, but no data is
+   * lost.
+   */
   async writeSignatures(windows: readonly StoredWindow[]): Promise<void> {
     const writer = new SignatureWriter(windows);
     for (const window of windows)
-      for (let bucket = 0; bucket < bucketCount; bucket += bucketsPerRead) {
+      for (let bucket = 0; bucket < postingBucketCount; bucket += bucketsPerRead) {
         const buckets = Array.from({ length: bucketsPerRead }, (_, i) => bucket + i).filter((bucketNumber) =>
           window.hasBucket(bucketNumber),
         );
@@ -227,10 +236,10 @@ export class WindowUpdater {
           writer.add(window, bucketNumber, decodeBucket(window, bucketNumber, records[i]));
         await this.#options.executor.nextTurn();
       }
-    const store = await this.#store.keyValue;
-    // After a reset, these numbers belong to different windows.
+    const store = await this.#store.kvStore;
+    // If the index has been reset in the meantime, these window numbers now belong to different windows.
     if (!windows.every((window) => this.#windows.isCurrent(window))) return;
     await this.#store.writeUnsynced(store, writer.records);
-    for (const window of windows) window.dropFilter();
+    for (const window of windows) window.dropBloomFilter();
   }
 }

@@ -4,7 +4,7 @@
  * whose old entries are discarded; otherwise holds and releases would grow the journal without bound.
  */
 import type { ArchiveState, Entry, LogIndex } from '../../raft/types.ts';
-import { parseJson, readFields } from '../record.ts';
+import { parseJson, validateFields } from '../record.ts';
 import {
   list,
   logIndex,
@@ -218,7 +218,7 @@ export const encodeArchiveRecord = (record: ArchiveRecord): Uint8Array =>
 /** Throws `CorruptionError` if the payload is malformed. */
 export function decodeArchiveRecord(payload: Uint8Array): ArchiveRecord {
   const location = 'an archive entry';
-  return readFields(archiveRecord, parseJson(payload, location), location);
+  return validateFields(archiveRecord, parseJson(payload, location), location);
 }
 
 /** Returns the archive state after this entry. */

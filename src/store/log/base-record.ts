@@ -7,7 +7,7 @@
 import type { LogBase } from '../../raft/types.ts';
 import { supportedFormatLevels } from '../../raft/format-level.ts';
 import { UnsupportedFormatError } from '../storage-errors.ts';
-import { decodeJsonRecord, encodeJsonRecord, readFields } from '../record.ts';
+import { decodeJsonRecord, encodeJsonRecord, validateFields } from '../record.ts';
 import {
   logIndex,
   storedPosition,
@@ -51,7 +51,7 @@ export function decodeBaseRecord(record: Uint8Array, maxFormatLevel = supportedF
   const { format } = fields;
   if (typeof format === 'number' && format > earlyBuildFormat)
     throw new UnsupportedFormatError(location, `base format ${format}`);
-  const base = readFields(baseRecord, fields, location);
+  const base = validateFields(baseRecord, fields, location);
   if (base.formatLevel > maxFormatLevel) throw new UnsupportedFormatError(location, `format level ${base.formatLevel}`);
   return base;
 }

@@ -1,6 +1,6 @@
 /** The JSON schema of a configuration, used in configuration entries, the base record and the hard state. */
 import type { Configuration, IndexedConfiguration, Learner, LogIndex } from '../../raft/types.ts';
-import { parseJson, readFields } from '../record.ts';
+import { parseJson, validateFields } from '../record.ts';
 import {
   dictionary,
   list,
@@ -46,5 +46,8 @@ export function decodeConfiguration(
 ): Read<typeof provenance> & { readonly configuration: Configuration } {
   const location = 'a configuration entry';
   const fields = parseJson(payload, location);
-  return { configuration: readFields(configuration, fields, location), ...readFields(provenance, fields, location) };
+  return {
+    configuration: validateFields(configuration, fields, location),
+    ...validateFields(provenance, fields, location),
+  };
 }

@@ -7,7 +7,7 @@
  */
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
-import { verifyChecksum, checksumBytes, parseJson, readFields, toDataView, writeChecksum } from '../record.ts';
+import { verifyChecksum, checksumBytes, parseJson, validateFields, toDataView, writeChecksum } from '../record.ts';
 import { list, logIndex, type ReadersOf, shape, string, wholeNumber, boolean } from '../shape.ts';
 import { hashPayload } from './entry.ts';
 import {
@@ -73,7 +73,7 @@ export function decodeDeletions(record: Uint8Array, location: string): DeletionL
   const fields = parseJson(headerChunk, location) as { readonly format?: unknown };
   if (typeof fields.format === 'number' && fields.format > formatVersion)
     throw new UnsupportedFormatError(location, `format ${fields.format}`);
-  const { indexes, clusterId, atMs, isClean } = readFields(headerReader, fields, location);
+  const { indexes, clusterId, atMs, isClean } = validateFields(headerReader, fields, location);
   const parts = payloads.map((payload, i) => ({ ...decodeTombstoneRecord(payload), index: indexes[i] ?? asIndex(0) }));
   return { clusterId, atMs, isClean, parts };
 }

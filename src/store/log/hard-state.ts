@@ -10,7 +10,7 @@ import type { SlotFile } from '../../platform/slot-file.ts';
 import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../raft/format-level.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { decodeJsonRecord, encodeJsonRecord, readFields, toDataView } from '../record.ts';
+import { decodeJsonRecord, encodeJsonRecord, validateFields, toDataView } from '../record.ts';
 import {
   logIndex,
   storedPosition,
@@ -282,8 +282,8 @@ function decodeGeneration(record: Uint8Array, location: string, maxFormatLevel: 
     throw new UnsupportedFormatError(location, `format level ${formatLevelWritten}`, release);
   }
   return {
-    ...readFields(counterField, fields, location),
-    state: readFields(hardState, fields, location),
+    ...validateFields(counterField, fields, location),
+    state: validateFields(hardState, fields, location),
     format: format === formatVersion ? formatVersion : formatAfterEarlyBuild,
   };
 }

@@ -3,7 +3,7 @@
  * restart.
  */
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
-import { decodeJsonRecord, encodeJsonRecord, readFields } from '../record.ts';
+import { decodeJsonRecord, encodeJsonRecord, validateFields } from '../record.ts';
 import { list, logIndex, type Reader, type ReadersOf, shape, wholeNumber } from '../shape.ts';
 
 export interface PurgeRecord {
@@ -31,4 +31,4 @@ export const encodePurgeRecord = (record: PurgeRecord): Uint8Array => encodeJson
 
 /** Throws `CorruptionError`. */
 export const decodePurgeRecord = (record: Uint8Array): PurgeRecord =>
-  readFields(purgeRecord, decodeJsonRecord(record, location), location);
+  validateFields(purgeRecord, decodeJsonRecord(record, location), location);

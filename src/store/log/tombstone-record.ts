@@ -8,7 +8,7 @@
 import { traceIdBytes } from '../../otlp/constants.ts';
 import type { TombstoneState, Entry, LogIndex, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { parseJson, readFields, toDataView } from '../record.ts';
+import { parseJson, validateFields, toDataView } from '../record.ts';
 import { logIndex, nullable, type ReadersOf, shape, storedHash, string, wholeNumber, boolean } from '../shape.ts';
 
 export interface TombstoneRecord {
@@ -61,7 +61,7 @@ export function decodeTombstoneRecord(payload: Uint8Array): TombstoneRecord {
   const idsOffset = payload.length < lengthBytes ? Infinity : lengthBytes + toDataView(payload).getUint32(0);
   if (idsOffset > payload.length || (payload.length - idsOffset) % traceIdBytes !== 0)
     throw new CorruptionError(location, `it has ${payload.length} bytes, which do not end with a trace id`);
-  const fields = readFields(jsonFields, parseJson(payload.subarray(lengthBytes, idsOffset), location), location);
+  const fields = validateFields(jsonFields, parseJson(payload.subarray(lengthBytes, idsOffset), location), location);
   return { ...fields, traceIds: payload.subarray(idsOffset) };
 }
 

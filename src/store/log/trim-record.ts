@@ -4,7 +4,7 @@
  * all earlier entries.
  */
 import type { LogBase } from '../../raft/types.ts';
-import { parseJson, readFields } from '../record.ts';
+import { parseJson, validateFields } from '../record.ts';
 import { logBase } from './base-record.ts';
 
 export function encodeTrim(base: LogBase): Uint8Array {
@@ -16,5 +16,5 @@ export function encodeTrim(base: LogBase): Uint8Array {
 /** Throws `CorruptionError` if the payload is malformed. */
 export function decodeTrim(payload: Uint8Array): LogBase {
   const location = 'a trim entry';
-  return readFields(logBase, parseJson(payload, location), location);
+  return validateFields(logBase, parseJson(payload, location), location);
 }

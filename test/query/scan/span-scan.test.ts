@@ -30,7 +30,7 @@ test('does not read resent exports that are outside the time range or cannot mat
       name: '',
       afterIndex: node.base,
       lastIndex: node.log.last.index,
-      windows: node.indexer.searchableAbove(node.base),
+      windows: node.indexer.getSearchableWindowsAfter(node.base),
     },
     lookup: () => Promise.resolve([]),
     read: (index: Parameters<typeof node.log.read>[0]) => {
@@ -57,7 +57,7 @@ test("does not reveal the start times of other services' spans to a restricted c
   const node = new IndexedNode(36, { windowMs: 100 });
   await node.start();
   await node.append([createExport(1, nowMs - 90_500)]);
-  const windows = node.indexer.searchableAbove(node.base);
+  const windows = node.indexer.getSearchableWindowsAfter(node.base);
   const log = {
     name: '',
     afterIndex: node.base,

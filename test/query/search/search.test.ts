@@ -109,7 +109,7 @@ class Searcher {
     const { codec, executor } = this.#machine.platform;
     const log: PinnedLog = {
       name: '',
-      windows: this.#index.searchable,
+      windows: this.#index.searchableWindows,
       afterIndex,
       lastIndex,
       read: async (index) => this.#log.entries[index - 1] ?? null,

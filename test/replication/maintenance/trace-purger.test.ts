@@ -172,7 +172,7 @@ function createPurger(
   };
   const index = {
     applied: asIndex(100),
-    compactDropped: async () => !disk.hasDroppedWindows,
+    compactDroppedWindows: async () => !disk.hasDroppedWindows,
     purgeTraces: async () => {
       onIndexed();
       return new Map<LogIndex, Error>();

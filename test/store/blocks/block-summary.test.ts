@@ -20,9 +20,9 @@ import {
   type SummaryFormat,
   type TimeRange,
 } from '../../../src/store/blocks/block-summary.ts';
-import type { Scope } from '../../../src/store/blocks/scope-table.ts';
+import type { BlockScope } from '../../../src/store/blocks/scope-table.ts';
 import { computeFilterHash, hashServiceName, Summarizer } from '../../../src/store/blocks/summarizer.ts';
-import { getFilterShard, filterShards, ValueFilter } from '../../../src/store/blocks/value-filter.ts';
+import { getFilterShard, filterShardCount, ValueFilter } from '../../../src/store/blocks/value-filter.ts';
 import {
   encodeCanonicalBool,
   encodeCanonicalDouble,
@@ -61,12 +61,12 @@ class RecordingSummarizer extends Summarizer {
   readonly spans: FramedSpan[] = [];
   #frame = 0;
 
-  override add(raw: Uint8Array, end: number, scopes: readonly Scope[]): void {
+  override add(raw: Uint8Array, end: number, scopes: readonly BlockScope[]): void {
     super.add(raw, end, scopes);
     const reader = new VarintReader(raw);
     while (reader.offset < end) {
-      const { resourceBytes, scopeBytes } = scopes[reader.next()] as Scope;
-      const stored = bytesField(2, reader.take(reader.next()));
+      const { resourceBytes, scopeBytes } = scopes[reader.next()] as BlockScope;
+      const stored = bytesField(2, reader.readBytes(reader.next()));
       const traces = messageField(1, [Buffer.from(resourceBytes), messageField(2, [Buffer.from(scopeBytes), stored])]);
       this.spans.push(...parseNaiveSpans(tracesToJson(traces)).map((span) => ({ frame: this.#frame, span })));
     }
@@ -176,7 +176,7 @@ function flattenValues(value: AnyValue): { type: number; encoded: Uint8Array | n
 /** Whether the Bloom filter may contain the attribute for a service hash. A hash of 0 means any service. */
 function mayContain({ filter: { salt, bytes } }: BlockSummary, message: Uint8Array, service: number): boolean {
   const hash = computeFilterHash(message);
-  const shardBytes = bytes.length / filterShards;
+  const shardBytes = bytes.length / filterShardCount;
   return new ValueFilter(bytes, shardBytes, salt).mayContain(getFilterShard(hash) * shardBytes, hash, service);
 }
 

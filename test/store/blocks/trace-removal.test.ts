@@ -11,7 +11,7 @@ import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { BlockMerger, readAllBlockIds } from '../../../src/store/blocks/block-merger.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
-import { type TraceSet, withoutTraces } from '../../../src/store/blocks/trace-removal.ts';
+import { type TraceSet, removeTracesSync } from '../../../src/store/blocks/trace-removal.ts';
 import { anyExports, encodeTestExport, type TestSpan, decodeSliceSpans, makeTraceId } from '../export-fixtures.ts';
 
 /** The set also matches the fingerprints of `collidingTraces`, but not their IDs, to simulate a collision. */
@@ -40,7 +40,7 @@ const readSpans = (payload: Uint8Array): string[] =>
     .map((span) => JSON.stringify(span));
 
 const removeTraces = (payload: Uint8Array, traces: readonly number[]): Uint8Array =>
-  withoutTraces(payload, createTraceSet(traces, [6]), realCodec);
+  removeTracesSync(payload, createTraceSet(traces, [6]), realCodec);
 
 const anyTraces = fc.subarray([1, 2, 3, 4, 5]);
 

@@ -27,7 +27,7 @@ test('rebuilds the index if an expired window is unreadable, so that a deletion 
   const node = await startWithExpiredWindows();
   expect(node.machine.disk.failReads('index', { gte: summaryKey(0), lt: windowKey(1) })).not.toBeNull();
   await poll(node, 3_000);
-  expect(await node.machine.wait(node.indexer.compactDropped())).toBe(true);
+  expect(await node.machine.wait(node.indexer.compactDroppedWindows())).toBe(true);
   expect(await node.readCounts()).toEqual(node.expectedCounts);
 });
 
@@ -36,8 +36,8 @@ test('resumes deleting expired windows after a failed write, although nothing ne
   await node.machine.wait(node.indexer.maybeFlush());
   node.machine.disk.fail('index', 'io');
   await poll(node, 1_000);
-  expect(await node.machine.wait(node.indexer.compactDropped())).toBe(false);
+  expect(await node.machine.wait(node.indexer.compactDroppedWindows())).toBe(false);
   node.machine.disk.heal();
   await poll(node, 2 * limits.indexFlushMs);
-  expect(await node.machine.wait(node.indexer.compactDropped())).toBe(true);
+  expect(await node.machine.wait(node.indexer.compactDroppedWindows())).toBe(true);
 });

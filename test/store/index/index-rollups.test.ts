@@ -67,14 +67,14 @@ const waitForRebuild = (node: IndexedNode): Promise<unknown> =>
 describe('cases that catch planted bugs', () => {
   test('open-window-forgotten: counts spans before their window is flushed', async () => {
     const node = await startNode(1, 1);
-    expect(node.indexer.searchableAbove(node.base)).toHaveLength(1);
+    expect(node.indexer.getSearchableWindowsAfter(node.base)).toHaveLength(1);
     expect(await node.readCounts()).toEqual(node.expectedCounts);
   });
 
   test('a result covers the log up to one applied entry, even if more are applied meanwhile (Q2)', async () => {
     const node = await startNode(2, 2);
     const { expectedCounts } = node;
-    const windows = node.indexer.searchableAbove(node.base);
+    const windows = node.indexer.getSearchableWindowsAfter(node.base);
     for (let i = 0; i < 5; i += 1) await node.append();
     await flush(node);
     expect(await node.readWindowCounts(windows)).toEqual(expectedCounts);
@@ -86,7 +86,7 @@ describe('cases that catch planted bugs', () => {
       void node.indexer.maybeFlush();
       await node.machine.runEvents(events);
       await node.crash();
-      expect(node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)).toBe(true);
+      expect(node.indexer.getSearchableWindowsAfter(node.base).every(({ hasAllRollups }) => hasAllRollups)).toBe(true);
       expect(await node.readCounts()).toEqual(node.expectedCounts);
     }
   });
@@ -144,7 +144,7 @@ describe('blocks written by version 0.3', () => {
   async function waitForBackfill(node: IndexedNode): Promise<void> {
     const { scheduler } = node.machine;
     for (let attempt = 0; attempt < 100; attempt += 1) {
-      if (node.indexer.searchableAbove(node.base).every(({ hasAllRollups }) => hasAllRollups)) return;
+      if (node.indexer.getSearchableWindowsAfter(node.base).every(({ hasAllRollups }) => hasAllRollups)) return;
       void node.indexer.maybeFlush();
       await scheduler.run({ untilMs: scheduler.nowMs + 100, afterEvent: () => false });
     }
@@ -154,7 +154,7 @@ describe('blocks written by version 0.3', () => {
   test('get their rollups in the background, both in memory and in flushed windows', async () => {
     const node = await startNode(8, 0);
     for (let i = 0; i < 10; i += 1) await node.append(undefined, legacyFormat);
-    const [first] = node.indexer.searchableAbove(node.base);
+    const [first] = node.indexer.getSearchableWindowsAfter(node.base);
     expect([first?.hasAllRollups, await first?.rollups(unlimited)]).toEqual([false, null]);
     await flush(node);
     await node.crash();
@@ -191,11 +191,11 @@ test('verify reports rollups that are missing or do not match their blocks', asy
   const { platform } = node.machine;
   const verifyAfter = (corrupt: (store: KeyValueStore) => Promise<void>): Promise<string[]> =>
     node.machine.run(async () => {
-      const keyValue = await platform.disk.openKeyValue('index');
-      await corrupt(keyValue);
+      const kvStore = await platform.disk.openKeyValue('index');
+      await corrupt(kvStore);
       const findings: string[] = [];
       const verifier = await IndexVerifier.open({
-        keyValue,
+        kvStore,
         codec: platform.codec,
         onFinding: ({ where, what }) => findings.push(`${where}: ${what}`),
       });
@@ -208,7 +208,7 @@ test('verify reports rollups that are missing or do not match their blocks', asy
           readIndexedBlock(entry, { codec: platform.codec, summarizer, alwaysSummarize: true }),
         );
       }
-      await keyValue.close();
+      await kvStore.close();
       return findings;
     });
   expect(await verifyAfter(async () => undefined)).toEqual([]);

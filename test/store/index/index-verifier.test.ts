@@ -52,15 +52,15 @@ async function createTrimmedIndex(base: number): Promise<SimulatedMachine> {
 async function verifyFrom(machine: SimulatedMachine, first: number): Promise<string[]> {
   const findings: string[] = [];
   await machine.run(async () => {
-    const keyValue = await machine.platform.disk.openKeyValue('index');
+    const kvStore = await machine.platform.disk.openKeyValue('index');
     const verifier = await IndexVerifier.open({
-      keyValue,
+      kvStore,
       codec: machine.platform.codec,
       onFinding: ({ where, what }) => findings.push(`${where}: ${what}`),
     });
     for (const entry of entries.slice(first - 1))
       await verifier?.addEntry(entry.index, entry, { fingerprints: getFingerprints(entry), summary: null });
-    await keyValue.close();
+    await kvStore.close();
   });
   return findings;
 }

@@ -205,14 +205,14 @@ export class IndexedNode {
   /** The index's counterpart to `expectedResentSpans`. */
   get indexedResentSpans(): Record<number, number> {
     const spansByEntry: Record<number, number> = {};
-    for (const { resentSpans } of this.indexer.searchableAbove(this.base))
+    for (const { resentSpans } of this.indexer.getSearchableWindowsAfter(this.base))
       for (const { block, spans } of resentSpans) spansByEntry[block] = (spansByEntry[block] ?? 0) + spans;
     return spansByEntry;
   }
 
   /** Reads the counts from the index's current windows. */
   readCounts(): Promise<RollupCountsByKey> {
-    return this.readWindowCounts(this.indexer.searchableAbove(this.base));
+    return this.readWindowCounts(this.indexer.getSearchableWindowsAfter(this.base));
   }
 
   async readWindowCounts(windows: readonly SearchableWindow[]): Promise<RollupCountsByKey> {

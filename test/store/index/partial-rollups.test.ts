@@ -4,7 +4,7 @@ import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { RollupSource } from '../../../src/store/index/rollup-source.ts';
-import { PartialRollups } from '../../../src/store/index/partial-rollups.ts';
+import { PartialRollupCache } from '../../../src/store/index/partial-rollups.ts';
 
 test('reads with a deadline, so that a block that no peer can repair does not block forever', async () => {
   const deadlines: number[] = [];
@@ -18,7 +18,7 @@ test('reads with a deadline, so that a block that no peer can repair does not bl
       },
     },
   } as unknown as RollupSource;
-  const partialRollups = new PartialRollups(log);
+  const partialRollups = new PartialRollupCache(log);
   const readRollups = (): Promise<unknown> => partialRollups.getRange(asIndex(1), asIndex(2));
   await expect(readRollups()).rejects.toMatchObject({ code: 'unavailable' });
   await expect(readRollups()).rejects.toMatchObject({ code: 'unavailable' });

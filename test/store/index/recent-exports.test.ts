@@ -8,7 +8,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { decodeExports, encodeExports } from '../../../src/store/blocks/export-list.ts';
 import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { RecentExports } from '../../../src/store/index/recent-exports.ts';
+import { RecentExportTracker } from '../../../src/store/index/recent-exports.ts';
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from '../blocks/random-spans.ts';
@@ -51,7 +51,7 @@ test('counts resent spans correctly across merges, flushes, crashes and trims', 
 test('detects a resent export that is split across blocks differently', () => {
   const request = randomExport(new SeededRandom(1), 60, lowCardinality);
   const walked = walkExportSync(request, limits);
-  const recent = new RecentExports();
+  const recent = new RecentExportTracker();
   let entry = 0;
   const store = (blockRawBytesTarget: number): number => {
     let resentSpans = 0;
@@ -78,7 +78,7 @@ test('detects a resent export that a gateway batched with different exports', ()
     Buffer,
     Buffer,
   ];
-  const recent = new RecentExports();
+  const recent = new RecentExportTracker();
   const store = (entry: number, requests: readonly Uint8Array[]): number => {
     const request = Buffer.concat(requests);
     const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
@@ -109,7 +109,7 @@ describe('export list', () => {
     const pieces = decodeExports(encodeExports([{ ...listed, spanCount: 300_000 }]));
     expect(pieces.reduce((sum, { spanCount }) => sum + spanCount, 0)).toBe(300_000);
     expect(
-      new RecentExports().add(
+      new RecentExportTracker().add(
         asIndex(1),
         nowMs,
         encodeExports([{ ...listed, isSecondTry: false, spanCount: 300_000 }]),
@@ -126,7 +126,7 @@ describe('export list', () => {
 });
 
 test('an export is new again after ten minutes, but one that a gateway sent to two cells always counts as resent', () => {
-  const recent = new RecentExports();
+  const recent = new RecentExportTracker();
   const encodeList = (isSecondTry = false): Uint8Array =>
     encodeExports([{ fingerprint: 7 as Fingerprint, spanCount: 5, isContinuation: false, isSecondTry }]);
   expect(recent.add(asIndex(1), nowMs, encodeList())).toEqual([]);

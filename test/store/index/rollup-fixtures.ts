@@ -132,7 +132,7 @@ export function buildBlockRollups(spans: readonly RollupSpan[]): BlockRollups {
     internColumn('to'),
   ];
   const writer = new ByteWriter();
-  writer.strings([...stringIds.keys()]);
+  writer.writeStrings([...stringIds.keys()]);
   let bucketsEnd = 0;
   const columns = {
     deploymentService,
@@ -151,5 +151,5 @@ export function buildBlockRollups(spans: readonly RollupSpan[]): BlockRollups {
     bucket: Uint16Array.from(rows.flatMap(({ buckets }) => buckets.map(([bucket]) => bucket))),
     counts: Uint32Array.from(rows.flatMap(({ buckets }) => buckets.map(([, bucketSpans]) => bucketSpans.length))),
   };
-  return new BlockRollups(columns, new VarintReader(writer.bytes).stringColumn());
+  return new BlockRollups(columns, new VarintReader(writer.bytes).readStringColumn());
 }

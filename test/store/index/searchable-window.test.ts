@@ -13,7 +13,7 @@ test('a window that lost its time record still matches spans from a clock that i
   node.machine.disk.keyValue('index').apply([{ key: toByteKey(timesKey(0)), value: undefined }], true);
   await node.crash();
 
-  const [window] = node.indexer.searchableAbove(node.base);
+  const [window] = node.indexer.getSearchableWindowsAfter(node.base);
   const summary = await node.machine.wait(window?.summary(unlimited) ?? Promise.resolve(null));
   expect(summary?.isComplete).toBe(false);
   const fromNs = BigInt(nowMs + 3_600_000) * 1_000_000n;

@@ -31,7 +31,7 @@ test('scans the windows after a flush, not on every wakeup', async () => {
   const wakeRepeatedly = async (): Promise<void> => {
     for (let i = 0; i < 10; i += 1) {
       backfill.wake();
-      await backfill.idle();
+      await backfill.waitUntilIdle();
     }
   };
   await wakeRepeatedly();

@@ -14,12 +14,12 @@ function createFailingReader({ failures }: { readonly failures: number }): {
 } {
   const record = addRecordChecksum(summaryKey(7), new WindowSummary().encode(realCodec));
   let readCount = 0;
-  const get = async (): Promise<Uint8Array[]> => {
+  const readRecords = async (): Promise<Uint8Array[]> => {
     readCount += 1;
     if (readCount <= failures) throw new Error('the disk is gone');
     return [record];
   };
-  return { reader: new SummaryReader({ codec: realCodec, get }), getReadCount: () => readCount };
+  return { reader: new SummaryReader({ codec: realCodec, readRecords }), getReadCount: () => readCount };
 }
 const window = { number: 7 };
 
@@ -48,7 +48,7 @@ function createCachingReader({ cachedWindows }: { readonly cachedWindows: number
   const reader = new SummaryReader({
     codec: realCodec,
     maxCacheBytes: cachedWindows * memoryBytes,
-    get: async ([key = new Uint8Array()]) => {
+    readRecords: async ([key = new Uint8Array()]) => {
       readWindows.push(parseWindowNumber(key));
       return [addRecordChecksum(key, record)];
     },
@@ -76,7 +76,7 @@ test('concurrent requests share one read, even if the summary is not cached', as
 
 test('ignores the trailing counts of a summary written by version 0.3', () => {
   const summary = new WindowSummary();
-  summary.addUnknown(asIndex(7), 1_000);
+  summary.addUnknownBlock(asIndex(7), 1_000);
   const columns = summary.encodeColumns();
   // One row: minute 5, series 0, and a single count of 9 spans in bucket 3.
   const legacyColumns = Buffer.concat([columns.subarray(0, -1), Buffer.from([1, 5, 0, 3, 1, 9])]);

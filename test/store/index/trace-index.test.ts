@@ -399,8 +399,8 @@ describe('index scanner', () => {
   test('the digest does not depend on window boundaries, but changes if a posting is missing', async () => {
     const computeDigest = async (blocks: Blocks, windowTraces: number, reopenedAt = 0): Promise<string> => {
       const { index, machine } = await buildIndex(blocks, windowTraces, reopenedAt);
-      const digest = await machine.wait(index.scanner.digest(asIndex(2), asIndex(25)));
-      return `${digest.toString()} ${digest.count}`;
+      const digest = await machine.wait(index.scanner.computeDigest(asIndex(2), asIndex(25)));
+      return `${digest.toString()} ${digest.pairCount}`;
     };
     const expectedDigest = await computeDigest(sampleBlocks, 6);
     expect(await computeDigest(sampleBlocks, 1_000)).toBe(expectedDigest);
@@ -613,14 +613,14 @@ describe('trimmed trace index', () => {
 
   test('lets a running digest finish before deleting its keys', async () => {
     const { machine, index } = await createTenWindows();
-    const expectedDigest = await machine.wait(index.scanner.digest(asIndex(0), asIndex(30)));
-    const digest = index.scanner.digest(asIndex(0), asIndex(30));
+    const expectedDigest = await machine.wait(index.scanner.computeDigest(asIndex(0), asIndex(30)));
+    const digest = index.scanner.computeDigest(asIndex(0), asIndex(30));
     index.trimTo(asIndex(30));
     expect(await machine.wait(index.maybeFlush())).toBe(true);
     expect((await machine.wait(digest)).toString()).toBe(expectedDigest.toString());
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 100 });
     expect(listWindowsOnDisk(machine)).toHaveLength(retainedWindows);
-    await expect(index.scanner.digest(asIndex(0), asIndex(30))).rejects.toThrow('begins at entry');
+    await expect(index.scanner.computeDigest(asIndex(0), asIndex(30))).rejects.toThrow('begins at entry');
   });
 
   test('resumes garbage collection after a reset interrupts it', async () => {

@@ -87,7 +87,7 @@ describe('corrupt index', () => {
 
   test('fails a search that spans the rebuild instead of returning partial results', async () => {
     const { machine, indexer } = await createIndexer(30);
-    const [window] = indexer.searchableAbove(emptyLog.index);
+    const [window] = indexer.getSearchableWindowsAfter(emptyLog.index);
     corruptIndex(machine);
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ afterEvent: () => !indexer.isRebuilding });
@@ -95,7 +95,7 @@ describe('corrupt index', () => {
       code: 'not-ready',
     });
     const summary = await machine.wait(
-      indexer.searchableAbove(emptyLog.index)[0]?.summary(unlimited) ?? Promise.resolve(null),
+      indexer.getSearchableWindowsAfter(emptyLog.index)[0]?.summary(unlimited) ?? Promise.resolve(null),
     );
     expect(summary?.blocks.length).toBeGreaterThan(0);
   });
@@ -103,7 +103,7 @@ describe('corrupt index', () => {
   test('does not reuse a summary that a search was reading during the rebuild', async () => {
     const { machine, indexer } = await createIndexer(30);
     const rebuilt = Promise.withResolvers<void>();
-    const pendingSummary = indexer.searchableAbove(emptyLog.index)[0]?.summary(async (read) => {
+    const pendingSummary = indexer.getSearchableWindowsAfter(emptyLog.index)[0]?.summary(async (read) => {
       const record = await read();
       await rebuilt.promise;
       return record;
@@ -114,7 +114,7 @@ describe('corrupt index', () => {
     await machine.scheduler.run({ afterEvent: () => !indexer.isRebuilding });
     rebuilt.resolve();
     await expect(machine.wait(pendingSummary ?? Promise.resolve(null))).rejects.toMatchObject({ code: 'not-ready' });
-    const [window] = indexer.searchableAbove(emptyLog.index);
+    const [window] = indexer.getSearchableWindowsAfter(emptyLog.index);
     const summary = await machine.wait(window?.summary(unlimited) ?? Promise.resolve(null));
     expect(summary?.blocks.map(({ index }) => index)).toEqual(
       Array.from({ length: window?.last ?? 0 }, (_, i) => i + 1),
@@ -305,7 +305,7 @@ describe('log base (invariant X11)', () => {
     expect(indexer.windows[0]?.first).toBe(19);
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
     await expect(indexer.digest(asIndex(5), asIndex(30))).rejects.toMatchObject({ code: 'not-ready' });
-    expect((await log.machine.wait(indexer.digest(asIndex(20), asIndex(30)))).count).toBe(10);
+    expect((await log.machine.wait(indexer.digest(asIndex(20), asIndex(30)))).pairCount).toBe(10);
     expect(log.messages).toEqual([]);
   });
 
@@ -381,7 +381,7 @@ describe('log base (invariant X11)', () => {
       log.apply(indexer, 20);
       await log.machine.wait(indexer.maybeFlush());
       const digest = indexer.digest(asIndex(0), asIndex(20)).then(
-        ({ count }) => count,
+        ({ pairCount }) => pairCount,
         (error: unknown) => (error instanceof QuorateError ? error.code : error),
       );
       await log.machine.runEvents(events);

@@ -7,7 +7,7 @@ import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { Codec } from '../../../platform/codec.ts';
 import { BlockReader, type SliceRange } from '../../../store/blocks/block-reader.ts';
 import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
-import { noId, type Scope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
+import { noId, type BlockScope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../../store/blocks/span-cursor.ts';
 
 /** A span whose encoded message is raw[start, end). */
@@ -26,7 +26,7 @@ export interface SpanRow {
 
 export interface RowGroup {
   readonly rows: readonly SpanRow[];
-  readonly scopes: readonly Scope[];
+  readonly scopes: readonly BlockScope[];
 }
 
 const [traceIdBytes, timeBytes, spanIdBytes] = [16, 8, 8];
@@ -52,7 +52,7 @@ class RowGroupBuilder {
     return this.#sizeBytes;
   }
 
-  internScope(scope: Scope): number {
+  internScope(scope: BlockScope): number {
     const existingIndex = this.#scopes.find(scope);
     if (existingIndex !== noId) return existingIndex;
     this.#sizeBytes += scope.resourceBytes.length + scope.scopeBytes.length;
@@ -125,7 +125,7 @@ export interface RawSpan {
   readonly end: number;
   /** An index into `scopes`, which all spans of a batch share. */
   readonly scope: number;
-  readonly scopes: readonly Scope[];
+  readonly scopes: readonly BlockScope[];
 }
 
 export type SpanBatch = Iterable<RawSpan>;

@@ -1,7 +1,7 @@
 /** The resource and scope columns. Each span row repeats the values of its scope and resource. */
 import { readScope } from '../../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
-import type { Scope } from '../../../store/blocks/scope-table.ts';
+import type { BlockScope } from '../../../store/blocks/scope-table.ts';
 import { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 
 type Attribute = readonly [key: Buffer, value: Buffer];
@@ -18,7 +18,7 @@ export interface ScopeValues {
   readonly scopeBytes: Uint8Array;
 }
 
-export function toScopeValues(encodedScope: Scope): ScopeValues {
+export function toScopeValues(encodedScope: BlockScope): ScopeValues {
   const { resource, scope } = readScope(encodedScope);
   const encodeAttributes = (pairs: typeof scope.attributes): readonly Attribute[] =>
     pairs.map(([key, value]) => [Buffer.from(key), Buffer.from(formatAttributeValue(value))]);

@@ -5,7 +5,7 @@
 import { type Data, type RecordBatch, tableFromIPC } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { nsPerUs } from '../../../common/units.ts';
-import { noId, type Scope, ScopeTable } from '../../../store/blocks/scope-table.ts';
+import { noId, type BlockScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import type { TombstoneSet } from '../../../store/tombstone-set.ts';
 import { getParquetLibrary } from './parquet.ts';
 import type { SpanBatch, RawSpan } from './row-groups.ts';
@@ -101,7 +101,7 @@ class StoredBatch {
     for (let row = 0; row < this.#rows.numRows; row += 1) {
       traceId.write(columns.traceId.at(row).toString('latin1'), 'hex');
       if (excludedTraces.has(traceId)) continue;
-      const rowScope: Scope = { resourceBytes: resource.at(row), scopeBytes: scope.at(row) };
+      const rowScope: BlockScope = { resourceBytes: resource.at(row), scopeBytes: scope.at(row) };
       const existingIndex = scopeTable.find(rowScope);
       const rowForm = formColumn.at(row).toString('latin1');
       const raw = rowForm === '' ? rawBytesColumn.at(row) : Buffer.from(rebuilder.rebuild(rowForm, columns, row));

@@ -193,12 +193,12 @@ export function addName(start: usize, end: usize, bits: i32): void {
 }
 
 /**
- * The start, end and service of each attribute that is an array or is not canonical. The host (summarizer.ts) adds
- * their values individually.
+ * The list of deferred attributes: the start, end and service of each attribute that is an array or is not canonically
+ * encoded. The host (summarizer.ts) adds their values individually.
  */
 export let rare: usize = 0;
 let rareCapacity: i32 = 0;
-/** The host resets this count to 0. */
+/** The length of the `rare` list. The host resets it to 0 after processing the list. */
 export let rareSize: i32 = 0;
 
 /** Adds the KeyValue in [start, end). */

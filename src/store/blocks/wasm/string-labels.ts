@@ -48,7 +48,7 @@ function readStringValue(start: usize, end: usize): void {
   }
 }
 
-/** Fast rejection: true if the KeyValue starts with a key of a different length, as nearly all do. */
+/** Fast rejection: true if the KeyValue starts with a key whose length differs from `length`, as nearly all keys do. */
 @inline
 function hasDifferentKeyLength(start: usize, length: i32): bool {
   return load<u8>(start) === keyTag && <i32>load<u8>(start + 1) !== length;

@@ -13,7 +13,7 @@ import {
   parentSpanIdTag, startTimeTag, statusCodeTag, statusTag,
 } from '../../../otlp/span-tags';
 import {
-  anyDeployment, durationBuckets, labelsPerDeployment, maxNameBytes, nameEntryBytes, overflowAddress, rootBit, statusBit,
+  anyDeployment, durationBucketCount, labelsPerDeployment, maxNameBytes, nameEntryBytes, overflowAddress, rootBit, statusBit,
 } from '../summary-constants';
 import { addAttribute, addAttributes, resetAttributes } from './attributes';
 import { cursor, hashBytes, readVarint, skipValue } from './bytes';
@@ -53,8 +53,8 @@ export const endBucket: usize = memory.data(1_025, 8);
 let hasRollups: bool = false;
 export let seriesSize: i32 = 0;
 let addressesSize: i32 = 0;
-// The range of span start times near the block time, and of all others, in ns since the Unix epoch. A range is empty if
-// min > max.
+// The range of span start times near the block time (`near`), and the range of all other start times (`far`), in ns
+// since the Unix epoch. A range is empty if min > max.
 export let nearMin: u64 = 0;
 export let nearMax: u64 = 0;
 export let farMin: u64 = 0;
@@ -295,7 +295,7 @@ function countInSeries(series: usize, ns: u64): void {
   store<u8>(frames + series, load<u8>(frames + series) | <u8>frameBit);
   // Bucket k covers (2^(k-1), 2^k] ns, and bucket 0 covers up to 1 ns.
   const bucket = ns <= 1 ? 0 : 64 - <usize>clz<u64>(ns - 1);
-  const counter = counts + ((series * durationBuckets + bucket) << 2);
+  const counter = counts + ((series * durationBucketCount + bucket) << 2);
   store<u32>(counter, load<u32>(counter) + 1);
   store<u8>(firstBucket + series, <u8>min<i32>(load<u8>(firstBucket + series), <i32>bucket));
   store<u8>(endBucket + series, <u8>max<i32>(load<u8>(endBucket + series), <i32>bucket + 1));
@@ -319,8 +319,8 @@ export function begin(firstNearMs: f64, lastNearMs: f64, withRollups: bool): voi
   }
   memory.fill(longestNs, 0, 8 * <usize>(seriesSize + 1));
   memory.fill(frames, 0, <usize>(seriesSize + 1));
-  memory.fill(counts, 0, 4 * <usize>(durationBuckets * (seriesSize + 1)));
-  memory.fill(firstBucket, <u8>durationBuckets, <usize>(maxNames + 1));
+  memory.fill(counts, 0, 4 * <usize>(durationBucketCount * (seriesSize + 1)));
+  memory.fill(firstBucket, <u8>durationBucketCount, <usize>(maxNames + 1));
   memory.fill(endBucket, 0, <usize>(maxNames + 1));
   memory.fill(seriesSlots, 0, 2 * nameSlots);
   resetAttributes();
