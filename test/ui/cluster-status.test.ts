@@ -5,7 +5,7 @@ import {
   getLeaderlessIntervals,
   listClusterEvents,
   getLeaderIntervals,
-  type ClusterHistory,
+  type ClusterHistoryResponse,
   getConnectedIntervals,
 } from '../../ui/views/cluster/cluster-history.ts';
 import { describeFailureImpact, evaluateQuorum } from '../../ui/views/cluster/failure-impact.ts';
@@ -107,7 +107,7 @@ describe('what-if analysis', () => {
   });
 });
 
-const history: ClusterHistory = {
+const history: ClusterHistoryResponse = {
   sinceMs: 1_000,
   toMs: 20_000,
   stepMs: 1_000,

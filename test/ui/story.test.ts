@@ -8,7 +8,7 @@ import {
   summarizeStory,
   getTimeRange,
   summarizeTurn,
-  sumTokens,
+  sumStoryTokens,
   type StoryTrace,
 } from '../../ui/views/story/turn-summary.ts';
 import { decodeTurnSpans } from '../support/agents/read-spans.ts';
@@ -100,7 +100,7 @@ test('summarizes the turns, failures and token usage', () => {
   expect(summarizeStory(allFailed)).toMatch(/^support gave no answer in/);
   expect(summarizeTurn(allFailed[3] ?? { steps: [] }).modelError).toBe('503');
   expect(summarizeStory([...traces.slice(0, 3), ...allFailed.slice(3)])).toMatch(/^support answered 3 of 4 times in/);
-  expect(sumTokens(traces).read).toBe(traces.reduce((sum, { tokens }) => sum + tokens.read, 0));
+  expect(sumStoryTokens(traces).read).toBe(traces.reduce((sum, { tokens }) => sum + tokens.read, 0));
   expect(getTimeRange([])).toEqual({ from: '0', to: '1' });
 });
 

@@ -9,7 +9,7 @@ import {
   type ComparedTrace,
   countSignificantLines,
 } from '../../../ui/views/compare/latency-breakdown.ts';
-import { computeCommonLengthNs, buildCallContext } from '../../../ui/views/compare/call-context.ts';
+import { computeCommonExtentNs, buildCallContext } from '../../../ui/views/compare/call-context.ts';
 import { describeDifference } from '../../../ui/views/compare/comparison-summary.ts';
 import { type SpanSpec, createTrace } from '../trace/fixtures.ts';
 
@@ -115,7 +115,7 @@ test('aligns the context of a call in both traces, and shows the caller where th
   const slowContext = buildCallContext(slow, selects.a);
   expect(slowContext.rows.span).toEqual([0, 1, 2, 3]);
   // The cursor is on the longer of the two calls.
-  expect([slowContext.cursor, slowContext.lengthNs]).toEqual([2, 100e6]);
+  expect([slowContext.cursor, slowContext.extentNs]).toEqual([2, 100e6]);
   const missing = buildCallContext(fast, mail.b);
   expect([missing.rows.span, missing.cursor]).toEqual([[0, 1], noIndex]);
   // The context of a deeply nested call starts at its caller.
@@ -135,21 +135,21 @@ test('aligns the context of a call in both traces, and shows the caller where th
 
 test('fits the time scale to the call, even if one trace lacks it', () => {
   expect(
-    computeCommonLengthNs([
-      { cursor: 1, lengthNs: 50 },
-      { cursor: 2, lengthNs: 9_000 },
+    computeCommonExtentNs([
+      { cursor: 1, extentNs: 50 },
+      { cursor: 2, extentNs: 9_000 },
     ]),
   ).toBe(9_000);
   expect(
-    computeCommonLengthNs([
-      { cursor: 1, lengthNs: 50 },
-      { cursor: noIndex, lengthNs: 200 },
+    computeCommonExtentNs([
+      { cursor: 1, extentNs: 50 },
+      { cursor: noIndex, extentNs: 200 },
     ]),
   ).toBe(200);
   expect(
-    computeCommonLengthNs([
-      { cursor: noIndex, lengthNs: 9_000 },
-      { cursor: 1, lengthNs: 50 },
+    computeCommonExtentNs([
+      { cursor: noIndex, extentNs: 9_000 },
+      { cursor: 1, extentNs: 50 },
     ]),
   ).toBe(500);
 });

@@ -2,15 +2,15 @@
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { toOperationParameters, findSelectedRow, buildOperationRows } from '../../../ui/views/services/operations.ts';
-import { formatOperation, type TrimmedRates, type Series } from '../../../ui/views/services/rates.ts';
+import { formatOperationLabel, type TrimmedRates, type RateSeries } from '../../../ui/views/services/rates.ts';
 import { buildCallQuery } from '../../../ui/views/services/call-query.ts';
 
-const createSeries = (name: string, kind: string, to = ''): Series => ({
+const createSeries = (name: string, kind: string, to = ''): RateSeries => ({
   ...{ name, kind, to, calls: [9], errors: [0], durations: [[]] },
   fineDurations: [null],
 });
 const rates: TrimmedRates = {
-  ...{ fromMs: 0, stepMs: 60_000, lengthMs: 60_000, firstMs: 0, summarisedFrom: null },
+  ...{ fromMs: 0, stepMs: 60_000, durationMs: 60_000, firstMs: 0, summarisedFrom: null },
   series: [
     createSeries('GET', 'client', 'bureau.example'),
     createSeries('GET', 'client', 'customers.bank.svc'),
@@ -21,7 +21,7 @@ const rates: TrimmedRates = {
 const filterRows = (find: string) => buildOperationRows(rates, 60_000, { find, order: 'name' });
 
 test('lists calls to different servers in separate rows', () => {
-  expect(filterRows('').map(({ summary }) => formatOperation(summary))).toEqual([
+  expect(filterRows('').map(({ summary }) => formatOperationLabel(summary))).toEqual([
     ...['GET', 'GET → bureau.example', 'GET → customers.bank.svc', 'GET'],
   ]);
   expect(filterRows('bureau')).toHaveLength(1);

@@ -8,7 +8,7 @@ import {
   formatRate,
   type SeriesSummary,
   summarizeSeries,
-  type Series,
+  type RateSeries,
   formatPercent,
   trimRates,
 } from '../../../ui/views/services/rates.ts';
@@ -17,14 +17,14 @@ import { buildCallQuery } from '../../../ui/views/services/call-query.ts';
 import { findDeployments, getVersionLifetimes } from '../../../ui/views/services/versions.ts';
 
 const minuteMs = 60_000;
-const createRates = (...series: readonly Series[]): CallRates => ({
+const createRates = (...series: readonly RateSeries[]): CallRates => ({
   fromMs: 0,
   stepMs: minuteMs,
   series,
   summarisedFrom: null,
 });
 /** Creates a series in which every call falls into the duration bucket `bucket`. */
-const createSeries = (name: string, calls: readonly number[], errors: readonly number[], bucket = 20): Series => ({
+const createSeries = (name: string, calls: readonly number[], errors: readonly number[], bucket = 20): RateSeries => ({
   name,
   calls,
   errors,
@@ -36,7 +36,7 @@ test('does not show the current, partial minute as a drop in rate', () => {
   const cart = createSeries('cart', [60, 60, 30, 0], [0, 6, 3, 0]);
   const half = trimRates(createRates(cart), 2.5 * minuteMs);
   expect(toRatesPerSecond(half.series[0]?.calls ?? [], half)).toEqual([1, 1, 1]);
-  expect(summarizeSeries(half.series[0] as Series, half.lengthMs)).toMatchObject({
+  expect(summarizeSeries(half.series[0] as RateSeries, half.durationMs)).toMatchObject({
     total: 150,
     failed: 9,
     perSecond: 1,
@@ -45,10 +45,10 @@ test('does not show the current, partial minute as a drop in rate', () => {
   expect(toRatesPerSecond(justStarted.series[0]?.calls ?? [], justStarted)).toEqual([1, 1]);
   // The browser's clock is behind the node's.
   const early = trimRates(createRates(cart), -minuteMs);
-  expect(early.lengthMs).toBeGreaterThan(0);
+  expect(early.durationMs).toBeGreaterThan(0);
 });
 
-const toRates = (...series: readonly Series[]): SeriesSummary[] =>
+const toRates = (...series: readonly RateSeries[]): SeriesSummary[] =>
   series.map((item) => summarizeSeries(item, item.calls.length * minuteMs));
 
 test('blames a version only if it fails while the others do not', () => {
@@ -79,7 +79,7 @@ test('ranks 400 failures in 1,000 calls above one failure in two', () => {
 });
 
 test('detects a slowdown in the last quarter of the period, given enough calls', () => {
-  const createSlowingSeries = (name: string, calls: number): Series => {
+  const createSlowingSeries = (name: string, calls: number): RateSeries => {
     const fast = createSeries(name, Array<number>(6).fill(calls), Array<number>(6).fill(0), 20);
     const slow = createSeries(name, [calls, calls], [0, 0], 23);
     return {
@@ -139,7 +139,7 @@ test('detects deployments and rollbacks', () => {
 });
 
 test("derives each version's lifetime from its first and last span", () => {
-  const version = (name: string, ...calls: readonly number[]): Series => {
+  const version = (name: string, ...calls: readonly number[]): RateSeries => {
     return { name, calls, errors: [], durations: [], fineDurations: [] };
   };
   const series = [version('2.4', 9, 0, 5, 0), version('', 1, 1, 1, 1), version('2.5', 0, 0, 1, 7)];

@@ -4,16 +4,16 @@
 import { formatDuration } from '../../format.ts';
 
 /** Response of `GET /api/v1/cluster/history` (docs/http.md). */
-export interface ClusterHistory {
+export interface ClusterHistoryResponse {
   readonly sinceMs: number;
   readonly toMs: number;
   readonly stepMs: number;
   readonly spans: readonly number[];
-  readonly leaders: readonly LeaderRecord[];
+  readonly leaders: readonly LeaderChange[];
   readonly changes: readonly ClusterChange[];
 }
 
-export interface LeaderRecord {
+export interface LeaderChange {
   readonly atMs: number;
   readonly term: number;
   readonly leader: string;
@@ -37,40 +37,48 @@ export interface ClusterChange {
 export const formatMs = (ms: number): string =>
   ms < 999.5 ? `${ms < 9.95 ? Number(ms.toFixed(1)) : Math.round(ms)} ms` : formatDuration(ms * 1e6);
 
-export interface Interval {
+export interface TimeInterval {
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** Returns the intervals in which `node` was the leader. `stalledMs` is how long the current leader has been silent. */
+/**
+ * Returns the intervals in which the node was the leader. `stalledMs` is how long the current leader has been silent.
+ */
 export function getLeaderIntervals(
-  node: string,
-  { leaders, toMs }: ClusterHistory,
+  nodeId: string,
+  { leaders, toMs }: ClusterHistoryResponse,
   stalledMs: number | null,
-): Interval[] {
+): TimeInterval[] {
   return leaders.flatMap(({ leader, atMs }, index) => {
-    const next = leaders[index + 1];
-    const endMs = next === undefined ? toMs - (stalledMs ?? 0) : next.atMs - (next.gapMs ?? 0);
-    return leader === node ? [{ fromMs: atMs, toMs: Math.max(atMs, endMs) }] : [];
+    const nextRecord = leaders[index + 1];
+    const endMs = nextRecord === undefined ? toMs - (stalledMs ?? 0) : nextRecord.atMs - (nextRecord.gapMs ?? 0);
+    return leader === nodeId ? [{ fromMs: atMs, toMs: Math.max(atMs, endMs) }] : [];
   });
 }
 
 /** Returns the intervals without a leader. Leadership transfers are excluded: they are brief and lose nothing. */
-export function getLeaderlessIntervals({ leaders, toMs }: ClusterHistory, stalledMs: number | null): Interval[] {
-  const pastIntervals = leaders.flatMap(({ atMs, gapMs, why }) =>
-    gapMs === null || why !== null ? [] : [{ fromMs: atMs - gapMs, toMs: atMs }],
+export function getLeaderlessIntervals(
+  { leaders, toMs }: ClusterHistoryResponse,
+  stalledMs: number | null,
+): TimeInterval[] {
+  const pastIntervals = leaders.flatMap(({ atMs, gapMs, why: transferReason }) =>
+    gapMs === null || transferReason !== null ? [] : [{ fromMs: atMs - gapMs, toMs: atMs }],
   );
   return stalledMs === null ? pastIntervals : [...pastIntervals, { fromMs: toMs - stalledMs, toMs }];
 }
 
-/** Returns the intervals in which the reporting node was connected to `node`. A node is always connected to itself. */
+/**
+ * Returns the intervals in which the reporting node was connected to the given node. A node is always connected to
+ * itself.
+ */
 export function getConnectedIntervals(
-  node: string,
-  { changes, sinceMs, toMs }: ClusterHistory,
+  nodeId: string,
+  { changes, sinceMs, toMs }: ClusterHistoryResponse,
   isConnected: boolean,
-): Interval[] {
-  const connectionChanges = changes.filter((change) => change.about === 'connection' && change.node === node);
-  const intervals: Interval[] = [];
+): TimeInterval[] {
+  const connectionChanges = changes.filter((change) => change.about === 'connection' && change.node === nodeId);
+  const intervals: TimeInterval[] = [];
   let upSinceMs =
     connectionChanges[0] === undefined
       ? isConnected
@@ -79,9 +87,9 @@ export function getConnectedIntervals(
       : connectionChanges[0].from === 'up'
         ? sinceMs
         : null;
-  for (const { atMs, to } of connectionChanges) {
-    if (upSinceMs !== null && to !== 'up') intervals.push({ fromMs: upSinceMs, toMs: atMs });
-    upSinceMs = to === 'up' ? (upSinceMs ?? atMs) : null;
+  for (const { atMs, to: newState } of connectionChanges) {
+    if (upSinceMs !== null && newState !== 'up') intervals.push({ fromMs: upSinceMs, toMs: atMs });
+    upSinceMs = newState === 'up' ? (upSinceMs ?? atMs) : null;
   }
   return upSinceMs === null ? intervals : [...intervals, { fromMs: upSinceMs, toMs }];
 }
@@ -107,61 +115,80 @@ const disconnectToleranceMs = 1_000;
 
 /** Returns the events, newest first. `selfId` is the ID of the reporting node. */
 export function listClusterEvents(
-  { leaders, changes }: ClusterHistory,
+  { leaders, changes }: ClusterHistoryResponse,
   selfId: string,
   mode: 'cp' | 'ap',
 ): ClusterEvent[] {
   const explainedChanges = new Set<ClusterChange>();
-  const elections = leaders.flatMap(({ atMs, term, leader, before, gapMs, why }, index): ClusterEvent[] => {
-    if (before === null || gapMs === null) return [];
-    const gap = formatMs(gapMs);
-    const outage = mode === 'cp' ? `${gap} without an acknowledgement` : `${gap} in which nothing was copied`;
-    if (before === leader) {
-      const isSameTerm = leaders[index - 1]?.term === term;
-      const text = isSameTerm ? `${selfId} had lost touch with ${leader}` : `${leader} was elected again`;
-      return [{ atMs, isGood: false, text: `${text}. ${outage}.` }];
-    }
-    if (why !== null)
-      return [{ atMs, isGood: true, text: `${before} handed over to ${leader}, ${transferReasons[why]}. ${outage}.` }];
-    const disconnect = changes.findLast(
-      (change) =>
-        change.about === 'connection' &&
-        change.node === before &&
-        change.to === 'down' &&
-        change.atMs <= atMs + disconnectToleranceMs &&
-        change.atMs >= atMs - gapMs - disconnectToleranceMs,
-    );
-    if (disconnect !== undefined) explainedChanges.add(disconnect);
-    const cause = disconnect === undefined ? `${before} no longer led` : `${before} was gone`;
-    return [{ atMs, isGood: false, text: `${cause}, and ${leader} was elected. ${outage}.` }];
-  });
+  const elections = leaders.flatMap(
+    ({ atMs, term, leader, before: previousLeader, gapMs, why: transferReason }, index): ClusterEvent[] => {
+      if (previousLeader === null || gapMs === null) return [];
+      const gapLabel = formatMs(gapMs);
+      const outage =
+        mode === 'cp' ? `${gapLabel} without an acknowledgement` : `${gapLabel} in which nothing was copied`;
+      if (previousLeader === leader) {
+        const isSameTerm = leaders[index - 1]?.term === term;
+        const text = isSameTerm ? `${selfId} had lost touch with ${leader}` : `${leader} was elected again`;
+        return [{ atMs, isGood: false, text: `${text}. ${outage}.` }];
+      }
+      if (transferReason !== null)
+        return [
+          {
+            atMs,
+            isGood: true,
+            text: `${previousLeader} handed over to ${leader}, ${transferReasons[transferReason]}. ${outage}.`,
+          },
+        ];
+      const disconnect = changes.findLast(
+        (change) =>
+          change.about === 'connection' &&
+          change.node === previousLeader &&
+          change.to === 'down' &&
+          change.atMs <= atMs + disconnectToleranceMs &&
+          change.atMs >= atMs - gapMs - disconnectToleranceMs,
+      );
+      if (disconnect !== undefined) explainedChanges.add(disconnect);
+      const cause = disconnect === undefined ? `${previousLeader} no longer led` : `${previousLeader} was gone`;
+      return [{ atMs, isGood: false, text: `${cause}, and ${leader} was elected. ${outage}.` }];
+    },
+  );
   const otherEvents = changes
     .filter((change) => !explainedChanges.has(change))
     .map((change) => ({ ...describeChange(change), atMs: change.atMs }));
   return [...elections, ...otherEvents].toSorted((a, b) => b.atMs - a.atMs);
 }
 
-function describeChange({ about, node, from, to }: ClusterChange): Omit<ClusterEvent, 'atMs'> {
-  switch (about) {
+function describeChange({
+  about: changeKind,
+  node: nodeId,
+  from: oldState,
+  to: newState,
+}: ClusterChange): Omit<ClusterEvent, 'atMs'> {
+  switch (changeKind) {
     case 'connection':
-      return to === 'up' ? { text: `${node} is back.`, isGood: true } : { text: `${node} is gone.`, isGood: false };
+      return newState === 'up'
+        ? { text: `${nodeId} is back.`, isGood: true }
+        : { text: `${nodeId} is gone.`, isGood: false };
     case 'member':
-      if (to === null) return { text: `${node} was removed from the cluster.`, isGood: true };
-      if (to === 'voter') return { text: `${node} has caught up, and votes now.`, isGood: true };
-      return { text: from === null ? `${node} joins, and copies the log.` : `${node} votes no longer.`, isGood: true };
-    case 'space':
-      if (to === 'ample') return { text: `${node} has enough disk space again.`, isGood: true };
+      if (newState === null) return { text: `${nodeId} was removed from the cluster.`, isGood: true };
+      if (newState === 'voter') return { text: `${nodeId} has caught up, and votes now.`, isGood: true };
       return {
-        text: `The disk of ${node} is ${to === 'low' ? 'nearly full, so it takes no exports' : 'full'}: free some space.`,
+        text: oldState === null ? `${nodeId} joins, and copies the log.` : `${nodeId} votes no longer.`,
+        isGood: true,
+      };
+    case 'space':
+      if (newState === 'ample') return { text: `${nodeId} has enough disk space again.`, isGood: true };
+      return {
+        text: `The disk of ${nodeId} is ${newState === 'low' ? 'nearly full, so it takes no exports' : 'full'}: free some space.`,
         isGood: false,
       };
     case 'clock':
-      return to === 'right'
-        ? { text: `The clock of ${node} is right again.`, isGood: true }
-        : { text: to ?? '', isGood: false };
+      return newState === 'right'
+        ? { text: `The clock of ${nodeId} is right again.`, isGood: true }
+        : { text: newState ?? '', isGood: false };
     case 'mode':
-      return { text: `${node} acknowledges in mode ${to} now.`, isGood: true };
+      return { text: `${nodeId} acknowledges in mode ${newState} now.`, isGood: true };
     default:
-      return about satisfies never;
+      return changeKind satisfies never;
   }
 }

@@ -2,7 +2,7 @@
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { formatBytes, formatCount } from '../../format.ts';
 import { formatMs } from './cluster-history.ts';
-import { joinNames, getQuorumSize, evaluateQuorum, describeFaultTolerance } from './failure-impact.ts';
+import { joinNames, computeQuorumSize, evaluateQuorum, describeFaultTolerance } from './failure-impact.ts';
 
 /**
  * Whether the configuration lists the node as a voter. A node that lost its disk stays listed, but cannot vote until it
@@ -26,34 +26,36 @@ export interface ClusterSummary {
 }
 
 /**
- * Describes the leader, the meaning and latency of an acknowledgement, and the fault tolerance. `leaderSince` is the
- * formatted time of the last election.
+ * Describes the leader, the meaning and latency of an acknowledgement, and the fault tolerance. `leaderSinceLabel` is
+ * the formatted time of the last election.
  */
-export function describeCluster(cluster: ClusterInfo, leaderSince: string | null): ClusterSummary {
+export function describeCluster(cluster: ClusterInfo, leaderSinceLabel: string | null): ClusterSummary {
   const { mode, id, acks, voterSets, members } = cluster;
   const downNodes = getUnavailableNodes(cluster);
   const leader = cluster.leader !== null && !downNodes.has(cluster.leader) ? cluster.leader : null;
   const { hasQuorum, faultTolerance, shortfall, liveVoters } = evaluateQuorum(voterSets, downNodes);
   const voterCount = new Set(voterSets.flat()).size;
   if (voterCount === 0) return { text: `${id} belongs to no cluster yet.`, outlook: '', isHealthy: false };
-  const latency =
+  const latencyClause =
     acks === null
       ? '.'
       : `: half of the time within ${formatMs(acks.p50Ms)}, 99 of 100 times within ${formatMs(acks.p99Ms)}.`;
   const leaderSentence =
-    leader === null ? 'No node leads.' : `${leader} leads${leaderSince === null ? '' : ` since ${leaderSince}`}.`;
+    leader === null
+      ? 'No node leads.'
+      : `${leader} leads${leaderSinceLabel === null ? '' : ` since ${leaderSinceLabel}`}.`;
   if (mode === 'ap') {
-    const backloggedMembers = members.filter(({ uncopied }) => (uncopied?.ageMs ?? 0) >= backlogWarningMs);
-    const sizes = backloggedMembers.map(
-      ({ id: node, uncopied }) =>
-        `${node} ${formatBytes(uncopied?.bytes ?? 0)}, the oldest ${formatMs(uncopied?.ageMs ?? 0)}`,
+    const backloggedMembers = members.filter(({ uncopied: backlog }) => (backlog?.ageMs ?? 0) >= backlogWarningMs);
+    const backlogLabels = backloggedMembers.map(
+      ({ id: node, uncopied: backlog }) =>
+        `${node} ${formatBytes(backlog?.bytes ?? 0)}, the oldest ${formatMs(backlog?.ageMs ?? 0)}`,
     );
     return {
-      text: `${leaderSentence} An export is acknowledged when the node that took it has it on disk${latency}`,
+      text: `${leaderSentence} An export is acknowledged when the node that took it has it on disk${latencyClause}`,
       outlook:
         backloggedMembers.length === 0
           ? 'The others have it within a second.'
-          : `Only there right now: ${sizes.join('; ')}.`,
+          : `Only there right now: ${backlogLabels.join('; ')}.`,
       isHealthy: backloggedMembers.length === 0 && leader !== null && hasQuorum,
     };
   }
@@ -69,12 +71,12 @@ export function describeCluster(cluster: ClusterInfo, leaderSince: string | null
       outlook: `Writes wait until ${joinNames(liveVoters, 'or')} is elected.`,
       isHealthy: false,
     };
-  const quorum =
+  const quorumLabel =
     voterSets.length > 1
       ? 'a majority of the old and of the new nodes'
-      : `${getQuorumSize(voterCount)} of ${voterCount} nodes`;
+      : `${computeQuorumSize(voterCount)} of ${voterCount} nodes`;
   return {
-    text: `${leaderSentence} An export is acknowledged when ${voterCount === 1 ? 'this one node has' : `${quorum} have`} it on disk${latency}`,
+    text: `${leaderSentence} An export is acknowledged when ${voterCount === 1 ? 'this one node has' : `${quorumLabel} have`} it on disk${latencyClause}`,
     outlook: voterCount === 1 ? 'No other node has a copy.' : describeFaultTolerance(faultTolerance),
     isHealthy: faultTolerance > 0 || voterCount === 1,
   };
@@ -88,7 +90,10 @@ export function getTransferBlocker({ leader }: ClusterInfo, { id, voter, connect
   return leader === null ? 'No node leads, so none can hand over' : null;
 }
 
-/** A removed node keeps running until an operator stops it. */
+/**
+ * Whether the member has been removed from the cluster. It is still reported, because it keeps running until an
+ * operator stops it.
+ */
 const isRemoved = (cluster: ClusterInfo, member: ClusterMember): boolean =>
   cluster.voterSets.length > 0 && !member.learner && !isInVoterSet(cluster, member);
 
@@ -101,7 +106,17 @@ const electionGraceMs = 3_000;
 
 /** Returns warnings and required actions for the operator, with commands in backticks. */
 export function getClusterNotes(cluster: ClusterInfo): string[] {
-  const { voterSets, ready, waiting, leader, stalledMs, applicants, unsettled, clockAlarm, members } = cluster;
+  const {
+    voterSets,
+    ready,
+    waiting: notReadyReason,
+    leader,
+    stalledMs,
+    applicants,
+    unsettled: undrainedMembers,
+    clockAlarm,
+    members,
+  } = cluster;
   // Most elections finish before a note could be read.
   const isBriefElection = leader === null && (stalledMs ?? 0) < electionGraceMs;
   return [
@@ -112,11 +127,15 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
           ? `${node} does not belong to the cluster any more: stop it, and delete its data.`
           : `${node} at ${peer} waits to be added: \`quorate cluster add ${node}\``,
     ),
-    ...(unsettled.length === 0
+    ...(undrainedMembers.length === 0
       ? []
-      : [`${joinNames(unsettled)} may still have spans from mode ap that the others lack. They are being copied.`]),
+      : [
+          `${joinNames(undrainedMembers)} may still have spans from mode ap that the others lack. They are being copied.`,
+        ]),
     ...(clockAlarm === null ? [] : [clockAlarm]),
-    ...(ready || waiting === null || isBriefElection ? [] : [`${waiting.charAt(0).toUpperCase()}${waiting.slice(1)}.`]),
+    ...(ready || notReadyReason === null || isBriefElection
+      ? []
+      : [`${notReadyReason.charAt(0).toUpperCase()}${notReadyReason.slice(1)}.`]),
   ];
 }
 
@@ -130,11 +149,11 @@ export const getWipedVoters = (cluster: ClusterInfo): ReadonlySet<string> =>
 
 /** Returns a short status such as `leads`, `follows` or `gone`. */
 export function describeRole(member: ClusterMember, cluster: ClusterInfo): string {
-  const { id, connected, role, voter, learner, replaces, recovering, ready } = member;
+  const { id, connected, role, voter, learner, replaces: replacedId, recovering, ready } = member;
   if (!connected) return 'gone';
   if (role === 'leader') return 'leads';
   if (!voter && isInVoterSet(cluster, member)) return 'has a new disk';
-  if (learner) return replaces === null || replaces === id ? 'is joining' : `replaces ${replaces}`;
+  if (learner) return replacedId === null || replacedId === id ? 'is joining' : `replaces ${replacedId}`;
   if (recovering === true) return 'gets lost entries';
   if (cluster.leader === null) return cluster.mode === 'ap' ? 'takes spans' : 'waits';
   return ready ? 'follows' : 'is not ready';
@@ -148,8 +167,11 @@ export function describeLag(member: ClusterMember, commitIndex: number): string 
   return `${formatCount(missingCount)} behind${behindMs === null || !connected ? '' : `, ${formatMs(behindMs)}`}`;
 }
 
-/** For a connected member, uses the reported lag, because its `lastIndex` is slightly staler than `commitIndex`. */
+/**
+ * Returns the number of committed entries that the member lacks. Uses the reported lag for a connected member, because
+ * its `lastIndex` is slightly staler than `commitIndex`.
+ */
 export const countMissingEntries = (
-  { connected, behind, lastIndex }: ClusterMember,
+  { connected, behind: reportedLag, lastIndex }: ClusterMember,
   commitIndex: number,
-): number | null => (connected || lastIndex === null ? behind : Math.max(0, commitIndex - lastIndex));
+): number | null => (connected || lastIndex === null ? reportedLag : Math.max(0, commitIndex - lastIndex));

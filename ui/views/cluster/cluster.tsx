@@ -15,7 +15,7 @@ import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { NodeDownBanner } from './node-down-banner.tsx';
 import { MemberList } from './member-list.tsx';
-import { listClusterEvents, type ClusterHistory } from './cluster-history.ts';
+import { listClusterEvents, type ClusterHistoryResponse } from './cluster-history.ts';
 import { HistoryChart } from './history-chart.tsx';
 import { describeFailureImpact } from './failure-impact.ts';
 import {
@@ -30,12 +30,12 @@ import {
 /** Short enough that a killed node shows as down within a second. */
 const fastPollIntervalMs = 500;
 
-/** An unstable cluster produces a long list of events. */
+/** The event list starts collapsed to this length, because an unstable cluster produces many events. */
 const initialEventCount = 12;
 
 interface ClusterSnapshot {
   readonly status: ClusterInfo;
-  readonly history: ClusterHistory | null;
+  readonly history: ClusterHistoryResponse | null;
   readonly atMs: number;
 }
 
@@ -44,9 +44,13 @@ export function ClusterView() {
   const latestStatus = clusterStatus.value === null ? null : excludeRemovedMembers(clusterStatus.value);
   const leaderKey =
     latestStatus === null ? '' : `${latestStatus.leader} ${latestStatus.term} ${latestStatus.stalledMs === null}`;
-  const history = useRequest(leaderKey, (signal) => getJson<ClusterHistory>('/api/v1/cluster/history', {}, signal), {
-    pollIntervalMs: 1_000,
-  });
+  const history = useRequest(
+    leaderKey,
+    (signal) => getJson<ClusterHistoryResponse>('/api/v1/cluster/history', {}, signal),
+    {
+      pollIntervalMs: 1_000,
+    },
+  );
   const [pausedSnapshot, setPausedSnapshot] = useState<ClusterSnapshot | null>(null);
   const liveSnapshot: ClusterSnapshot | null =
     latestStatus === null ? null : { status: latestStatus, history: history.value, atMs: Date.now() };
@@ -56,8 +60,10 @@ export function ClusterView() {
   const members = snapshot?.status.members ?? [];
   const simulatedDown = new Set((currentLocation.value.parameters['gone'] ?? '').split(',').filter((id) => id !== ''));
   const toggleSimulatedFailure = (id: string): void => {
-    const next = simulatedDown.has(id) ? [...simulatedDown].filter((other) => other !== id) : [...simulatedDown, id];
-    replaceParameters({ gone: next.length === 0 ? null : next.toSorted().join(',') });
+    const nextDownNodes = simulatedDown.has(id)
+      ? [...simulatedDown].filter((otherId) => otherId !== id)
+      : [...simulatedDown, id];
+    replaceParameters({ gone: nextDownNodes.length === 0 ? null : nextDownNodes.toSorted().join(',') });
   };
   const select = (row: number): void => {
     setIsConfirming(false);
@@ -156,7 +162,7 @@ function EventList({
   status,
   formatTimestamp,
 }: {
-  readonly history: ClusterHistory;
+  readonly history: ClusterHistoryResponse;
   readonly status: ClusterInfo;
   readonly formatTimestamp: (ms: number) => string;
 }) {
@@ -191,17 +197,17 @@ function EventList({
 /** Shows the time since the last acknowledgement while writes are stalled. */
 function StallTimer({ status, isPaused }: { readonly status: ClusterInfo; readonly isPaused: boolean }) {
   const textRef = useRef<HTMLSpanElement>(null);
-  const sinceMs = useRef(Infinity);
+  const stallStartMs = useRef(Infinity);
   const { stalledMs, mode } = status;
   useLayoutEffect(() => {
     if (stalledMs === null) {
-      sinceMs.current = Infinity;
+      stallStartMs.current = Infinity;
       return undefined;
     }
     // A delayed response must not make the timer run backward.
-    sinceMs.current = Math.min(sinceMs.current, performance.now() - stalledMs);
+    stallStartMs.current = Math.min(stallStartMs.current, performance.now() - stalledMs);
     const update = (): void => {
-      const seconds = (isPaused ? stalledMs : performance.now() - sinceMs.current) / 1_000;
+      const seconds = (isPaused ? stalledMs : performance.now() - stallStartMs.current) / 1_000;
       if (textRef.current !== null) textRef.current.textContent = `${seconds.toFixed(1)} s`;
     };
     update();
@@ -224,15 +230,20 @@ interface FailureSimulatorProps {
 
 /** Lets the user mark nodes as failed, and describes the effect on reads and writes. */
 function FailureSimulator({ status, simulatedDown, onToggle }: FailureSimulatorProps) {
-  const actuallyDown = getUnavailableNodes(status);
-  const allDown = new Set([...actuallyDown, ...simulatedDown]);
-  const impact = allDown.size === 0 ? null : describeFailureImpact(status, allDown, getWipedVoters(status));
+  const unavailableNodes = getUnavailableNodes(status);
+  const downNodes = new Set([...unavailableNodes, ...simulatedDown]);
+  const impact = downNodes.size === 0 ? null : describeFailureImpact(status, downNodes, getWipedVoters(status));
   return (
     <section class="what-if" aria-labelledby="what-if">
       <h2 id="what-if">What would happen without</h2>
       <div role="group" aria-labelledby="what-if">
         {status.members.map(({ id }) => (
-          <button key={id} aria-pressed={allDown.has(id)} disabled={actuallyDown.has(id)} onClick={() => onToggle(id)}>
+          <button
+            key={id}
+            aria-pressed={downNodes.has(id)}
+            disabled={unavailableNodes.has(id)}
+            onClick={() => onToggle(id)}
+          >
             {id}
           </button>
         ))}

@@ -13,11 +13,13 @@ export interface QuorumState {
   readonly failedVoters: readonly string[];
 }
 
-export const getQuorumSize = (voterCount: number): number => Math.floor(voterCount / 2) + 1;
+export const computeQuorumSize = (voterCount: number): number => Math.floor(voterCount / 2) + 1;
 
 /** During a membership change there are two voter sets, and a quorum needs a majority of each (joint consensus). */
 export function evaluateQuorum(voterSets: ClusterInfo['voterSets'], downNodes: ReadonlySet<string>): QuorumState {
-  const surpluses = voterSets.map((set) => set.filter((id) => !downNodes.has(id)).length - getQuorumSize(set.length));
+  const surpluses = voterSets.map(
+    (set) => set.filter((id) => !downNodes.has(id)).length - computeQuorumSize(set.length),
+  );
   const minSurplus = Math.min(...surpluses);
   const voters = [...new Set(voterSets.flat())];
   return {
@@ -29,8 +31,10 @@ export function evaluateQuorum(voterSets: ClusterInfo['voterSets'], downNodes: R
   };
 }
 
-export const joinNames = (names: readonly string[], conjunction = 'and'): string =>
-  names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} ${conjunction} ${names.at(-1)}`;
+export const joinNames = (failedNames: readonly string[], conjunction = 'and'): string =>
+  failedNames.length < 2
+    ? failedNames.join('')
+    : `${failedNames.slice(0, -1).join(', ')} ${conjunction} ${failedNames.at(-1)}`;
 
 /**
  * Returns a sentence such as `Two more nodes may fail.` A cluster has at most seven voters, so `faultTolerance` is at
@@ -55,7 +59,7 @@ export function describeFailureImpact(
   wipedNodes: ReadonlySet<string> = new Set(),
 ): FailureImpact {
   const { hasQuorum, faultTolerance, shortfall, liveVoters, failedVoters } = evaluateQuorum(voterSets, downNodes);
-  const names = joinNames(failedVoters);
+  const failedNames = joinNames(failedVoters);
   const [pronoun, verb] = failedVoters.length === 1 ? ['it', 'is'] : ['they', 'are'];
   if (failedVoters.length === 0)
     return {
@@ -77,7 +81,7 @@ export function describeFailureImpact(
       ? `${shortfall} of ${joinNames(stoppedVoters)}`
       : joinNames(stoppedVoters, shortfall === 1 ? 'or' : 'and');
   const remedy = hasQuorum
-    ? `Start ${names} again. If a disk is lost, an empty one will do. To give the place to a new node: \`quorate cluster replace ${failedVoters[0]} NEW\``
+    ? `Start ${failedNames} again. If a disk is lost, an empty one will do. To give the place to a new node: \`quorate cluster replace ${failedVoters[0]} NEW\``
     : `Start ${nodesToStart || 'more nodes'} again. Only if the disks are lost for good: \`quorate recover\``;
   if (mode === 'ap')
     return {
@@ -93,12 +97,12 @@ export function describeFailureImpact(
       reads: `With \`consistency=stale\` they show what ${joinNames(liveVoters, 'or')} has. Others wait.`,
       remedy,
     };
-  const isElection = leader !== null && downNodes.has(leader);
-  const election = `They wait for about half a second, until ${liveVoters.length === 1 ? `${liveVoters[0]} leads` : `${joinNames(liveVoters, 'or')} is elected`}.`;
+  const needsElection = leader !== null && downNodes.has(leader);
+  const electionSentence = `They wait for about half a second, until ${liveVoters.length === 1 ? `${liveVoters[0]} leads` : `${joinNames(liveVoters, 'or')} is elected`}.`;
   return {
     hasQuorum: true,
-    writes: `${isElection ? election : 'They go on.'} ${describeFaultTolerance(faultTolerance)}`,
-    reads: `${isElection ? 'They wait as long. ' : 'They go on. '}Nothing that was acknowledged is missing.`,
+    writes: `${needsElection ? electionSentence : 'They go on.'} ${describeFaultTolerance(faultTolerance)}`,
+    reads: `${needsElection ? 'They wait as long. ' : 'They go on. '}Nothing that was acknowledged is missing.`,
     remedy,
   };
 }

@@ -7,43 +7,49 @@ import {
   getLeaderlessIntervals,
   getLeaderIntervals,
   formatMs,
-  type ClusterHistory,
+  type ClusterHistoryResponse,
   getConnectedIntervals,
-  type Interval,
+  type TimeInterval,
 } from './cluster-history.ts';
 
-const chartHeight = 56;
+const chartHeightPx = 56;
 
-/** In percent of the chart's width. */
+/** Width of a gap's label, in percent of the chart's width. */
 const labelWidthPercent = 7;
 
-/** A node that started recently shows a shorter window. */
+/** The possible window lengths. The chart uses the shortest one that covers the node's history. */
 const windowMinutes = [1, 2, 5, 10] as const;
 
-export function HistoryChart({ history, status }: { readonly history: ClusterHistory; readonly status: ClusterInfo }) {
+export function HistoryChart({
+  history,
+  status,
+}: {
+  readonly history: ClusterHistoryResponse;
+  readonly status: ClusterInfo;
+}) {
   const { stepMs, toMs, sinceMs } = history;
   const minutes = windowMinutes.find((count) => count * 60_000 >= toMs - sinceMs) ?? 10;
-  const lengthMs = minutes * 60_000;
-  const spanCounts = history.spans.slice(-lengthMs / stepMs);
-  const fromMs = toMs - lengthMs;
-  const toPercent = (ms: number): number => (100 * (Math.min(Math.max(ms, fromMs), toMs) - fromMs)) / lengthMs;
-  const toBoxStyle = ({ fromMs: start, toMs: end }: Interval): { left: string; width: string } => ({
-    left: `${toPercent(start)}%`,
-    width: `${toPercent(end) - toPercent(start)}%`,
+  const windowMs = minutes * 60_000;
+  const spanCounts = history.spans.slice(-windowMs / stepMs);
+  const fromMs = toMs - windowMs;
+  const toPercent = (ms: number): number => (100 * (Math.min(Math.max(ms, fromMs), toMs) - fromMs)) / windowMs;
+  const toBoxStyle = ({ fromMs: startMs, toMs: endMs }: TimeInterval): { left: string; width: string } => ({
+    left: `${toPercent(startMs)}%`,
+    width: `${toPercent(endMs) - toPercent(startMs)}%`,
   });
-  const isVisible = ({ toMs: end }: Interval): boolean => end > fromMs;
+  const isVisible = ({ toMs: endMs }: TimeInterval): boolean => endMs > fromMs;
   const maxCount = Math.max(1, ...spanCounts);
   // Omit the last second, which is still incomplete.
   const outline = spanCounts
     .slice(0, -1)
     .map((count, index) => {
-      const top = count === 0 ? chartHeight : Math.min(chartHeight - 1, chartHeight * (1 - count / maxCount));
+      const top = count === 0 ? chartHeightPx : Math.min(chartHeightPx - 1, chartHeightPx * (1 - count / maxCount));
       return `L${index} ${top.toFixed(1)}H${index + 1}`;
     })
     .join('');
   const gaps = getLeaderlessIntervals(history, status.stalledMs).filter(isVisible);
   /** Whether a gap ends so close to the right edge that its label must go on its left. */
-  const isNearRightEdge = ({ toMs: end }: Interval): boolean => toPercent(end) > 80;
+  const isNearRightEdge = ({ toMs: endMs }: TimeInterval): boolean => toPercent(endMs) > 80;
   return (
     <section class="past" aria-labelledby="past">
       <h2 id="past">
@@ -77,18 +83,18 @@ export function HistoryChart({ history, status }: { readonly history: ClusterHis
           </span>
           <svg
             class="track"
-            viewBox={`0 0 ${spanCounts.length} ${chartHeight}`}
+            viewBox={`0 0 ${spanCounts.length} ${chartHeightPx}`}
             preserveAspectRatio="none"
             role="img"
             aria-label={`Spans that a majority stored in each second, at most ${formatCount(maxCount)}`}
           >
-            <path d={`M0 ${chartHeight}${outline}V${chartHeight}Z`} />
+            <path d={`M0 ${chartHeightPx}${outline}V${chartHeightPx}Z`} />
           </svg>
         </div>
         <div class="lane axis" aria-hidden="true">
           <span />
           <span class="track">
-            {computeTimeTicks({ from: fromMs, to: toMs - lengthMs / 50 }, 5, settings.value.zone).map(
+            {computeTimeTicks({ from: fromMs, to: toMs - windowMs / 50 }, 5, settings.value.zone).map(
               ({ atMs: ms, text }) => (
                 <span key={ms} style={{ left: `${toPercent(ms)}%` }}>
                   {text}
@@ -99,15 +105,16 @@ export function HistoryChart({ history, status }: { readonly history: ClusterHis
         </div>
         <div class="gaps" aria-hidden="true">
           {gaps.map((gap, index) => {
-            const [from, to] = [toPercent(gap.fromMs), toPercent(gap.toMs)];
-            const next = gaps[index + 1];
+            const [leftPercent, rightPercent] = [toPercent(gap.fromMs), toPercent(gap.toMs)];
+            const nextGap = gaps[index + 1];
             // A label needs room up to the next gap, and twice as much if the next label extends toward it.
-            const availableWidth = next === undefined ? Infinity : toPercent(next.fromMs) - from;
-            const hasRoom = availableWidth > (next !== undefined && isNearRightEdge(next) ? 2 : 1) * labelWidthPercent;
+            const availableWidth = nextGap === undefined ? Infinity : toPercent(nextGap.fromMs) - leftPercent;
+            const hasRoom =
+              availableWidth > (nextGap !== undefined && isNearRightEdge(nextGap) ? 2 : 1) * labelWidthPercent;
             return (
               <i
                 key={gap.fromMs}
-                class={to - from > labelWidthPercent ? 'wide' : isNearRightEdge(gap) ? 'late' : ''}
+                class={rightPercent - leftPercent > labelWidthPercent ? 'wide' : isNearRightEdge(gap) ? 'late' : ''}
                 style={toBoxStyle(gap)}
               >
                 {hasRoom ? <span>{formatMs(gap.toMs - gap.fromMs)}</span> : null}

@@ -113,7 +113,7 @@ function LastWrite({
 }) {
   if (lastWrite === null) return <span />;
   const { committedMicros, onDiskMicros } = lastWrite;
-  const micros = onDiskMicros[member.id];
+  const writeLatencyMicros = onDiskMicros[member.id];
   // Cap the scale, so that one very slow disk does not make the other bars invisible.
   const scaleMicros = Math.max(
     committedMicros,
@@ -123,10 +123,12 @@ function LastWrite({
   return (
     <span class="write">
       <span class="way">
-        <i style={{ width: micros === undefined ? '0' : toPercent(micros) }} />
+        <i style={{ width: writeLatencyMicros === undefined ? '0' : toPercent(writeLatencyMicros) }} />
         <u style={{ left: `min(100% - 2px, ${toPercent(committedMicros)})` }} />
       </span>
-      <span class="number">{micros !== undefined ? formatMs(micros / 1_000) : member.connected ? 'late' : ''}</span>
+      <span class="number">
+        {writeLatencyMicros !== undefined ? formatMs(writeLatencyMicros / 1_000) : member.connected ? 'late' : ''}
+      </span>
     </span>
   );
 }
@@ -134,12 +136,12 @@ function LastWrite({
 /** In AP mode, shows the acknowledged spans that exist only on this member's disk. */
 function LocalLogBacklog({
   status: { members },
-  member: { uncopied },
+  member: { uncopied: backlog },
 }: {
   readonly status: ClusterInfo;
   readonly member: ClusterMember;
 }) {
-  const { bytes = 0, ageMs = 0 } = uncopied ?? {};
+  const { bytes = 0, ageMs = 0 } = backlog ?? {};
   const scaleBytes = Math.max(1_000_000, ...members.map((peer) => peer.uncopied?.bytes ?? 0));
   return (
     <span class={`write ${bytes === 0 ? 'quiet none' : ''}`}>
@@ -162,14 +164,14 @@ function LogBar({
   readonly missingCount: number | null;
 }) {
   if (firstIndex === null || lastIndex === null || missingCount === null) return <span class="log" />;
-  const length = Math.max(1, lastIndex + missingCount - oldestIndex + 1);
+  const totalEntryCount = Math.max(1, lastIndex + missingCount - oldestIndex + 1);
   return (
     <span class="log" title={`entries ${formatCount(firstIndex)} to ${formatCount(lastIndex)}`}>
       <i
         style={{
-          left: `${(100 * (firstIndex - oldestIndex)) / length}%`,
+          left: `${(100 * (firstIndex - oldestIndex)) / totalEntryCount}%`,
           // Keep even a single missing entry visible.
-          right: missingCount === 0 ? '0' : `max(4px, ${(100 * missingCount) / length}%)`,
+          right: missingCount === 0 ? '0' : `max(4px, ${(100 * missingCount) / totalEntryCount}%)`,
         }}
       />
     </span>
@@ -193,7 +195,7 @@ function TransferLeadershipButton({
 }: TransferLeadershipProps) {
   const { id } = member;
   const confirmButton = useRef<HTMLButtonElement>(null);
-  // A layout effect, because users can press Enter before the next paint.
+  // Use a layout effect, because users can press Enter before the next paint.
   useLayoutEffect(() => {
     if (isConfirming) confirmButton.current?.focus();
   }, [isConfirming]);

@@ -6,12 +6,12 @@ import { getPeerLinks, PeerLinks } from '../../shared/peer-links.tsx';
 
 export function NodeDownBanner({ status }: { readonly status: ClusterInfo }) {
   const links = getPeerLinks(status, currentLocation.value);
-  const [first] = links;
-  useShortcuts(first === undefined ? {} : { open: () => location.assign(first.url) });
+  const [firstLink] = links;
+  useShortcuts(firstLink === undefined ? {} : { open: () => location.assign(firstLink.url) });
   return (
     <p class="warn" role="alert">
       {status.id} is gone, and this page shows what it said last.{' '}
-      {first === undefined ? (
+      {firstLink === undefined ? (
         'It knew of no other node: start it again.'
       ) : (
         <>

@@ -7,7 +7,7 @@ import { assignServiceColors, rowHeightPx } from '../../trace/scene.ts';
 import { noIndex, getSpanId } from '../../trace/trace.ts';
 import { WaterfallRenderer } from '../../trace/waterfall.ts';
 import type { BreakdownLine, ComparedTrace } from './latency-breakdown.ts';
-import { computeCommonLengthNs, type CallContext, buildCallContext } from './call-context.ts';
+import { computeCommonExtentNs, type CallContext, buildCallContext } from './call-context.ts';
 
 export interface CallContextPanelProps {
   readonly ids: readonly [a: string, b: string];
@@ -18,11 +18,11 @@ export interface CallContextPanelProps {
 
 export function CallContextPanel({ ids, a, b, line }: CallContextPanelProps) {
   const contexts = useMemo(() => [buildCallContext(a, line.a), buildCallContext(b, line.b)] as const, [a, b, line]);
-  const lengthNs = computeCommonLengthNs(contexts);
+  const extentNs = computeCommonExtentNs(contexts);
   return (
     <section class="places" aria-label="Both places, on one time scale">
-      <ContextWaterfall letter="A" id={ids[0]} span={line.a.span} context={contexts[0]} lengthNs={lengthNs} />
-      <ContextWaterfall letter="B" id={ids[1]} span={line.b.span} context={contexts[1]} lengthNs={lengthNs} />
+      <ContextWaterfall letter="A" id={ids[0]} span={line.a.span} context={contexts[0]} extentNs={extentNs} />
+      <ContextWaterfall letter="B" id={ids[1]} span={line.b.span} context={contexts[1]} extentNs={extentNs} />
     </section>
   );
 }
@@ -32,13 +32,13 @@ interface ContextWaterfallProps {
   readonly id: string;
   readonly span: number;
   readonly context: CallContext;
-  readonly lengthNs: number;
+  readonly extentNs: number;
 }
 
-/** Additional rows scroll. */
+/** A waterfall with more rows than this scrolls. */
 const maxVisibleRows = 12;
 
-function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterfallProps) {
+function ContextWaterfall({ letter, id, span, context, extentNs }: ContextWaterfallProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const spacer = useRef<HTMLDivElement>(null);
   const names = useRef<HTMLDivElement>(null);
@@ -68,11 +68,11 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
     return () => instance.close();
   }, []);
   const { trace, path, rows, cursor } = context;
-  const buildSpanLink = (target: number, size = 1): string =>
-    formatUrl({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: getSpanId(trace, target) } });
+  const buildSpanLink = (targetSpan: number, size = 1): string =>
+    formatUrl({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: getSpanId(trace, targetSpan) } });
   const themePalette = palette.value;
   useEffect(() => {
-    const range = { from: -lengthNs * 0.01, to: lengthNs * 1.12 };
+    const range = { from: -extentNs * 0.01, to: extentNs * 1.12 };
     waterfall.current?.show({
       trace,
       path,
@@ -84,13 +84,13 @@ function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterf
       palette: themePalette,
     });
     if (cursor !== noIndex) waterfall.current?.revealRow(cursor);
-  }, [context, lengthNs, themePalette]);
-  // Keyboard users have the link above instead.
+  }, [context, extentNs, themePalette]);
+  // Clicking a row opens its span. Keyboard users can follow the link above the waterfall instead.
   useEffect(() => {
     const handleClick = ({ clientY }: MouseEvent): void => {
       const row = waterfall.current?.findRow(clientY) ?? noIndex;
-      const clicked = rows.span[row];
-      if (clicked !== undefined) navigate(buildSpanLink(clicked, rows.size[row]));
+      const clickedSpan = rows.span[row];
+      if (clickedSpan !== undefined) navigate(buildSpanLink(clickedSpan, rows.size[row]));
     };
     scroller.current?.addEventListener('click', handleClick);
     return () => scroller.current?.removeEventListener('click', handleClick);

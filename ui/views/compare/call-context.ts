@@ -8,7 +8,7 @@ export interface CallContext extends ComparedTrace {
   /** The row of the call, or `noIndex` if this trace does not have it. */
   readonly cursor: number;
   /** The length of the time range that the rows cover. */
-  readonly lengthNs: number;
+  readonly extentNs: number;
 }
 
 /**
@@ -33,7 +33,7 @@ export function buildCallContext({ trace, path }: ComparedTrace, { span, callCou
     path: { ...path, fromNs: shiftTimes(path.fromNs), untilNs: shiftTimes(path.untilNs) },
     rows,
     cursor: hasCall ? findRowForSpan(rows, span) : noIndex,
-    lengthNs: Math.max(getEndNs(trace, topSpan), getEndNs(trace, span)) - startNs,
+    extentNs: Math.max(getEndNs(trace, topSpan), getEndNs(trace, span)) - startNs,
   };
 }
 
@@ -41,13 +41,13 @@ export function buildCallContext({ trace, path }: ComparedTrace, { span, callCou
  * Returns the time scale for both traces. A trace that lacks the call shows a distant ancestor, which can be a thousand
  * times longer, so the scale is capped to keep the other trace's call visible.
  */
-export function computeCommonLengthNs(contexts: readonly Pick<CallContext, 'cursor' | 'lengthNs'>[]): number {
-  const getMaxLengthNs = (subset: typeof contexts): number => Math.max(1, ...subset.map(({ lengthNs }) => lengthNs));
-  return Math.min(getMaxLengthNs(contexts), 10 * getMaxLengthNs(contexts.filter(({ cursor }) => cursor !== noIndex)));
+export function computeCommonExtentNs(contexts: readonly Pick<CallContext, 'cursor' | 'extentNs'>[]): number {
+  const getMaxExtentNs = (subset: typeof contexts): number => Math.max(1, ...subset.map(({ extentNs }) => extentNs));
+  return Math.min(getMaxExtentNs(contexts), 10 * getMaxExtentNs(contexts.filter(({ cursor }) => cursor !== noIndex)));
 }
 
 /** Removes the chain of ancestors at the top, and reduces the depth of the other rows to match. */
-function dropLeadingRows(rows: TraceRows, count: number): TraceRows {
-  const remainingRows = pickRows(rows, rows.span.map((_, row) => row).slice(count));
-  return { ...remainingRows, depth: remainingRows.depth.map((depth) => depth - count) };
+function dropLeadingRows(rows: TraceRows, ancestorCount: number): TraceRows {
+  const remainingRows = pickRows(rows, rows.span.map((_, row) => row).slice(ancestorCount));
+  return { ...remainingRows, depth: remainingRows.depth.map((depth) => depth - ancestorCount) };
 }

@@ -53,46 +53,46 @@ interface ComparisonProps {
   readonly children: ComponentChildren;
 }
 
-/** Large traces differ in thousands of calls. */
+/** The table is paginated, because large traces can differ in thousands of calls. */
 const linesPerPage = 100;
 
 function Comparison({ ids, a, b, children }: ComparisonProps) {
   const lines = useMemo(() => computeBreakdown(a, b), [a, b]);
   const { like: medianSampleSize = null, line: lineParameter = null } = currentLocation.value.parameters;
   const expandedLine = lineParameter === null ? null : (lines[Number(lineParameter)] ?? null);
-  const [cursor, setCursor] = useState(expandedLine === null ? 0 : Number(lineParameter));
+  const [selectedRow, setSelectedRow] = useState(expandedLine === null ? 0 : Number(lineParameter));
   const [visibleCount, setVisibleCount] = useState(() =>
     Math.max(countSignificantLines(lines), expandedLine === null ? 0 : Number(lineParameter) + 1),
   );
   const lineCount = Math.min(visibleCount, lines.length);
   const hiddenLines = lines.slice(lineCount);
   const lastRow = lineCount - (hiddenLines.length === 0 ? 1 : 0);
-  const body = useRef<HTMLTableSectionElement>(null);
+  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
   const expandLine = (row: number): void => replaceParameters({ line: String(row) });
   const select = (row: number): void => {
-    const next = Math.min(Math.max(row, 0), lastRow);
-    setCursor(next);
-    if (expandedLine !== null && next < lineCount) expandLine(next);
+    const clampedRow = Math.min(Math.max(row, 0), lastRow);
+    setSelectedRow(clampedRow);
+    if (expandedLine !== null && clampedRow < lineCount) expandLine(clampedRow);
   };
   const activateRow = (row: number): void => {
-    setCursor(row);
+    setSelectedRow(row);
     if (row === lineCount) setVisibleCount(lineCount + linesPerPage);
     else if (expandedLine === lines[row]) replaceParameters({ line: null });
     else expandLine(row);
   };
   useEffect(() => {
-    const currentRow = body.current?.querySelector('[aria-current]');
+    const currentRow = tableBodyRef.current?.querySelector('[aria-current]');
     if (expandedLine !== null) currentRow?.nextElementSibling?.scrollIntoView({ block: 'nearest' });
     currentRow?.scrollIntoView({ block: 'nearest' });
-  }, [cursor, expandedLine]);
-  useRowShortcuts(cursor, select, {
-    open: () => activateRow(cursor),
+  }, [selectedRow, expandedLine]);
+  useRowShortcuts(selectedRow, select, {
+    open: () => activateRow(selectedRow),
     back: () => (expandedLine === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
   });
   const maxDeltaNs = Math.max(1, Math.abs(lines[0]?.deltaNs ?? 0));
   const getRowProps = (index: number) => ({
     onClick: () => activateRow(index),
-    ...(index === cursor ? { 'aria-current': 'true' as const } : {}),
+    ...(index === selectedRow ? { 'aria-current': 'true' as const } : {}),
   });
   const hiddenDeltaNs = hiddenLines.reduce((sum, { deltaNs }) => sum + deltaNs, 0);
   return (
@@ -117,7 +117,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
             <th class="difference">◂ shorter in A · longer in A ▸</th>
           </tr>
         </thead>
-        <tbody ref={body}>
+        <tbody ref={tableBodyRef}>
           {lines.slice(0, lineCount).map((line, index) => (
             <Fragment key={index}>
               <BreakdownRow

@@ -24,7 +24,8 @@ export function describeDifference(a: ComparedTrace, b: ComparedTrace, medianSam
 type TraceOutcome = Pick<AnalyzedTrace, 'trace' | 'failure'>;
 
 /**
- * Describes the failures in each trace. This precedes the time difference, because a trace that fails early is shorter.
+ * Describes the failures in each trace. The headline states them before the difference in duration, because an early
+ * failure can explain why a trace is shorter.
  */
 export function describeFailures(a: TraceOutcome, b: TraceOutcome): string {
   const descriptions = [a, b].map(({ trace, failure }) =>

@@ -12,7 +12,7 @@ import { getSurroundingHourParameters, getRootOperation } from '../../trace/same
 import { getServiceName } from '../../trace/trace.ts';
 import { isRootMissing, getTraceDurationNs } from '../../trace/trace-summary.ts';
 import { type Differences, fetchUntilConclusive } from '../traces/differences.ts';
-import { type AttributeDiff, diffAttributes, type Reason, findReasons } from './reasons.ts';
+import { type AttributeDiff, diffAttributes, type OutlierReason, findReasons } from './reasons.ts';
 
 /** A loaded trace, with access to its span data. */
 interface TraceHandle {
@@ -27,17 +27,17 @@ interface DifferenceExplanationProps {
 }
 
 export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps) {
-  const [failedA, failedB] = [a, b].map(({ loaded }) => loaded.failure?.isRootFailure === true);
-  const isFailureComparison = failedA !== failedB;
+  const [hasFailedA, hasFailedB] = [a, b].map(({ loaded }) => loaded.failure?.isRootFailure === true);
+  const isFailureComparison = hasFailedA !== hasFailedB;
   const isOutlierA = isFailureComparison
-    ? failedA === true
+    ? hasFailedA === true
     : getTraceDurationNs(a.loaded.trace) >= getTraceDurationNs(b.loaded.trace);
-  const [outlier, other] = isOutlierA ? [a, b] : [b, a];
-  const key = ids.join(' ');
-  const { value: reasonSet } = useRequest(`reasons ${key}`, (signal) =>
-    fetchReasons(outlier, other, { isFailureComparison, signal }),
+  const [outlier, otherTrace] = isOutlierA ? [a, b] : [b, a];
+  const requestKey = ids.join(' ');
+  const { value: reasonSet } = useRequest(`reasons ${requestKey}`, (signal) =>
+    fetchReasons(outlier, otherTrace, { isFailureComparison, signal }),
   );
-  const { value: attributeDiffs } = useRequest(`attributes ${key}`, async () => {
+  const { value: attributeDiffs } = useRequest(`attributes ${requestKey}`, async () => {
     const [detailsA, detailsB] = await Promise.all(
       [a, b].map(({ loaded, reader }) => reader.getDetails(loaded.path.root)),
     );
@@ -60,7 +60,7 @@ export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps)
 }
 
 interface ReasonSet {
-  readonly reasons: readonly Reason[];
+  readonly reasons: readonly OutlierReason[];
   /** Number of slow or failed traces, and number of other traces that they were compared with. */
   readonly groupTotal: number;
   readonly baselineTotal: number;
@@ -68,7 +68,7 @@ interface ReasonSet {
 
 async function fetchReasons(
   outlier: TraceHandle,
-  other: TraceHandle,
+  otherTrace: TraceHandle,
   { isFailureComparison, signal }: { readonly isFailureComparison: boolean; readonly signal: AbortSignal },
 ): Promise<ReasonSet | null> {
   const { trace, path } = outlier.loaded;
@@ -80,7 +80,7 @@ async function fetchReasons(
   const response = await fetchUntilConclusive(() =>
     getJson<Differences>('/api/v1/traces/differences', parameters, signal),
   );
-  const reasons = await findReasons(response, createAttributeLookup(outlier), createAttributeLookup(other));
+  const reasons = await findReasons(response, createAttributeLookup(outlier), createAttributeLookup(otherTrace));
   return { reasons, groupTotal: response.inside, baselineTotal: response.outside };
 }
 
@@ -94,7 +94,7 @@ const createAttributeLookup =
   };
 
 interface ReasonLineProps {
-  readonly reason: Reason;
+  readonly reason: OutlierReason;
   readonly names: readonly [outlier: string, other: string];
   readonly totals: ReasonSet;
   /** The group of traces that the outlier belongs to. */
@@ -141,10 +141,10 @@ function AttributeDiffTable({ diffs }: { readonly diffs: readonly AttributeDiff[
           </tr>
         </thead>
         <tbody>
-          {diffs.map(({ key, a, b }) => (
-            <tr key={key}>
+          {diffs.map(({ key: requestKey, a, b }) => (
+            <tr key={requestKey}>
               <th scope="row">
-                <bdi>{key}</bdi>
+                <bdi>{requestKey}</bdi>
               </th>
               {renderCell(a)}
               {renderCell(b)}

@@ -63,14 +63,14 @@ interface PathTotals {
   readonly span: number[];
 }
 
-const twoTo32 = 2 ** 32;
+const twoPow32 = 2 ** 32;
 
 class CallPathTable {
-  /** Each path follows its parent. */
+  /** The paths by ID. A parent path always precedes its children. */
   readonly paths: CallPath[] = [];
   readonly #operations = new Map<string, number>();
-  /** Keyed by parent path and operation ID. */
-  readonly #byKey = new Map<number, number>();
+  /** Path IDs, keyed by parent path and operation ID. */
+  readonly #pathIds = new Map<number, number>();
 
   /** Sums the calls on each path. Both roots share one path, regardless of their names. */
   accumulate({ trace, path: { root, selfNs } }: ComparedTrace): PathTotals {
@@ -112,12 +112,12 @@ class CallPathTable {
   }
 
   #internPath(trace: Trace, span: number, parentPath: number, operation: number): number {
-    const key = parentPath === noIndex ? noIndex : parentPath * twoTo32 + operation;
-    const id = this.#byKey.get(key);
+    const key = parentPath === noIndex ? noIndex : parentPath * twoPow32 + operation;
+    const id = this.#pathIds.get(key);
     if (id !== undefined) return id;
     const pathId =
       this.paths.push({ service: getServiceName(trace, span), name: formatCall(trace, span), parentPath }) - 1;
-    this.#byKey.set(key, pathId);
+    this.#pathIds.set(key, pathId);
     return pathId;
   }
 }
@@ -130,6 +130,6 @@ const minDeltaFraction = 0.02;
 export function countSignificantLines(lines: readonly BreakdownLine[]): number {
   const minDeltaNs = Math.abs(lines[0]?.deltaNs ?? 0) * minDeltaFraction;
   const count = lines.findIndex(({ deltaNs }, index) => index >= maxLines || Math.abs(deltaNs) < minDeltaNs);
-  // A single remaining line takes no more room than a row for "1 other".
+  // Show a single remaining line, because it takes no more room than a summary row.
   return count === noIndex || count === lines.length - 1 ? lines.length : count;
 }

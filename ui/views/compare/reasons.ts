@@ -6,7 +6,7 @@
 import type { SpanDetails } from '../../trace/span-details.ts';
 import type { Differences } from '../traces/differences.ts';
 
-export interface Reason {
+export interface OutlierReason {
   /** For example, `tenant.id=kestrel`. */
   readonly condition: string;
   /** A query for the traces that have the attribute. */
@@ -18,30 +18,40 @@ export interface Reason {
   readonly service: string | null;
 }
 
-/** Returns the services in one trace that have an attribute, given as `key=value` like in the trace's search box. */
+/**
+ * Returns the services in one trace that have an attribute. The attribute is given as `key=value`, as in the trace's
+ * search box.
+ */
 type AttributeLookup = (attribute: string) => Promise<ReadonlySet<string>>;
 
 const maxReasons = 3;
 
 export async function findReasons(
-  { inside, outside, differences }: Pick<Differences, 'inside' | 'outside' | 'differences'>,
-  lookup: AttributeLookup,
+  { inside: groupTotal, outside: baselineTotal, differences }: Pick<Differences, 'inside' | 'outside' | 'differences'>,
+  outlierLookup: AttributeLookup,
   otherLookup: AttributeLookup,
-): Promise<Reason[]> {
-  const reasons: Reason[] = [];
-  for (const { condition, also, only, inside: insideCount, outside: outsideCount } of differences) {
-    if (condition === null || only === null || insideCount * outside <= outsideCount * inside) continue;
-    for (const candidate of [condition, ...also]) {
+): Promise<OutlierReason[]> {
+  const reasons: OutlierReason[] = [];
+  for (const {
+    condition,
+    also: equivalentConditions,
+    only: matchingQuery,
+    inside: groupCount,
+    outside: baselineCount,
+  } of differences) {
+    if (condition === null || matchingQuery === null || groupCount * baselineTotal <= baselineCount * groupTotal)
+      continue;
+    for (const candidate of [condition, ...equivalentConditions]) {
       const attribute = parseAttributeCondition(candidate);
       if (attribute === null) continue;
-      const [services, otherServices] = await Promise.all([lookup(attribute), otherLookup(attribute)]);
+      const [services, otherServices] = await Promise.all([outlierLookup(attribute), otherLookup(attribute)]);
       if (services.size === 0 || otherServices.size > 0) continue;
       const [service = null] = services.size === 1 ? services : [];
       reasons.push({
         condition: candidate,
-        query: only,
-        groupCount: insideCount,
-        baselineCount: outsideCount,
+        query: matchingQuery,
+        groupCount,
+        baselineCount,
         service,
       });
       break;

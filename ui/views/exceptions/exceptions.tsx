@@ -31,7 +31,7 @@ type SortOrder = keyof typeof comparators;
 const maxLinkedMessageLength = 500;
 
 export function ExceptionsView() {
-  const { service = null, find = '', sort = '' } = currentLocation.value.parameters;
+  const { service = null, find: searchText = '', sort = '' } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
   const order = Object.hasOwn(comparators, sort) ? (sort as SortOrder) : 'count';
   const { value, error, retry } = useRequest(
@@ -39,17 +39,17 @@ export function ExceptionsView() {
     (signal) => fetchExceptions(service, period, signal),
     { isIncomplete: ({ groups }) => groups.length === 0 && period.last !== null },
   );
-  const term = find.toLowerCase();
+  const term = searchText.toLowerCase();
   const rows = (value?.groups ?? [])
     .filter((exception) =>
       [exception.service, exception.type, exception.message].some((text) => text?.toLowerCase().includes(term)),
     )
     .toSorted(comparators[order]);
-  const body = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(body, rows.length);
+  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
+  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
   useSearchBox({
     label: 'Find an exception, or paste a trace id',
-    text: find,
+    text: searchText,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
@@ -59,7 +59,7 @@ export function ExceptionsView() {
       if (row !== undefined) navigate(buildTracesLink(buildExceptionQuery(row)));
     },
     back: () => {
-      if (find !== '') replaceParameters({ find: null });
+      if (searchText !== '') replaceParameters({ find: null });
       else navigate(service === null ? buildServicesLink() : buildServiceLink(service));
     },
     copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
@@ -88,7 +88,7 @@ export function ExceptionsView() {
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || value.groups.length === 0 ? null : rows.length === 0 ? (
         <p>
-          No exception has “{find}” in its name or message.{' '}
+          No exception has “{searchText}” in its name or message.{' '}
           <button onClick={() => replaceParameters({ find: null })}>show all</button>
         </p>
       ) : (
@@ -103,7 +103,7 @@ export function ExceptionsView() {
               {renderHeader('last', 'Last')}
             </tr>
           </thead>
-          <tbody ref={body}>
+          <tbody ref={tableBodyRef}>
             {rows.map((row, index) => (
               <ExceptionRow key={`${row.service} ${row.type}`} row={row} isCurrent={index === selectedRow} />
             ))}
@@ -167,7 +167,7 @@ function Headline({
   readonly service: string | null;
   readonly period: ViewPeriod;
 }) {
-  const [mostFrequent] = groups;
+  const [topException] = groups;
   const serviceSuffix =
     service === null ? null : (
       <>
@@ -178,7 +178,7 @@ function Headline({
         </a>
       </>
     );
-  if (mostFrequent === undefined)
+  if (topException === undefined)
     return (
       <>
         No span{serviceSuffix} has noted an exception {period.label}.
@@ -196,10 +196,10 @@ function Headline({
   return (
     <>
       {pluralize(groups.length, 'exception')}
-      {serviceSuffix} {period.label}. <bdi>{mostFrequent.type ?? mostFrequent.message}</bdi> in{' '}
-      <bdi>{mostFrequent.service}</bdi> comes most:{' '}
-      <a class="plain" href={buildTracesLink(buildExceptionQuery(mostFrequent))}>
-        {pluralize(mostFrequent.total, 'time')}
+      {serviceSuffix} {period.label}. <bdi>{topException.type ?? topException.message}</bdi> in{' '}
+      <bdi>{topException.service}</bdi> comes most:{' '}
+      <a class="plain" href={buildTracesLink(buildExceptionQuery(topException))}>
+        {pluralize(topException.total, 'time')}
       </a>
       .
     </>

@@ -40,7 +40,7 @@ export interface ExceptionReport {
   readonly isPartial: boolean;
 }
 
-/** A null `service` selects all services. */
+/** Builds the TraceQL queries for exception counts and messages. A null `service` selects all services. */
 export function buildMetricsQueries(service: string | null): { readonly counts: string; readonly messages: string } {
   const serviceFilter = service === null ? '' : `resource.service.name = ${JSON.stringify(service)} && `;
   const countQuery = `{ ${serviceFilter}(event.exception.type != nil || event.exception.message != nil) } | count_over_time()`;
@@ -87,16 +87,20 @@ function getLabels({ labels }: MetricSeries): readonly (string | null)[] {
 }
 
 /** Returns the groups, most frequent first. */
-export function groupExceptions(counts: MetricsResponse, messages: MetricsResponse, stepMs: number): ExceptionGroup[] {
+export function groupExceptions(
+  countsResponse: MetricsResponse,
+  messagesResponse: MetricsResponse,
+  stepMs: number,
+): ExceptionGroup[] {
   const toKey = (labels: readonly (string | null)[]): string => JSON.stringify(labels.slice(0, 2));
-  const messagesByException = Map.groupBy(messages.series, (series) => toKey(getLabels(series)));
-  return counts.series
+  const messagesByException = Map.groupBy(messagesResponse.series, (series) => toKey(getLabels(series)));
+  return countsResponse.series
     .flatMap((series): ExceptionGroup[] => {
       const [service, type = null] = getLabels(series);
       const samples = series.samples ?? [];
       const nonzeroSamples = samples.filter(({ value = 0 }) => value > 0);
-      const [first, last] = [nonzeroSamples[0], nonzeroSamples.at(-1)];
-      if (first === undefined || last === undefined) return [];
+      const [firstSample, lastSample] = [nonzeroSamples[0], nonzeroSamples.at(-1)];
+      if (firstSample === undefined || lastSample === undefined) return [];
       const messagesByFrequency = (messagesByException.get(toKey([service ?? null, type])) ?? []).toSorted(
         (a, b) => (b.value ?? 0) - (a.value ?? 0),
       );
@@ -108,8 +112,8 @@ export function groupExceptions(counts: MetricsResponse, messages: MetricsRespon
           message: messagesByFrequency[0] === undefined ? null : (getLabels(messagesByFrequency[0])[2] ?? null),
           total: nonzeroSamples.reduce((sum, { value = 0 }) => sum + value, 0),
           counts: samples.map(({ value = 0 }) => value),
-          firstMs: Number(first.timestampMs) - stepMs,
-          lastMs: Number(last.timestampMs),
+          firstMs: Number(firstSample.timestampMs) - stepMs,
+          lastMs: Number(lastSample.timestampMs),
         },
       ];
     })

@@ -5,17 +5,24 @@ import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/peri
 import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
 import type { SearchCriteria } from '../traces/search.ts';
 
-/** Returns a link that groups the searched spans by `by`: a field, or an attribute key in query syntax. */
-export function buildGroupsLink(by: string, { q, from, to, over, upTo }: SearchCriteria, nowMs = Date.now()): string {
+/**
+ * Returns a link that groups the searched spans by `groupKey`, which is a built-in field or an attribute key in query
+ * syntax.
+ */
+export function buildGroupsLink(
+  groupKey: string,
+  { q, from, to, over, upTo }: SearchCriteria,
+  nowMs = Date.now(),
+): string {
   const parameters = {
     q: setLastCondition(q, null),
-    by,
+    by: groupKey,
     ...toPeriodParameters(q, from, to, nowMs),
     over: over ?? '',
     upTo: upTo ?? '',
   };
-  const nonEmpty = Object.entries(parameters).filter(([, value]) => value !== '');
-  return formatUrl({ path: '/ui/groups', parameters: Object.fromEntries(nonEmpty) });
+  const nonEmptyEntries = Object.entries(parameters).filter(([, value]) => value !== '');
+  return formatUrl({ path: '/ui/groups', parameters: Object.fromEntries(nonEmptyEntries) });
 }
 
 /** Returns either `last`, or `from` and `to`. See `getPeriod`. */
@@ -28,9 +35,9 @@ function toPeriodParameters(
   const last = parseLastCondition(q);
   if (from === null && to === null && (last === null || Object.hasOwn(periodPresets, last)))
     return last === null ? {} : { last };
-  const lengthMs = parseDurationMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms;
-  const end = parseTimestampNs(to ?? '') ?? toNs(nowMs);
-  return { from: parseTimestampNs(from ?? '') ?? toNs(toMs(end) - lengthMs), to: end };
+  const durationMs = parseDurationMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms;
+  const endNs = parseTimestampNs(to ?? '') ?? toNs(nowMs);
+  return { from: parseTimestampNs(from ?? '') ?? toNs(toMs(endNs) - durationMs), to: endNs };
 }
 
 /** Returns the attribute key of a condition such as `tenant.id=kestrel`, in query syntax, or null if it has none. */

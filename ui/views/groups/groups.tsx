@@ -38,7 +38,7 @@ interface AttributesResponse {
 
 interface Row {
   readonly id: string;
-  /** Null for the rows that cover all other values, or no value. */
+  /** Null for the two catch-all rows: spans with any other value, and spans without the attribute. */
   readonly value: string | null;
   readonly fallbackLabel: string;
   readonly group: GroupStatistics;
@@ -58,10 +58,12 @@ export function GroupsView() {
     { isIncomplete: ({ response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
   );
   const rows = useMemo(() => (value === null ? [] : buildRows(value.response, order)), [value, order]);
-  const attributeNames = useRequest('names', (signal) => getJson<AttributesResponse>('/api/v1/attributes', {}, signal));
-  const keys = [...builtInFields, ...(attributeNames.value?.attributes.map(({ name }) => name) ?? [])];
-  const body = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(body, rows.length);
+  const attributesRequest = useRequest('names', (signal) =>
+    getJson<AttributesResponse>('/api/v1/attributes', {}, signal),
+  );
+  const keys = [...builtInFields, ...(attributesRequest.value?.attributes.map(({ name }) => name) ?? [])];
+  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
+  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
   useSearchBox({
     label: 'Which spans count, for example service:checkout kind:server',
     text: q,
@@ -128,7 +130,7 @@ export function GroupsView() {
               <SortHeader column="longest" order={order} />
             </tr>
           </thead>
-          <tbody ref={body}>
+          <tbody ref={tableBodyRef}>
             {rows.map((row, index) => (
               <GroupRow key={row.id} row={row} isCurrent={index === selectedRow} />
             ))}
@@ -140,19 +142,28 @@ export function GroupsView() {
   );
 }
 
-const getEndMs = ({ fromMs, stepMs, groups, others, without }: GroupsResponse): number =>
-  fromMs + stepMs * ((groups[0] ?? others ?? without)?.calls.length ?? 1);
+const getEndMs = ({
+  fromMs,
+  stepMs,
+  groups,
+  others: otherValuesGroup,
+  without: missingValueGroup,
+}: GroupsResponse): number =>
+  fromMs + stepMs * ((groups[0] ?? otherValuesGroup ?? missingValueGroup)?.calls.length ?? 1);
 
-/** The rows for other values and for no value always come last. */
-function buildRows({ groups, others, without }: GroupsResponse, order: GroupOrder): Row[] {
+/** Builds the sorted rows. The two catch-all rows always come last. */
+function buildRows(
+  { groups, others: otherValuesGroup, without: missingValueGroup }: GroupsResponse,
+  order: GroupOrder,
+): Row[] {
   const createExtraRow = (id: string, fallbackLabel: string, group: GroupStatistics | null): Row[] =>
     group === null ? [] : [{ id, value: null, fallbackLabel, group }];
   return [
     ...groups
       .toSorted(groupOrders[order])
       .map((group) => ({ id: `=${group.value}`, value: group.value, fallbackLabel: 'empty', group })),
-    ...createExtraRow('others', 'other values', others),
-    ...createExtraRow('without', 'without it', without),
+    ...createExtraRow('others', 'other values', otherValuesGroup),
+    ...createExtraRow('without', 'without it', missingValueGroup),
   ];
 }
 
@@ -202,19 +213,22 @@ function GroupRow({
 const describePeriod = ({ summarisedFrom }: GroupsResponse, { label }: ViewPeriod): string =>
   summarisedFrom === null ? label : `since ${formatClock(summarisedFrom, settings.value.zone)}`;
 
-/** Adjacent conditions apply to the same span. In a query with several groups, the first selects the counted spans. */
+/**
+ * Restricts a query to failed spans. If the query has several `{...}` groups, the condition goes into the first, which
+ * selects the counted spans.
+ */
 const addErrorCondition = (query: string): string =>
   query.startsWith('{') ? query.replace(/^\{/, '{error ') : `${query} error`;
 
 function Headline(props: { readonly by: string; readonly response: GroupsResponse; readonly periodLabel: string }) {
   const { by, response, periodLabel } = props;
-  const { groups, others, without } = response;
-  const spanCount = [...groups, others, without].reduce(
+  const { groups, others: otherValuesGroup, without: missingValueGroup } = response;
+  const spanCount = [...groups, otherValuesGroup, missingValueGroup].reduce(
     (sum, group) => sum + (group === null ? 0 : sumCalls(group)),
     0,
   );
   if (spanCount === 0) return <>No span matches {periodLabel}.</>;
-  if (groups.length === 0 && others === null)
+  if (groups.length === 0 && otherValuesGroup === null)
     return (
       <>
         None of the {pluralize(spanCount, 'span')} {periodLabel} has {by}.{' '}
@@ -223,15 +237,17 @@ function Headline(props: { readonly by: string; readonly response: GroupsRespons
         </button>
       </>
     );
-  const slowest = findSlowOutlier(groups);
+  const slowestGroup = findSlowOutlier(groups);
   return (
     <>
-      {others === null ? pluralize(groups.length, 'value') : `The ${pluralize(groups.length, 'largest value')}`} of {by}{' '}
-      {periodLabel}.
-      {slowest === null ? null : (
+      {otherValuesGroup === null
+        ? pluralize(groups.length, 'value')
+        : `The ${pluralize(groups.length, 'largest value')}`}{' '}
+      of {by} {periodLabel}.
+      {slowestGroup === null ? null : (
         <>
           {' '}
-          <bdi>{slowest.value}</bdi> takes longest: half within {formatDuration(slowest.p50Ns ?? 0)}.
+          <bdi>{slowestGroup.value}</bdi> takes longest: half within {formatDuration(slowestGroup.p50Ns ?? 0)}.
         </>
       )}
     </>
@@ -245,13 +261,15 @@ const outlierFactor = 1.2;
 
 /** Returns the group that is clearly the slowest, or null if there is none. */
 function findSlowOutlier(groups: GroupsResponse['groups']): GroupsResponse['groups'][number] | null {
-  const [first, second] = groups.filter((group) => sumCalls(group) >= minSpansForOutlier).toSorted(groupOrders.median);
-  if (first === undefined || second === undefined) return null;
-  return (first.p50Ns ?? 0) >= outlierFactor * (second.p50Ns ?? 0) ? first : null;
+  const [slowestGroup, runnerUp] = groups
+    .filter((group) => sumCalls(group) >= minSpansForOutlier)
+    .toSorted(groupOrders.median);
+  if (slowestGroup === undefined || runnerUp === undefined) return null;
+  return (slowestGroup.p50Ns ?? 0) >= outlierFactor * (runnerUp.p50Ns ?? 0) ? slowestGroup : null;
 }
 
 function AccuracyNote({
-  response: { counted: accuracy, more, summarisedFrom },
+  response: { counted: accuracy, more: isTruncated, summarisedFrom },
 }: {
   readonly response: GroupsResponse;
 }) {
@@ -263,7 +281,7 @@ function AccuracyNote({
         ? null
         : ` The numbers are estimates, from ${Math.max(0.1, 100 * sampledFraction).toFixed(1)} % of the spans.`}
       {typeof accuracy === 'object' && 'atMost' in accuracy ? ' Only a part of the traces was counted.' : null}
-      {more === true ? ' There are so many values that some can have more spans than it says here.' : null}
+      {isTruncated === true ? ' There are so many values that some can have more spans than it says here.' : null}
       {summarisedFrom === null ? null : ' Older spans are not counted yet: choose a shorter time.'}
     </p>
   );

@@ -3,7 +3,7 @@
  * short and straight. Vertices never overlap, and no layer extends beyond the fullest one.
  */
 
-/** Anything that occupies space in a layer: a service, an edge label, or a dummy vertex for edges that pass through. */
+/** A vertex that occupies space in a layer: a service, an edge label, or a dummy vertex for edges that pass through. */
 export interface LayoutVertex {
   readonly layer: number;
   /** Includes the surrounding margin. */
@@ -21,7 +21,10 @@ type Layers = readonly (readonly LayoutVertex[])[];
 
 const sweepCount = 16;
 const swapsPerSweep = 4;
-/** A bend in a long edge costs more than an edge that leaves its service at an angle. */
+/**
+ * The cost of misalignment, by the kinds of vertex that an edge segment joins ("line" is a dummy vertex). A bend in a
+ * long edge costs more than an edge that leaves its service at an angle.
+ */
 const edgeWeights = { serviceToService: 1, serviceToLine: 2, lineToLine: 8 } as const;
 
 export function arrangeLayers(layers: Layers): void {
@@ -36,30 +39,33 @@ export function arrangeLayers(layers: Layers): void {
     }
   }
   for (let sweep = 0; sweep < 2 * sweepCount; sweep += 1)
-    for (const layer of sweep % 2 === 0 ? orderedLayers : orderedLayers.toReversed()) straighten(layer, maxSize);
+    for (const layer of sweep % 2 === 0 ? orderedLayers : orderedLayers.toReversed()) straightenLayer(layer, maxSize);
 }
 
 /** Sweeps the layers with the barycenter heuristic, and returns the ordering with the fewest crossings found. */
 function minimizeCrossings(layers: Layers): Layers {
   let bestLayers = layers.map(assignRanks);
   let fewestCrossings = countCrossings(bestLayers);
-  let current = bestLayers;
+  let currentLayers = bestLayers;
   for (let sweep = 0; sweep < sweepCount && fewestCrossings > 0; sweep += 1) {
-    const isDown = sweep % 2 === 0;
-    const next = isDown ? [...current] : current.toReversed();
-    for (const [index, layer] of next.entries()) {
+    const isForwardSweep = sweep % 2 === 0;
+    const sweptLayers = isForwardSweep ? [...currentLayers] : currentLayers.toReversed();
+    for (const [index, layer] of sweptLayers.entries()) {
       const barycenters = new Map(
         layer.map(
           (vertex) =>
-            [vertex, getBarycenter(isDown ? vertex.predecessors : vertex.successors) ?? vertex.position] as const,
+            [
+              vertex,
+              getBarycenter(isForwardSweep ? vertex.predecessors : vertex.successors) ?? vertex.position,
+            ] as const,
         ),
       );
-      next[index] = assignRanks(layer.toSorted((a, b) => (barycenters.get(a) ?? 0) - (barycenters.get(b) ?? 0)));
+      sweptLayers[index] = assignRanks(layer.toSorted((a, b) => (barycenters.get(a) ?? 0) - (barycenters.get(b) ?? 0)));
     }
-    current = isDown ? next : next.toReversed();
-    for (let swaps = 0; swaps < swapsPerSweep; swaps += 1) current = current.map(swapAdjacent);
-    const crossingCount = countCrossings(current);
-    if (crossingCount < fewestCrossings) [bestLayers, fewestCrossings] = [current, crossingCount];
+    currentLayers = isForwardSweep ? sweptLayers : sweptLayers.toReversed();
+    for (let swaps = 0; swaps < swapsPerSweep; swaps += 1) currentLayers = currentLayers.map(swapAdjacentVertices);
+    const crossingCount = countCrossings(currentLayers);
+    if (crossingCount < fewestCrossings) [bestLayers, fewestCrossings] = [currentLayers, crossingCount];
   }
   return bestLayers;
 }
@@ -73,28 +79,29 @@ const getBarycenter = (vertices: readonly LayoutVertex[]): number | null =>
   vertices.length === 0 ? null : vertices.reduce((sum, { position }) => sum + position, 0) / vertices.length;
 
 /** Swaps adjacent vertices where that removes crossings. */
-function swapAdjacent(layer: readonly LayoutVertex[]): readonly LayoutVertex[] {
-  const next = [...layer];
-  for (let index = 1; index < next.length; index += 1) {
-    const [a, b] = next.slice(index - 1, index + 1) as [LayoutVertex, LayoutVertex];
-    const gain = (['predecessors', 'successors'] as const).flatMap((side) =>
+function swapAdjacentVertices(layer: readonly LayoutVertex[]): readonly LayoutVertex[] {
+  const vertices = [...layer];
+  for (let index = 1; index < vertices.length; index += 1) {
+    const [a, b] = vertices.slice(index - 1, index + 1) as [LayoutVertex, LayoutVertex];
+    const crossingDeltas = (['predecessors', 'successors'] as const).flatMap((side) =>
       a[side].flatMap((left) => b[side].map((right) => Math.sign(left.position - right.position))),
     );
-    if (gain.reduce<number>((sum, delta) => sum + delta, 0) > 0) [next[index - 1], next[index]] = [b, a];
+    if (crossingDeltas.reduce<number>((sum, delta) => sum + delta, 0) > 0)
+      [vertices[index - 1], vertices[index]] = [b, a];
   }
-  return assignRanks(next);
+  return assignRanks(vertices);
 }
 
 function countCrossings(layers: Layers): number {
-  let sum = 0;
+  let crossingCount = 0;
   for (const layer of layers) {
-    const ends: number[] = [];
+    const edgeEndPositions: number[] = [];
     for (const { successors } of layer) {
-      for (const { position } of successors) for (const end of ends) if (end > position) sum += 1;
-      ends.push(...successors.map(({ position }) => position));
+      for (const { position } of successors) for (const end of edgeEndPositions) if (end > position) crossingCount += 1;
+      edgeEndPositions.push(...successors.map(({ position }) => position));
     }
   }
-  return sum;
+  return crossingCount;
 }
 
 /** A run of touching vertices that move together. */
@@ -109,17 +116,21 @@ interface VertexRun {
  * Moves the vertices of a layer as close as possible to their ideal positions without changing their order. This is
  * isotonic regression by pooling adjacent violators: runs that would overlap are merged.
  */
-function straighten(layer: readonly LayoutVertex[], maxSize: number): void {
+function straightenLayer(layer: readonly LayoutVertex[], maxSize: number): void {
   const runs: VertexRun[] = [];
   let precedingSize = 0;
   for (const vertex of layer) {
     const [position, weight] = getIdealPosition(vertex);
     let run: VertexRun = { vertices: [vertex], weight, start: position - vertex.size / 2 - precedingSize };
-    for (let last = runs.at(-1); last !== undefined && last.start >= run.start; last = runs.at(-1)) {
+    for (
+      let previousRun = runs.at(-1);
+      previousRun !== undefined && previousRun.start >= run.start;
+      previousRun = runs.at(-1)
+    ) {
       runs.pop();
-      const totalWeight = last.weight + run.weight;
-      const start = (last.weight * last.start + run.weight * run.start) / totalWeight;
-      run = { vertices: [...last.vertices, ...run.vertices], weight: totalWeight, start };
+      const totalWeight = previousRun.weight + run.weight;
+      const start = (previousRun.weight * previousRun.start + run.weight * run.start) / totalWeight;
+      run = { vertices: [...previousRun.vertices, ...run.vertices], weight: totalWeight, start };
     }
     runs.push(run);
     precedingSize += vertex.size;

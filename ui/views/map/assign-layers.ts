@@ -13,7 +13,7 @@ export interface LayeredService {
 export interface WeightedCall {
   readonly from: LayeredService;
   readonly to: LayeredService;
-  /** In a cycle, lighter calls are reversed first. */
+  /** To break a cycle, calls with a lower weight are reversed first. */
   readonly weight: number;
 }
 
@@ -21,27 +21,29 @@ export interface WeightedCall {
  * Greedy feedback arc set heuristic (Eades, Lin and Smyth, 1993): returns an order in which few calls point backward.
  */
 function orderCallersFirst(services: readonly LayeredService[]): LayeredService[] {
-  const remaining = new Set(services);
+  const remainingServices = new Set(services);
   const head: LayeredService[] = [];
   const tail: LayeredService[] = [];
-  const sumWeights = (service: LayeredService, end: 'from' | 'to'): number =>
+  const sumWeights = (service: LayeredService, endpoint: 'from' | 'to'): number =>
     service.calls.reduce(
       (sum, call) =>
-        call[end] === service && remaining.has(call.from) && remaining.has(call.to) ? sum + call.weight : sum,
+        call[endpoint] === service && remainingServices.has(call.from) && remainingServices.has(call.to)
+          ? sum + call.weight
+          : sum,
       0,
     );
   const moveTo = (service: LayeredService, target: LayeredService[]): void => {
     target.push(service);
-    remaining.delete(service);
+    remainingServices.delete(service);
   };
-  while (remaining.size > 0) {
-    const sizeBefore = remaining.size;
-    for (const service of remaining)
+  while (remainingServices.size > 0) {
+    const sizeBefore = remainingServices.size;
+    for (const service of remainingServices)
       if (sumWeights(service, 'from') === 0) moveTo(service, tail);
       else if (sumWeights(service, 'to') === 0) moveTo(service, head);
-    if (remaining.size < sizeBefore) continue;
+    if (remainingServices.size < sizeBefore) continue;
     const netWeights = new Map(
-      Array.from(remaining, (service) => [service, sumWeights(service, 'from') - sumWeights(service, 'to')]),
+      Array.from(remainingServices, (service) => [service, sumWeights(service, 'from') - sumWeights(service, 'to')]),
     );
     const [source] = [...netWeights].reduce((best, entry) => (entry[1] > best[1] ? entry : best));
     moveTo(source, head);
@@ -70,11 +72,11 @@ export function assignLayers(services: readonly LayeredService[], maxLayerSize: 
   }));
   const rankByService = new Map(dag.map(({ service }, rank) => [service, rank]));
   for (const { from, to } of services.flatMap((service) => service.calls.filter((call) => call.from === service))) {
-    const ends = [rankByService.get(from) ?? 0, rankByService.get(to) ?? 0].toSorted((a, b) => a - b);
-    const [upper, lower] = ends.map((rank) => dag[rank]) as [DagNode, DagNode];
-    upper.successors.push(lower);
-    lower.predecessors.push(upper);
-    lower.pendingCount += 1;
+    const endpointRanks = [rankByService.get(from) ?? 0, rankByService.get(to) ?? 0].toSorted((a, b) => a - b);
+    const [upstreamNode, downstreamNode] = endpointRanks.map((rank) => dag[rank]) as [DagNode, DagNode];
+    upstreamNode.successors.push(downstreamNode);
+    downstreamNode.predecessors.push(upstreamNode);
+    downstreamNode.pendingCount += 1;
   }
   for (const dagNode of dag.toReversed())
     dagNode.depth = dagNode.successors.reduce(
@@ -88,9 +90,9 @@ export function assignLayers(services: readonly LayeredService[], maxLayerSize: 
     layerSizes.push(batch.length);
     for (const { service, successors } of batch) {
       service.layer = layer;
-      for (const lower of successors) {
-        lower.pendingCount -= 1;
-        if (lower.pendingCount === 0) readyNodes.push(lower);
+      for (const downstreamNode of successors) {
+        downstreamNode.pendingCount -= 1;
+        if (downstreamNode.pendingCount === 0) readyNodes.push(downstreamNode);
       }
     }
   }
@@ -107,7 +109,7 @@ function moveTowardCallees(
 ): void {
   if (successors.length <= predecessors.length) return;
   const isFull = (layer: number): boolean => (layerSizes[layer] ?? 0) >= maxLayerSize;
-  let layer = Math.min(...successors.map((lower) => lower.service.layer)) - 1;
+  let layer = Math.min(...successors.map((downstreamNode) => downstreamNode.service.layer)) - 1;
   while (layer > service.layer && isFull(layer)) layer -= 1;
   layerSizes[service.layer] = (layerSizes[service.layer] ?? 0) - 1;
   layerSizes[layer] = (layerSizes[layer] ?? 0) + 1;

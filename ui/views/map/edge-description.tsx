@@ -12,13 +12,13 @@ export const NodeName = ({ name }: { readonly name: string }) => (
   </b>
 );
 
-export const getEstimatePrefix = ({ about }: MapEdge): string => (about === true ? 'about ' : '');
+export const getEstimatePrefix = ({ about: isEstimate }: MapEdge): string => (isEstimate === true ? 'about ' : '');
 
 export function describeEdgeStats(edge: MapEdge, periodSeconds: number): string {
   const { calls, errors, fineDurations } = edge;
-  const p50 = computeQuantileNs(fineDurations, 0.5);
-  const failures = errors === 0 ? 'none failed' : `${formatPercent(errors, calls)} failed`;
-  return `${getEstimatePrefix(edge)}${formatRate(calls / periodSeconds)}/s, ${failures}${p50 === null ? '' : `, half took up to ${formatDuration(p50)}`}.`;
+  const p50Ns = computeQuantileNs(fineDurations, 0.5);
+  const failureClause = errors === 0 ? 'none failed' : `${formatPercent(errors, calls)} failed`;
+  return `${getEstimatePrefix(edge)}${formatRate(calls / periodSeconds)}/s, ${failureClause}${p50Ns === null ? '' : `, half took up to ${formatDuration(p50Ns)}`}.`;
 }
 
 export function EdgeDescription({

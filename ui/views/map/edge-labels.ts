@@ -17,23 +17,25 @@ export function placeEdgeLabels(
   selection: MapSelection | null,
 ): readonly EdgeLabel[] {
   if (isDetailed) return edges.map((edge) => ({ edge, x: edge.x, y: edge.y }));
-  const placeNear = (edge: PlacedEdge, end: 'from' | 'to'): EdgeLabel => {
-    const [service, next] = (end === 'from' ? edge.points : edge.points.toReversed()) as [Point, Point];
-    const [x, y] = [(service.x + next.x) / 2, (service.y + next.y) / 2];
-    return isTall ? { edge, x: service.x, y } : { edge, x, y: service.y };
+  const placeNearEndpoint = (edge: PlacedEdge, endpoint: 'from' | 'to'): EdgeLabel => {
+    const [servicePoint, nextPoint] = (endpoint === 'from' ? edge.points : edge.points.toReversed()) as [Point, Point];
+    const [x, y] = [(servicePoint.x + nextPoint.x) / 2, (servicePoint.y + nextPoint.y) / 2];
+    return isTall ? { edge, x: servicePoint.x, y } : { edge, x, y: servicePoint.y };
   };
   if (selection === null) {
     const getLowerBound = ({ errors, calls }: PlacedEdge): number => getErrorRateLowerBound(errors, calls);
     const failingEdges = edges
       .filter((edge) => getEdgeSeverity(edge) > 0)
       .toSorted((a, b) => getLowerBound(a) - getLowerBound(b));
-    return Array.from(new Map(failingEdges.map((edge) => [edge.to, edge])).values(), (edge) => placeNear(edge, 'to'));
+    return Array.from(new Map(failingEdges.map((edge) => [edge.to, edge])).values(), (edge) =>
+      placeNearEndpoint(edge, 'to'),
+    );
   }
   if ('name' in selection)
     return edges
       .filter(({ from, to }) => [from, to].includes(selection.name))
-      .map((edge) => placeNear(edge, edge.to === selection.name ? 'from' : 'to'));
+      .map((edge) => placeNearEndpoint(edge, edge.to === selection.name ? 'from' : 'to'));
   return edges
     .filter(({ from, to }) => from === selection.from && to === selection.to)
-    .map((edge) => placeNear(edge, 'to'));
+    .map((edge) => placeNearEndpoint(edge, 'to'));
 }

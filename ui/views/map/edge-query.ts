@@ -12,9 +12,9 @@ const formatSystemCondition = (keys: readonly string[], name: string): string =>
 export function buildEdgeQuery(
   { from, to, query }: Pick<MapEdge, 'from' | 'to' | 'query'>,
   getKind: (name: string) => MapNode['kind'],
-  isFailed = false,
+  isFailedOnly = false,
 ): string {
-  const errorSuffix = isFailed ? ' error' : '';
+  const errorSuffix = isFailedOnly ? ' error' : '';
   if (query !== undefined) return query + errorSuffix;
   if (getKind(to) === 'database')
     return `${formatServiceCondition(from)} kind:client (${formatSystemCondition(['db.system.name', 'db.system'], to)})${errorSuffix}`;

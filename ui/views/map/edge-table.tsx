@@ -19,11 +19,11 @@ export interface EdgeTableProps {
 
 export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
   const [selectedRow, setSelectedRow] = useState(0);
-  const body = useRef<HTMLTableSectionElement>(null);
+  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
   const select = (row: number): void => {
-    const next = Math.min(Math.max(row, 0), edges.length - 1);
-    setSelectedRow(next);
-    body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
+    const clampedRow = Math.min(Math.max(row, 0), edges.length - 1);
+    setSelectedRow(clampedRow);
+    tableBodyRef.current?.children[clampedRow]?.scrollIntoView({ block: 'nearest' });
   };
   useRowShortcuts(selectedRow, select, {
     open: () => {
@@ -47,7 +47,7 @@ export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
           <th class="p95">95 % within</th>
         </tr>
       </thead>
-      <tbody ref={body}>
+      <tbody ref={tableBodyRef}>
         {edges.map((edge, row) => (
           <tr key={getEdgeKey(edge)} {...(row === selectedRow ? { 'aria-current': 'true' as const } : {})}>
             <th scope="row" class="name" aria-label={formatNodeName(edge.from)}>

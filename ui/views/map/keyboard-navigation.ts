@@ -10,7 +10,7 @@ export type MapSelection =
   | { readonly from: string; readonly to: string; readonly pivot: 'from' | 'to' };
 export type Direction = 'left' | 'right' | 'up' | 'down';
 
-const endByDirection = { left: 'from', right: 'to' } as const;
+const endpointByDirection = { left: 'from', right: 'to' } as const;
 
 export function moveSelection(
   { nodes, edges }: PlacedMap,
@@ -22,15 +22,17 @@ export function moveSelection(
     if (isHorizontal) {
       const pivot = direction === 'right' ? 'from' : 'to';
       // Start with the busiest edge.
-      const next = edges.filter((edge) => edge[pivot] === selection.name).toSorted((a, b) => b.calls - a.calls)[0];
-      return next === undefined ? selection : { from: next.from, to: next.to, pivot };
+      const busiestEdge = edges
+        .filter((edge) => edge[pivot] === selection.name)
+        .toSorted((a, b) => b.calls - a.calls)[0];
+      return busiestEdge === undefined ? selection : { from: busiestEdge.from, to: busiestEdge.to, pivot };
     }
     const current = nodes.find(({ name }) => name === selection.name);
     if (current === undefined) return selection;
     const column = nodes.filter(({ x }) => Math.abs(x - current.x) < 1);
     return { name: findVerticalNeighbor(column, current, direction).name };
   }
-  if (isHorizontal) return { name: selection[endByDirection[direction]] };
+  if (isHorizontal) return { name: selection[endpointByDirection[direction]] };
   // Order sibling edges by the position of their other end.
   const siblings = edges
     .filter((edge) => edge[selection.pivot] === selection[selection.pivot])
@@ -51,6 +53,6 @@ function findVerticalNeighbor<Placed extends Point>(
   current: Placed,
   direction: Direction,
 ): Placed {
-  const ordered = items.toSorted((a, b) => a.y - b.y || a.x - b.x);
-  return ordered[ordered.indexOf(current) + (direction === 'down' ? 1 : -1)] ?? current;
+  const sortedItems = items.toSorted((a, b) => a.y - b.y || a.x - b.x);
+  return sortedItems[sortedItems.indexOf(current) + (direction === 'down' ? 1 : -1)] ?? current;
 }

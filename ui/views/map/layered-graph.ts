@@ -29,7 +29,7 @@ export interface LayeredGraph {
 export function buildLayeredGraph(
   nodes: readonly MapNode[],
   edges: readonly MapEdge[],
-  { node, line, label }: VertexSizes,
+  { node: nodeSize, line: lineSize, label: labelSize }: VertexSizes,
   maxLayerSize: number,
 ): LayeredGraph {
   const services = new Map(nodes.map(({ name }): [string, LayeredService] => [name, { calls: [], layer: 0 }]));
@@ -44,7 +44,7 @@ export function buildLayeredGraph(
   assignLayers([...services.values()], maxLayerSize);
 
   // Labels get their own layers, between those of the services.
-  const layerStride = label === null ? 1 : 2;
+  const layerStride = labelSize === null ? 1 : 2;
   const lastLayer = Math.max(0, ...Array.from(services.values(), ({ layer }) => layerStride * layer));
   const layers = Array.from({ length: lastLayer + 1 }, (): LayoutVertex[] => []);
   const addVertex = (layer: number, size: number, isDummy: boolean): LayoutVertex => {
@@ -55,27 +55,28 @@ export function buildLayeredGraph(
     return vertex;
   };
   const vertexByService = new Map(
-    Array.from(services.values(), (service) => [service, addVertex(layerStride * service.layer, node, false)]),
+    Array.from(services.values(), (service) => [service, addVertex(layerStride * service.layer, nodeSize, false)]),
   );
   const dummiesByService = new Map<LayeredService, Map<string, LayoutVertex>>();
   const routes = calls.map(({ edge, from, to }): EdgeRoute => {
     const isBackEdge = from.layer > to.layer;
-    const [upper, lower] = isBackEdge ? [to, from] : [from, to];
-    const dummies = dummiesByService.get(upper) ?? new Map<string, LayoutVertex>();
-    dummiesByService.set(upper, dummies);
-    const end = layerStride * lower.layer;
-    const vertices = [vertexByService.get(upper) as LayoutVertex];
-    for (let layer = layerStride * upper.layer + 1; layer < end; layer += 1) {
+    const [upstreamService, downstreamService] = isBackEdge ? [to, from] : [from, to];
+    const dummies = dummiesByService.get(upstreamService) ?? new Map<string, LayoutVertex>();
+    dummiesByService.set(upstreamService, dummies);
+    const endLayer = layerStride * downstreamService.layer;
+    const vertices = [vertexByService.get(upstreamService) as LayoutVertex];
+    for (let layer = layerStride * upstreamService.layer + 1; layer < endLayer; layer += 1) {
       const key = `${layer} ${isBackEdge}`;
-      if (label !== null && layer === end - 1) vertices.push(addVertex(layer, label, true));
+      if (labelSize !== null && layer === endLayer - 1) vertices.push(addVertex(layer, labelSize, true));
       else {
-        const sharedDummy = dummies.get(key) ?? addVertex(layer, line, true);
+        const sharedDummy = dummies.get(key) ?? addVertex(layer, lineSize, true);
         dummies.set(key, sharedDummy);
         vertices.push(sharedDummy);
       }
     }
-    vertices.push(vertexByService.get(lower) as LayoutVertex);
-    for (const [index, next] of vertices.slice(1).entries()) connect(vertices[index] as LayoutVertex, next);
+    vertices.push(vertexByService.get(downstreamService) as LayoutVertex);
+    for (const [index, nextVertex] of vertices.slice(1).entries())
+      connectVertices(vertices[index] as LayoutVertex, nextVertex);
     return { edge, vertices: isBackEdge ? vertices.toReversed() : vertices };
   });
   return {
@@ -85,8 +86,8 @@ export function buildLayeredGraph(
   };
 }
 
-function connect(upperVertex: LayoutVertex, lowerVertex: LayoutVertex): void {
-  if (upperVertex.successors.includes(lowerVertex)) return;
-  upperVertex.successors.push(lowerVertex);
-  lowerVertex.predecessors.push(upperVertex);
+function connectVertices(upstreamVertex: LayoutVertex, downstreamVertex: LayoutVertex): void {
+  if (upstreamVertex.successors.includes(downstreamVertex)) return;
+  upstreamVertex.successors.push(downstreamVertex);
+  downstreamVertex.predecessors.push(upstreamVertex);
 }

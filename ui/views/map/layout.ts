@@ -46,8 +46,8 @@ interface LayoutStyle {
   readonly label: { readonly width: number; readonly height: number } | null;
 }
 
-const minWidth = 96;
-const margin = 4;
+const minNodeWidthPx = 96;
+const marginPx = 4;
 const layoutStyles = {
   wide: {
     detailed: {
@@ -117,7 +117,7 @@ export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], 
   const { nodeHeight, label, layerGap, line } = style;
   const maxNameLength = nodes.reduce((max, { name }) => Math.max(max, name.length), 0);
   const nodeWidth = Math.round(
-    Math.min(style.maxWidth, Math.max(minWidth, style.namePadding + style.charWidth * maxNameLength)),
+    Math.min(style.maxWidth, Math.max(minNodeWidthPx, style.namePadding + style.charWidth * maxNameLength)),
   );
   const nodeSize = { width: nodeWidth, height: nodeHeight };
   const crossAxis = isTall ? 'width' : 'height';
@@ -126,54 +126,57 @@ export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], 
   arrangeLayers(graph.layers);
 
   const mainAxis = isTall ? 'height' : 'width';
-  let end = margin - layerGap;
+  let end = marginPx - layerGap;
   const extents = graph.layers.map((_, layer) => {
     const start = end + layerGap;
     end = start + (layer % 2 === 1 && label !== null ? label : nodeSize)[mainAxis];
     return { start, middle: (start + end) / 2, end };
   });
   const toPoint = ({ layer, position }: LayoutVertex, side: keyof LayerExtent): Point => {
-    const [x, y] = [extents[layer]?.[side] ?? 0, margin + position];
+    const [x, y] = [extents[layer]?.[side] ?? 0, marginPx + position];
     return isTall ? { x: y, y: x } : { x, y };
   };
-  const breadth = 2 * margin + Math.max(0, ...graph.layers.flat().map(({ position, size }) => position + size / 2));
+  const crossAxisSize =
+    2 * marginPx + Math.max(0, ...graph.layers.flat().map(({ position, size }) => position + size / 2));
   return {
     nodeWidth,
     nodeHeight,
     isTall,
     isDetailed,
-    width: isTall ? breadth : end + margin,
-    height: isTall ? end + margin : breadth,
+    width: isTall ? crossAxisSize : end + marginPx,
+    height: isTall ? end + marginPx : crossAxisSize,
     nodes: nodes.map((mapNode) => ({
       ...mapNode,
       ...toPoint(graph.nodes.get(mapNode.name) as LayoutVertex, 'middle'),
     })),
     edges: graph.routes.map(({ edge, vertices }) => {
-      const [first, ...middle] = vertices as [LayoutVertex, ...LayoutVertex[]];
-      const last = middle.pop() as LayoutVertex;
-      const isBackEdge = first.layer > last.layer;
+      const [firstVertex, ...middle] = vertices as [LayoutVertex, ...LayoutVertex[]];
+      const lastVertex = middle.pop() as LayoutVertex;
+      const isBackEdge = firstVertex.layer > lastVertex.layer;
       const [exitSide, entrySide] = isBackEdge ? (['start', 'end'] as const) : (['end', 'start'] as const);
       const points = [
-        toPoint(first, exitSide),
+        toPoint(firstVertex, exitSide),
         ...middle.flatMap((vertex) => [toPoint(vertex, entrySide), toPoint(vertex, exitSide)]),
-        toPoint(last, entrySide),
+        toPoint(lastVertex, entrySide),
       ];
-      return { ...edge, points, ...toPoint((isBackEdge ? middle[0] : middle.at(-1)) ?? last, 'middle') };
+      return { ...edge, points, ...toPoint((isBackEdge ? middle[0] : middle.at(-1)) ?? lastVertex, 'middle') };
     }),
   };
 }
 
 /** Returns an SVG path of Bézier curves whose ends are horizontal, or vertical on a tall map. */
 export function buildEdgePath(points: readonly Point[], isTall: boolean): string {
-  const [first, ...rest] = points;
-  if (first === undefined) return '';
-  let last = first;
+  const [firstPoint, ...rest] = points;
+  if (firstPoint === undefined) return '';
+  let previousPoint = firstPoint;
   const curves = rest.map((point) => {
-    const [x, y] = [(last.x + point.x) / 2, (last.y + point.y) / 2];
-    const controlPoints = isTall ? `${last.x} ${y} ${point.x} ${y}` : `${x} ${last.y} ${x} ${point.y}`;
+    const [x, y] = [(previousPoint.x + point.x) / 2, (previousPoint.y + point.y) / 2];
+    const controlPoints = isTall
+      ? `${previousPoint.x} ${y} ${point.x} ${y}`
+      : `${x} ${previousPoint.y} ${x} ${point.y}`;
     const curve = `C${controlPoints} ${point.x} ${point.y}`;
-    last = point;
+    previousPoint = point;
     return curve;
   });
-  return `M${first.x} ${first.y}${curves.join('')}`;
+  return `M${firstPoint.x} ${firstPoint.y}${curves.join('')}`;
 }

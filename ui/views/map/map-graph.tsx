@@ -10,7 +10,7 @@ import { getEdgeSeverity, getEdgeColor } from './edge-severity.ts';
 import { buildEdgePath, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
 import { getEdgeKey } from './service-map.ts';
 import { getEstimatePrefix, describeEdgeStats, formatNodeName } from './edge-description.tsx';
-import { Viewport } from './viewport.ts';
+import { MapViewport } from './viewport.ts';
 import type { MapSelection } from './keyboard-navigation.ts';
 import { placeEdgeLabels } from './edge-labels.ts';
 
@@ -41,29 +41,29 @@ export function MapGraph({
   buildEdgeLink,
   buildNodeLink,
 }: MapGraphProps) {
-  const view = useRef<HTMLDivElement>(null);
-  const drawing = useRef<HTMLDivElement>(null);
-  const viewport = useRef<Viewport | null>(null);
+  const scrollerRef = useRef<HTMLDivElement>(null);
+  const contentRef = useRef<HTMLDivElement>(null);
+  const viewport = useRef<MapViewport | null>(null);
   const previousMap = useRef<PlacedMap | null>(null);
   /** The service that is hovered or focused. */
-  const [hovered, setHovered] = useState<string | null>(null);
+  const [hoveredService, setHoveredService] = useState<string | null>(null);
   useLayoutEffect(() => {
-    if (view.current === null || drawing.current === null) return undefined;
-    viewport.current = new Viewport(view.current, drawing.current, map);
+    if (scrollerRef.current === null || contentRef.current === null) return undefined;
+    viewport.current = new MapViewport(scrollerRef.current, contentRef.current, map);
     const controller = new AbortController();
     viewport.current.listen(controller.signal);
     return () => controller.abort();
   }, [map]);
   const selectionKey = JSON.stringify(selection);
   useEffect(() => {
-    setHovered(null);
-    const isNew = previousMap.current !== map;
+    setHoveredService(null);
+    const isNewMap = previousMap.current !== map;
     previousMap.current = map;
-    const current = isExplicitSelection ? view.current?.querySelector('[aria-current]') : null;
-    if (current == null) return;
+    const selectedElement = isExplicitSelection ? scrollerRef.current?.querySelector('[aria-current]') : null;
+    if (selectedElement == null) return;
     // For a new map, scroll only the map itself, so that the headline stays visible.
-    if (isNew) viewport.current?.reveal(current);
-    else current.scrollIntoView({ block: 'nearest', inline: 'nearest' });
+    if (isNewMap) viewport.current?.reveal(selectedElement);
+    else selectedElement.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }, [selectionKey, map]);
   useShortcuts({
     zoomMapIn: () => viewport.current?.zoomIn(),
@@ -75,24 +75,24 @@ export function MapGraph({
         Number(keyChord.endsWith('Down')) - Number(keyChord.endsWith('Up')),
       ),
   });
-  const highlighted: MapSelection | null =
-    hovered !== null ? { name: hovered } : isExplicitSelection ? selection : null;
+  const highlightedItem: MapSelection | null =
+    hoveredService !== null ? { name: hoveredService } : isExplicitSelection ? selection : null;
   const isHighlighted = (edge: PlacedEdge): boolean =>
-    highlighted !== null &&
-    ('name' in highlighted
-      ? [edge.from, edge.to].includes(highlighted.name)
-      : getEdgeKey(edge) === getEdgeKey(highlighted));
+    highlightedItem !== null &&
+    ('name' in highlightedItem
+      ? [edge.from, edge.to].includes(highlightedItem.name)
+      : getEdgeKey(edge) === getEdgeKey(highlightedItem));
   const neighbors = new Set(map.edges.filter(isHighlighted).flatMap(({ from, to }) => [from, to]));
   const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));
   const [minWidth, maxWidth] = lineWidths[map.isDetailed ? 'detailed' : 'dense'];
   const getAriaCurrentProps = (isSelected: boolean) => (isSelected ? { 'aria-current': 'true' as const } : {});
   return (
     <div
-      ref={view}
-      class={`map ${map.isDetailed ? '' : 'dense'} ${map.isTall ? 'tall' : ''} ${highlighted === null ? '' : 'lit'}`}
-      onPointerLeave={() => setHovered(null)}
+      ref={scrollerRef}
+      class={`map ${map.isDetailed ? '' : 'dense'} ${map.isTall ? 'tall' : ''} ${highlightedItem === null ? '' : 'lit'}`}
+      onPointerLeave={() => setHoveredService(null)}
     >
-      <div ref={drawing} style={{ width: `${map.width}px`, height: `${map.height}px` }}>
+      <div ref={contentRef} style={{ width: `${map.width}px`, height: `${map.height}px` }}>
         <svg width={map.width} height={map.height} aria-hidden="true">
           {map.edges
             .toSorted(
@@ -117,8 +117,8 @@ export function MapGraph({
             href={buildNodeLink(node.name)}
             title={formatNodeName(node.name)}
             style={toBoxStyle(node, map)}
-            onPointerEnter={({ pointerType }) => pointerType === 'mouse' && setHovered(node.name)}
-            onFocus={() => setHovered(node.name)}
+            onPointerEnter={({ pointerType }) => pointerType === 'mouse' && setHoveredService(node.name)}
+            onFocus={() => setHoveredService(node.name)}
             {...getAriaCurrentProps(selection !== null && 'name' in selection && selection.name === node.name)}
           >
             <i {...(node.kind === 'service' ? { style: { background: getServiceColor(node.name) } } : {})} />
@@ -128,7 +128,7 @@ export function MapGraph({
             </span>
           </a>
         ))}
-        {placeEdgeLabels(map, highlighted).map(({ edge, x, y }) => (
+        {placeEdgeLabels(map, highlightedItem).map(({ edge, x, y }) => (
           <a
             key={getEdgeKey(edge)}
             class="edge"

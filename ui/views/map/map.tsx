@@ -28,7 +28,7 @@ import { EdgeTable } from './edge-table.tsx';
 import { findServices } from './find-service.ts';
 import { layOutMap, type PlacedEdge } from './layout.ts';
 import { MapHeadline } from './map-headline.tsx';
-import { fetchMap, getEdgeKey, fetchUntilComplete, type TimedMap } from './service-map.ts';
+import { fetchMap, getEdgeKey, fetchUntilComplete, type ServiceMapWithStart } from './service-map.ts';
 import { EdgeDescription, NodeName } from './edge-description.tsx';
 import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts';
 import { buildEdgeQuery } from './edge-query.ts';
@@ -51,11 +51,11 @@ function useIsNarrow(): boolean {
 export function MapView() {
   const { parameters } = currentLocation.value;
   const period = getPeriod(currentLocation.value);
-  const { at: centerName, find = '' } = parameters;
+  const { at: centerName, find: searchText = '' } = parameters;
   const hops = parseHops(parameters['hops']);
   const isTable = parameters['as'] === 'table';
   const isNarrow = useIsNarrow();
-  const fullMap = useRequest<TimedMap>(
+  const fullMapRequest = useRequest<ServiceMapWithStart>(
     period.key,
     (abortSignal, onPartial) => fetchUntilComplete(() => fetchMap(period.getParameters(), {}, abortSignal), onPartial),
     {
@@ -63,15 +63,15 @@ export function MapView() {
     },
   );
   // Only a map too large for one response needs another request when the center changes.
-  const isTruncated = fullMap.value?.more === true && centerName !== undefined;
-  const partialMap = useRequest<TimedMap | null>(
+  const isTruncated = fullMapRequest.value?.more === true && centerName !== undefined;
+  const neighborhoodRequest = useRequest<ServiceMapWithStart | null>(
     `${period.key} ${isTruncated ? `${hops} ${centerName}` : ''}`,
     async (abortSignal, onPartial) =>
       isTruncated
         ? fetchUntilComplete(() => fetchMap(period.getParameters(), { at: centerName, hops }, abortSignal), onPartial)
         : null,
   );
-  const { value, error, retry } = isTruncated ? partialMap : fullMap;
+  const { value, error, retry } = isTruncated ? neighborhoodRequest : fullMapRequest;
   const subgraph = useMemo(
     (): Subgraph | null => (value === null ? null : selectSubgraph(value, centerName ?? null, hops)),
     [value, centerName, hops],
@@ -94,7 +94,7 @@ export function MapView() {
     else if (getKind(name) === 'service') navigate(buildServiceLink(name));
   };
 
-  const matchingNodes = findServices(fullMap.value?.nodes ?? [], find);
+  const matchingNodes = findServices(fullMapRequest.value?.nodes ?? [], searchText);
   const isOnMap = (candidate: MapSelection | null): candidate is MapSelection =>
     candidate !== null &&
     (subgraph?.nodes.some(({ name }) => 'name' in candidate && name === candidate.name) === true ||
@@ -115,16 +115,16 @@ export function MapView() {
   };
   useSearchBox({
     label: 'Find a service by a part of its name, or paste a trace id',
-    text: find,
+    text: searchText,
     onType: (text) => {
       selectionSignal.value = null;
       replaceParameters({ find: text === '' ? null : text });
     },
     onEnter: (text) => {
-      const [bestMatch] = findServices(fullMap.value?.nodes ?? [], text);
+      const [bestMatch] = findServices(fullMapRequest.value?.nodes ?? [], text);
       // A truncated map may be missing the service.
       if (bestMatch !== undefined) centerOn(bestMatch.name);
-      else if (text !== '' && fullMap.value?.more === true) navigate(buildCenterLink(text));
+      else if (text !== '' && fullMapRequest.value?.more === true) navigate(buildCenterLink(text));
     },
   });
   useShortcuts({
@@ -136,7 +136,7 @@ export function MapView() {
           addHop: () => (subgraph.center === null ? triggerAction('zoomMapIn') : setHops(hops + 1)),
           removeHop: () => (subgraph.center === null ? triggerAction('zoomMapOut') : setHops(hops - 1)),
         }),
-    ...(find !== ''
+    ...(searchText !== ''
       ? { back: () => replaceParameters({ find: null }) }
       : centerName !== undefined
         ? { back: () => navigate(buildCenterLink(null)) }
@@ -155,10 +155,11 @@ export function MapView() {
         }),
   });
   const effectivePeriod = getEffectivePeriod(period, value?.firstMs ?? null);
-  const seconds = effectivePeriod.durationMs / 1_000;
+  const periodSeconds = effectivePeriod.durationMs / 1_000;
   const matchingNames = new Set(matchingNodes.map(({ name }) => name));
   const tableEdges =
-    subgraph?.edges.filter(({ from, to }) => find === '' || matchingNames.has(from) || matchingNames.has(to)) ?? [];
+    subgraph?.edges.filter(({ from, to }) => searchText === '' || matchingNames.has(from) || matchingNames.has(to)) ??
+    [];
   return (
     <div class="page">
       <header class="head">
@@ -174,7 +175,7 @@ export function MapView() {
               map={value}
               subgraph={subgraph}
               periodLabel={effectivePeriod.label}
-              buildEdgeLink={(worst) => buildEdgeLink(worst, true)}
+              buildEdgeLink={(worstEdge) => buildEdgeLink(worstEdge, true)}
             />
           )}
         </h1>
@@ -185,16 +186,16 @@ export function MapView() {
         <>
           <div class="head">
             <p role="status">
-              {find !== '' ? (
-                <MatchSummary names={matchingNodes.map(({ name }) => name)} find={find} />
+              {searchText !== '' ? (
+                <MatchSummary names={matchingNodes.map(({ name }) => name)} find={searchText} />
               ) : isTable ? null : (
-                <SelectionSummary {...{ node, edge, center: subgraph.center, seconds, buildEdgeLink }} />
+                <SelectionSummary {...{ node, edge, center: subgraph.center, seconds: periodSeconds, buildEdgeLink }} />
               )}
             </p>
             <MapToolbar {...{ center: subgraph.center, hops, isTable }} />
           </div>
           {layout === null ? (
-            <EdgeTable edges={tableEdges} seconds={seconds} buildEdgeLink={buildEdgeLink} />
+            <EdgeTable edges={tableEdges} seconds={periodSeconds} buildEdgeLink={buildEdgeLink} />
           ) : (
             <MapGraph
               map={layout}
@@ -202,7 +203,7 @@ export function MapView() {
               selection={selection}
               isExplicitSelection={subgraph.center !== null || explicitSelection !== null}
               matches={matchingNames}
-              seconds={seconds}
+              seconds={periodSeconds}
               buildEdgeLink={buildEdgeLink}
               buildNodeLink={(name) =>
                 name === subgraph.center && getKind(name) === 'service' ? buildServiceLink(name) : buildCenterLink(name)
@@ -211,7 +212,9 @@ export function MapView() {
           )}
           <p class="quiet">
             A call counts if its caller names the address that it calls.
-            {value.edges.some(({ about }) => about === true) ? ' The others are estimated, and say "about".' : ''}
+            {value.edges.some(({ about: isEstimate }) => isEstimate === true)
+              ? ' The others are estimated, and say "about".'
+              : ''}
             {value.more === true
               ? ' Some calls are missing: their names are too long, or there are too many lines.'
               : ''}
@@ -224,7 +227,7 @@ export function MapView() {
 
 /** Summarizes the services that match the search text. */
 function MatchSummary({
-  names: [bestMatch, ...others],
+  names: [bestMatch, ...otherMatches],
   find,
 }: {
   readonly names: readonly string[];
@@ -233,7 +236,7 @@ function MatchSummary({
   if (bestMatch === undefined) return <>No service has “{find}” in its name.</>;
   return (
     <>
-      {others.length === 0 ? null : `${pluralize(others.length + 1, 'name')} have “${find}”. `}
+      {otherMatches.length === 0 ? null : `${pluralize(otherMatches.length + 1, 'name')} have “${find}”. `}
       <kbd>Enter</kbd> puts <NodeName name={bestMatch} /> in the middle
     </>
   );

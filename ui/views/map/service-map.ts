@@ -17,8 +17,8 @@ const maxAttempts = 4;
 
 /**
  * Repeats the request while the map is incomplete. The node resolves addresses to services by reading traces, which a
- * busy node cannot finish in one request. It caches its results, so each response is more complete. `onPartial`
- * receives each incomplete response.
+ * busy node cannot finish in one request. The node caches resolved addresses, so each response is more complete.
+ * `onPartial` receives each incomplete response.
  */
 export async function fetchUntilComplete<Result extends ServiceMap>(
   load: () => Promise<Result>,
@@ -31,17 +31,20 @@ export async function fetchUntilComplete<Result extends ServiceMap>(
   }
 }
 
-export interface TimedMap extends ServiceMap {
+export interface ServiceMapWithStart extends ServiceMap {
   /** Start of the earliest calls, or null if there are none. */
   readonly firstMs: number | null;
 }
 
-/** Takes `firstMs` from the call rates. The map has only storage times, which would inflate the rate of late calls. */
+/**
+ * Fetches the map, and derives `firstMs` from the call rates. The map itself has only the times at which spans were
+ * stored, which would overstate the rate of calls that arrived late.
+ */
 export async function fetchMap(
   period: QueryParameters,
   neighborhood: QueryParameters,
   signal: AbortSignal,
-): Promise<TimedMap> {
+): Promise<ServiceMapWithStart> {
   const [map, rates] = await Promise.all([
     getJson<ServiceMap>('/api/v1/map', { ...period, ...neighborhood }, signal),
     fetchRates('/api/v1/services', period, signal),

@@ -16,7 +16,7 @@ export interface Subgraph extends Graph {
 export function findBusiestService({ nodes, edges }: Graph): string | null {
   const services = nodes.filter(({ kind }) => kind === 'service');
   const calls = new Map(services.map(({ name, otherCalls = 0 }) => [name, { received: otherCalls, made: 0 }]));
-  const exactEdges = edges.filter(({ about }) => about !== true);
+  const exactEdges = edges.filter(({ about: isEstimate }) => isEstimate !== true);
   for (const { from, to, calls: count } of exactEdges.length === 0 ? edges : exactEdges) {
     const [caller, callee] = [calls.get(from), calls.get(to)];
     if (callee === undefined) continue;
@@ -28,14 +28,16 @@ export function findBusiestService({ nodes, edges }: Graph): string | null {
 
 /** Returns the nodes within `hops` edges of `center` in either direction, and the edges between them. */
 export function getNeighborhood({ nodes, edges }: Graph, center: string, hops: number): Subgraph {
-  const reached = new Set([center]);
+  const reachedNames = new Set([center]);
   for (let hop = 1; hop <= hops; hop += 1)
-    for (const name of edges.flatMap(({ from, to }) => (reached.has(from) ? to : reached.has(to) ? from : [])))
-      reached.add(name);
+    for (const name of edges.flatMap(({ from, to }) =>
+      reachedNames.has(from) ? to : reachedNames.has(to) ? from : [],
+    ))
+      reachedNames.add(name);
   return {
     center,
-    nodes: nodes.filter(({ name }) => reached.has(name)),
-    edges: edges.filter(({ from, to }) => reached.has(from) && reached.has(to)),
+    nodes: nodes.filter(({ name }) => reachedNames.has(name)),
+    edges: edges.filter(({ from, to }) => reachedNames.has(from) && reachedNames.has(to)),
   };
 }
 

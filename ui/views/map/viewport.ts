@@ -9,7 +9,7 @@ export interface Size {
   readonly height: number;
 }
 
-const scales = { min: 0.15, readable: 0.75, start: 1.3, max: 3 } as const;
+const scaleLimits = { min: 0.15, readable: 0.75, start: 1.3, max: 3 } as const;
 /** On a wider screen, the map starts magnified. */
 const referenceWidthPx = 1_800;
 const zoomStep = 1.25;
@@ -19,46 +19,46 @@ const wheelDeltaPerStep = 25;
 const dragThresholdPx = 4;
 
 /** Fits the whole map if it stays readable. A tall map is fitted by width only. */
-export function getInitialScale({ width, height, isTall }: Size & Pick<PlacedMap, 'isTall'>, view: Size): number {
-  const fitScale = isTall ? view.width / width : Math.min(view.width / width, view.height / height);
-  const maxScale = Math.min(scales.start, Math.max(1, view.width / referenceWidthPx));
-  return Math.min(maxScale, Math.max(scales.readable, fitScale));
+export function getInitialScale({ width, height, isTall }: Size & Pick<PlacedMap, 'isTall'>, viewSize: Size): number {
+  const fitScale = isTall ? viewSize.width / width : Math.min(viewSize.width / width, viewSize.height / height);
+  const maxScale = Math.min(scaleLimits.start, Math.max(1, viewSize.width / referenceWidthPx));
+  return Math.min(maxScale, Math.max(scaleLimits.readable, fitScale));
 }
 
 /** Returns the scroll offset that keeps the point at `anchor` px fixed when the content is scaled by `factor`. */
 export const getScrollAfterZoom = (scroll: number, anchor: number, factor: number): number =>
   (scroll + anchor) * factor - anchor;
 
-export class Viewport {
-  readonly #view: HTMLElement;
-  readonly #drawing: HTMLElement;
+export class MapViewport {
+  readonly #scroller: HTMLElement;
+  readonly #content: HTMLElement;
   readonly #map: PlacedMap;
   #scale = 1;
 
-  /** `view` is the scroll container of `drawing`. */
-  constructor(view: HTMLElement, drawing: HTMLElement, map: PlacedMap) {
-    this.#view = view;
-    this.#drawing = drawing;
+  /** `scroller` is the scroll container of `content`. */
+  constructor(scroller: HTMLElement, content: HTMLElement, map: PlacedMap) {
+    this.#scroller = scroller;
+    this.#content = content;
     this.#map = map;
     this.#setScale(getInitialScale(map, this.#getViewSize()));
   }
 
   #getViewSize(): Size {
-    return { width: this.#view.clientWidth, height: Number.parseFloat(getComputedStyle(this.#view).maxHeight) };
+    return { width: this.#scroller.clientWidth, height: Number.parseFloat(getComputedStyle(this.#scroller).maxHeight) };
   }
 
   #setScale(scale: number): void {
     this.#scale = scale;
-    this.#drawing.style.setProperty('zoom', String(scale));
+    this.#content.style.setProperty('zoom', String(scale));
   }
 
   /** `anchor` is the point that stays fixed, in px from the view's top left corner. Defaults to the center. */
-  zoom(multiplier: number, anchor = { x: this.#view.clientWidth / 2, y: this.#view.clientHeight / 2 }): void {
-    const scale = Math.min(scales.max, Math.max(scales.min, this.#scale * multiplier));
+  zoom(multiplier: number, anchor = { x: this.#scroller.clientWidth / 2, y: this.#scroller.clientHeight / 2 }): void {
+    const scale = Math.min(scaleLimits.max, Math.max(scaleLimits.min, this.#scale * multiplier));
     const factor = scale / this.#scale;
-    const { scrollLeft, scrollTop } = this.#view;
+    const { scrollLeft, scrollTop } = this.#scroller;
     this.#setScale(scale);
-    this.#view.scrollTo(
+    this.#scroller.scrollTo(
       getScrollAfterZoom(scrollLeft, anchor.x, factor),
       getScrollAfterZoom(scrollTop, anchor.y, factor),
     );
@@ -73,33 +73,37 @@ export class Viewport {
 
   zoomToFit(): void {
     const { width, height } = this.#getViewSize();
-    this.#setScale(Math.min(scales.start, width / this.#map.width, height / this.#map.height));
+    this.#setScale(Math.min(scaleLimits.start, width / this.#map.width, height / this.#map.height));
   }
 
   /** Scrolls an element of the map into view without scrolling the page. */
   reveal(element: Element): void {
-    const view = this.#view.getBoundingClientRect();
+    const viewRect = this.#scroller.getBoundingClientRect();
     const { left, right, top, bottom } = element.getBoundingClientRect();
-    this.#view.scrollBy(
-      left < view.left || right > view.right ? (left + right - view.left - view.right) / 2 : 0,
-      top < view.top || bottom > view.bottom ? (top + bottom - view.top - view.bottom) / 2 : 0,
+    this.#scroller.scrollBy(
+      left < viewRect.left || right > viewRect.right ? (left + right - viewRect.left - viewRect.right) / 2 : 0,
+      top < viewRect.top || bottom > viewRect.bottom ? (top + bottom - viewRect.top - viewRect.bottom) / 2 : 0,
     );
   }
 
-  /** The unit is a quarter of the view. */
-  pan(right: number, down: number): void {
-    const { clientWidth, clientHeight } = this.#view;
-    this.#view.scrollBy({ left: (right * clientWidth) / 4, top: (down * clientHeight) / 4, behavior: 'smooth' });
+  /** Pans the map. One step is a quarter of the view. */
+  pan(stepsRight: number, stepsDown: number): void {
+    const { clientWidth, clientHeight } = this.#scroller;
+    this.#scroller.scrollBy({
+      left: (stepsRight * clientWidth) / 4,
+      top: (stepsDown * clientHeight) / 4,
+      behavior: 'smooth',
+    });
   }
 
   /** Handles pointer input until `signal` is aborted. */
   listen(signal: AbortSignal): void {
-    const view = this.#view;
+    const scroller = this.#scroller;
     const toViewPoint = (x: number, y: number): { x: number; y: number } => {
-      const { left, top } = view.getBoundingClientRect();
+      const { left, top } = scroller.getBoundingClientRect();
       return { x: x - left, y: y - top };
     };
-    view.addEventListener(
+    scroller.addEventListener(
       'wheel',
       (event) => {
         if (!event.ctrlKey && !event.metaKey) return;
@@ -122,21 +126,22 @@ export class Viewport {
       if (event.type === 'touchmove') this.zoom(distance / Math.max(1, lastDistance), middle);
       lastDistance = distance;
     };
-    view.addEventListener('touchstart', handlePinch, { signal, passive: false });
-    view.addEventListener('touchmove', handlePinch, { signal, passive: false });
-    listenToDrags(view, signal);
+    scroller.addEventListener('touchstart', handlePinch, { signal, passive: false });
+    scroller.addEventListener('touchmove', handlePinch, { signal, passive: false });
+    installDragPanning(scroller, signal);
   }
 }
 
-/** Mouse only, because touch already scrolls natively. */
-function listenToDrags(view: HTMLElement, signal: AbortSignal): void {
+/** Pans the map by dragging. Handles only the mouse, because touch already scrolls natively. */
+function installDragPanning(scroller: HTMLElement, signal: AbortSignal): void {
   let dragStart: { readonly x: number; readonly y: number; readonly left: number; readonly top: number } | null = null;
   let isDragged = false;
-  view.addEventListener(
+  scroller.addEventListener(
     'pointerdown',
     ({ pointerType, button, clientX: x, clientY: y }) => {
       isDragged = false;
-      if (pointerType === 'mouse' && button === 0) dragStart = { x, y, left: view.scrollLeft, top: view.scrollTop };
+      if (pointerType === 'mouse' && button === 0)
+        dragStart = { x, y, left: scroller.scrollLeft, top: scroller.scrollTop };
     },
     { signal },
   );
@@ -146,12 +151,12 @@ function listenToDrags(view: HTMLElement, signal: AbortSignal): void {
       if (dragStart === null) return;
       const [x, y] = [clientX - dragStart.x, clientY - dragStart.y];
       isDragged ||= Math.hypot(x, y) > dragThresholdPx;
-      if (isDragged) view.scrollTo(dragStart.left - x, dragStart.top - y);
+      if (isDragged) scroller.scrollTo(dragStart.left - x, dragStart.top - y);
     },
     { signal },
   );
   addEventListener('pointerup', () => (dragStart = null), { signal });
   // Suppress native link dragging, and the click at the end of a drag.
-  view.addEventListener('dragstart', (event) => event.preventDefault(), { signal });
-  view.addEventListener('click', (event) => isDragged && event.preventDefault(), { signal, capture: true });
+  scroller.addEventListener('dragstart', (event) => event.preventDefault(), { signal });
+  scroller.addEventListener('click', (event) => isDragged && event.preventDefault(), { signal, capture: true });
 }

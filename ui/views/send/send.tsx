@@ -14,7 +14,7 @@ function SetupInstructions({ isFirstRun }: { readonly isFirstRun: boolean }) {
   const [error, setError] = useState<unknown>(null);
   const hasToken = getAuthToken() !== null;
   const receiver = { url: getNodeUrl(), hasToken };
-  const send = (): void => void sendSampleTrace().then((id) => navigate(`/ui/trace/${id}`), setError);
+  const send = (): void => void sendSampleTrace().then((traceId) => navigate(`/ui/trace/${traceId}`), setError);
   return (
     <div class="page send">
       <h1>{isFirstRun ? `No spans yet${hasToken ? ' that your token may see' : ''}` : 'Send traces'}</h1>
@@ -45,16 +45,16 @@ const CopyableSnippet = ({ text, description }: { readonly text: string; readonl
   </div>
 );
 
-const generateHexId = (bytes: number): string =>
-  Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+const generateHexId = (sizeBytes: number): string =>
+  Array.from(crypto.getRandomValues(new Uint8Array(sizeBytes)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
 /** Exports a real trace of this page's load time, and returns its ID. */
 async function sendSampleTrace(): Promise<string> {
   const traceId = generateHexId(16);
   const rootId = generateHexId(8);
   const [navigation] = performance.getEntriesByType('navigation');
-  const loadedMs = navigation === undefined ? 1 : Math.max(1, navigation.duration);
-  const files = performance.getEntriesByType('resource').filter(({ duration }) => duration > 0);
+  const pageLoadMs = navigation === undefined ? 1 : Math.max(1, navigation.duration);
+  const resourceTimings = performance.getEntriesByType('resource').filter(({ duration }) => duration > 0);
   const createSpan = (name: string, fromMs: number, durationMs: number, isRoot = false): object => ({
     traceId,
     spanId: isRoot ? rootId : generateHexId(8),
@@ -65,10 +65,10 @@ async function sendSampleTrace(): Promise<string> {
     endTimeUnixNano: `${Math.round((performance.timeOrigin + fromMs + durationMs) * 1e3)}000`,
   });
   const spans = [
-    createSpan('load the page', 0, loadedMs, true),
-    ...files
+    createSpan('load the page', 0, pageLoadMs, true),
+    ...resourceTimings
       .slice(0, 20)
-      .map((file) => createSpan(`GET ${new URL(file.name).pathname}`, file.startTime, file.duration)),
+      .map((timing) => createSpan(`GET ${new URL(timing.name).pathname}`, timing.startTime, timing.duration)),
   ];
   const resource = { attributes: [{ key: 'service.name', value: { stringValue: 'browser' } }] };
   const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans }] }] });

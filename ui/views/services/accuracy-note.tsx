@@ -4,7 +4,7 @@ import { settings } from '../../settings.ts';
 import type { TrimmedRates } from './rates.ts';
 
 export function AccuracyNote({
-  rates: { counted = 'all', summarisedFrom, more, series },
+  rates: { counted: accuracy = 'all', summarisedFrom, more: isTruncated, series },
 }: {
   readonly rates: TrimmedRates;
 }) {
@@ -16,10 +16,10 @@ export function AccuracyNote({
       {summarisedFrom === null
         ? null
         : ` Older spans are still being counted: the numbers are complete from ${formatClock(summarisedFrom, zone)} on.`}
-      {typeof counted === 'object' && 'atMost' in counted
-        ? ` Some exports came twice: these are between ${formatCount(counted.atLeast)} and ${formatCount(counted.atMost)} spans.`
+      {typeof accuracy === 'object' && 'atMost' in accuracy
+        ? ` Some exports came twice: these are between ${formatCount(accuracy.atLeast)} and ${formatCount(accuracy.atMost)} spans.`
         : null}
-      {more === true ? ' Some calls are missing: their names are too long, or there are too many names.' : null}
+      {isTruncated === true ? ' Some calls are missing: their names are too long, or there are too many names.' : null}
     </p>
   );
 }

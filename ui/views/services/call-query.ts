@@ -5,7 +5,7 @@ import type { DurationRange, TraceHistogram } from '../../charts/heatmap-grid.ts
 import type { AxisRange } from '../../charts/range.ts';
 import { toNs } from '../../format.ts';
 
-export interface CallScope {
+export interface CallFilter {
   readonly service: string;
   /** Whether the service receives any calls. */
   readonly isCalled: boolean;
@@ -23,14 +23,17 @@ const formatOperationValue = (name: string): string =>
 const incomingCondition = '(kind:server or kind:consumer or root)';
 const spanKinds = ['server', 'client', 'producer', 'consumer', 'internal'];
 
-/** `isExact` restricts the query to incoming calls, excluding the service's other spans. */
+/**
+ * Builds the query for the selected calls. `isIncomingOnly` restricts it to incoming calls, excluding the service's
+ * other spans.
+ */
 export function buildCallQuery(
-  { service, isCalled, operation, isFailed = false }: CallScope,
-  isExact = isFailed,
+  { service, isCalled, operation, isFailed = false }: CallFilter,
+  isIncomingOnly = isFailed,
 ): string {
   return [
     `service:${formatQueryValue(service)}`,
-    ...(operation === null && isCalled && isExact ? [incomingCondition] : []),
+    ...(operation === null && isCalled && isIncomingOnly ? [incomingCondition] : []),
     ...(operation === null ? [] : [`operation:${formatOperationValue(operation.name)}`]),
     ...(operation !== null && spanKinds.includes(operation.kind) ? [`kind:${operation.kind}`] : []),
     ...(operation?.to === undefined || operation.to === '' ? [] : [`to:${formatQueryValue(operation.to)}`]),
@@ -40,17 +43,17 @@ export function buildCallQuery(
 
 /** Returns a link to the traces in a range of steps. */
 export function buildStepTracesLink(
-  scope: CallScope,
+  callFilter: CallFilter,
   axis: Pick<TraceHistogram, 'fromMs' | 'stepMs'>,
   steps: AxisRange,
-  durations: DurationRange = { over: null, upTo: null },
+  durationRange: DurationRange = { over: null, upTo: null },
 ): string {
-  const { over, upTo } = durations;
-  const isExact = scope.isFailed === true || over !== null || upTo !== null;
+  const { over, upTo } = durationRange;
+  const isIncomingOnly = callFilter.isFailed === true || over !== null || upTo !== null;
   return formatUrl({
     path: '/ui/',
     parameters: {
-      q: buildCallQuery(scope, isExact),
+      q: buildCallQuery(callFilter, isIncomingOnly),
       from: toNs(axis.fromMs + steps.from * axis.stepMs),
       to: toNs(axis.fromMs + steps.to * axis.stepMs),
       ...(over === null ? {} : { over: String(over) }),

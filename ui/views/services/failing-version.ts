@@ -2,7 +2,7 @@
  * Finds a version of a service that fails much more than its other versions, since most incidents start with a release.
  */
 import { getErrorRateLowerBound } from './outliers.ts';
-import { type Series, sumValues } from './rates.ts';
+import { type RateSeries, sumValues } from './rates.ts';
 
 export interface FailingVersion {
   readonly version: string;
@@ -13,12 +13,15 @@ export interface FailingVersion {
   readonly othersTotal: number;
 }
 
-/** A similar error rate in the other versions points to a different cause. */
+/**
+ * A version must fail this many times more often than the others. A similar error rate in the other versions points to
+ * a different cause.
+ */
 const minErrorRatio = 3;
 const minFailures = 5;
 
 /** Returns null if no version stands out. `series` comes from `GET /api/v1/services/:service/red?by=version`. */
-export function findFailingVersion(series: readonly Series[]): FailingVersion | null {
+export function findFailingVersion(series: readonly RateSeries[]): FailingVersion | null {
   const counts = series.map(({ name, calls, errors }) => ({
     version: name,
     failed: sumValues(errors),

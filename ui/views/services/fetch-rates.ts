@@ -4,8 +4,8 @@ import { type CallRates, findFirstActiveStep } from './rates.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 
 /**
- * Fetches call rates. If the first half of the period is empty, as on a new cluster, fetches the rest again with finer
- * steps.
+ * Fetches call rates. If the first half of the period is empty, as on a new cluster, fetches the non-empty part again
+ * with finer steps.
  */
 export async function fetchRates(path: string, parameters: QueryParameters, signal: AbortSignal): Promise<CallRates> {
   const rates = await getJson<CallRates>(path, parameters, signal);

@@ -9,14 +9,14 @@ import { buildEdgeQuery } from '../map/edge-query.ts';
 import { ErrorRateLink } from './error-rate-link.tsx';
 import { buildServiceLink } from './service-link.ts';
 
-const maxListed = 8;
+const maxListedNeighbors = 8;
 
 const buildMapLink = (name: string): string =>
   formatUrl({ path: '/ui/map', parameters: { ...getPeriodParameters(), at: name } });
 
 /**
- * Explains why the callers or callees of a service are not on the map. If the map is truncated, their absence does not
- * prove that they send no spans.
+ * Explains why the callers or callees of a service are not on the map. If the map is truncated, they may send spans and
+ * still be missing from it.
  */
 export const describeMissingNeighbors = (subject: string, isTruncated: boolean): string =>
   isTruncated ? `${subject} are not known yet. ` : `${subject} send no spans. `;
@@ -32,10 +32,10 @@ interface NeighborsProps {
 export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
   if (map === null) return <p class="quiet appears">Counting the calls of its neighbours</p>;
   const kindByName = new Map(map.nodes.map((node) => [node.name, node.kind]));
-  const renderList = (edges: readonly MapEdge[], end: 'from' | 'to') => (
+  const renderList = (edges: readonly MapEdge[], endpoint: 'from' | 'to') => (
     <>
-      {edges.slice(0, maxListed).map((edge, index) => {
-        const neighbor = edge[end];
+      {edges.slice(0, maxListedNeighbors).map((edge, index) => {
+        const neighbor = edge[endpoint];
         return (
           <span key={neighbor}>
             {index === 0 ? ' ' : ', '}
@@ -51,7 +51,7 @@ export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
           </span>
         );
       })}
-      {edges.length > maxListed ? ` and ${edges.length - maxListed} more` : null}.{' '}
+      {edges.length > maxListedNeighbors ? ` and ${edges.length - maxListedNeighbors} more` : null}.{' '}
     </>
   );
   const callers = map.edges.filter(({ to }) => to === name);

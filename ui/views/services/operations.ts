@@ -4,13 +4,13 @@ import type { ViewPeriod } from '../../shared/period.ts';
 import { fetchRates } from './fetch-rates.ts';
 import {
   type CallRates,
-  formatOperation,
+  formatOperationLabel,
   type SeriesOrder,
   seriesComparators,
   type SeriesSummary,
   summarizeSeries,
   type TrimmedRates,
-  type Series,
+  type RateSeries,
   mergeSeries,
   trimRates,
 } from './rates.ts';
@@ -18,7 +18,7 @@ import {
 export interface ServiceRates {
   readonly rates: TrimmedRates;
   /** All incoming calls or, for a service that receives none, all of its spans. */
-  readonly overall: Series;
+  readonly overall: RateSeries;
   readonly isCalled: boolean;
 }
 
@@ -30,11 +30,14 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
   // Pin the steps, in case a minute boundary passes between the two requests.
   const stepParameters = { from: `${fromMs}000000`, to: `${fromMs + stepCount * stepMs}000000`, step: stepMs };
   const serviceRates = await getJson<CallRates>(path, { ...stepParameters, by: 'service' }, signal);
-  const [incoming] = serviceRates.series;
-  const isCalled = incoming?.calls.some((count) => count > 0) === true;
-  const combined = isCalled ? incoming : mergeSeries(name, series);
-  const { series: trimmed, ...rates } = trimRates({ ...operationRates, series: [combined, ...series] }, Date.now());
-  const [overall = combined, ...operationSeries] = trimmed;
+  const [incomingSeries] = serviceRates.series;
+  const isCalled = incomingSeries?.calls.some((count) => count > 0) === true;
+  const combinedSeries = isCalled ? incomingSeries : mergeSeries(name, series);
+  const { series: trimmedSeries, ...rates } = trimRates(
+    { ...operationRates, series: [combinedSeries, ...series] },
+    Date.now(),
+  );
+  const [overall = combinedSeries, ...operationSeries] = trimmedSeries;
   return { rates: { ...rates, series: operationSeries }, overall, isCalled };
 }
 
@@ -50,15 +53,18 @@ export interface OperationRow {
   readonly heading: string | null;
 }
 
-/** Returns the rows by section, sorted within each. For `periodMs`, see `summarizeSeries`. */
+/**
+ * Returns the rows grouped by section, and sorted within each section. `periodMs` is the time over which the calls
+ * arrived.
+ */
 export function buildOperationRows(
   rates: TrimmedRates,
   periodMs: number,
-  { find, order }: { readonly find: string; readonly order: SeriesOrder },
+  { find: searchText, order }: { readonly find: string; readonly order: SeriesOrder },
 ): OperationRow[] {
-  const term = find.toLowerCase();
+  const term = searchText.toLowerCase();
   const matchingSummaries = rates.series
-    .filter((series) => formatOperation(series).toLowerCase().includes(term))
+    .filter((series) => formatOperationLabel(series).toLowerCase().includes(term))
     .map((series) => summarizeSeries(series, periodMs))
     .toSorted(seriesComparators[order]);
   const getSection = ({ kind = '' }: SeriesSummary) => sections.find(({ includesKind }) => includesKind(kind));

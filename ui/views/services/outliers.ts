@@ -3,27 +3,27 @@ import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-
 import { type SeriesSummary, sumValues } from './rates.ts';
 
 /** The z-score of a two-sided 95% confidence interval. */
-const z = 1.96;
+const zScore = 1.96;
 
 /** Returns the lower bound of the Wilson score interval, so that 1 failure in 2 calls ranks below 400 in 1,000. */
-export function getErrorRateLowerBound(failed: number, total: number): number {
-  if (total === 0) return 0;
-  const errorRate = failed / total;
-  const margin = z * Math.sqrt((errorRate * (1 - errorRate)) / total + z ** 2 / (4 * total ** 2));
-  return Math.max(0, (errorRate + z ** 2 / (2 * total) - margin) / (1 + z ** 2 / total));
+export function getErrorRateLowerBound(errorCount: number, callCount: number): number {
+  if (callCount === 0) return 0;
+  const errorRate = errorCount / callCount;
+  const margin = zScore * Math.sqrt((errorRate * (1 - errorRate)) / callCount + zScore ** 2 / (4 * callCount ** 2));
+  return Math.max(0, (errorRate + zScore ** 2 / (2 * callCount) - margin) / (1 + zScore ** 2 / callCount));
 }
 
-/** Items with fewer failures are considered only if no item has this many. */
+/** If any item has at least this many failures, items with fewer are ignored. */
 const minFailures = 5;
 
 /** Returns null if nothing failed. */
 export function findMostFailing<Item extends Pick<SeriesSummary, 'failed' | 'total'>>(
   items: readonly Item[],
 ): Item | null {
-  const significant = items.filter(({ failed }) => failed >= minFailures);
-  const failing = significant.length > 0 ? significant : items.filter(({ failed }) => failed > 0);
+  const significantItems = items.filter(({ failed }) => failed >= minFailures);
+  const failingItems = significantItems.length > 0 ? significantItems : items.filter(({ failed }) => failed > 0);
   const getLowerBound = ({ failed, total }: Item): number => getErrorRateLowerBound(failed, total);
-  return failing.toSorted((a, b) => getLowerBound(b) - getLowerBound(a))[0] ?? null;
+  return failingItems.toSorted((a, b) => getLowerBound(b) - getLowerBound(a))[0] ?? null;
 }
 
 export interface Slowdown {
@@ -45,20 +45,20 @@ const minTailCalls = 10;
  * Compares the last quarter of the period with the rest. Returns the largest slowdown, or null if no latency grew by
  * `minSlowdownFactor`.
  */
-export function findLargestSlowdown(rates: readonly SeriesSummary[]): Slowdown | null {
-  const slowdowns = rates.flatMap(({ name, calls, fineDurations }) => {
-    const steps = Math.round(calls.length * recentFraction);
-    if (steps === 0) return [];
-    const earlierDurations = mergeDurations(fineDurations.slice(0, -steps));
-    const recentDurations = mergeDurations(fineDurations.slice(-steps));
-    const sampleSize = Math.min(sumValues(calls.slice(0, -steps)), sumValues(calls.slice(-steps)));
+export function findLargestSlowdown(summaries: readonly SeriesSummary[]): Slowdown | null {
+  const slowdowns = summaries.flatMap(({ name, calls, fineDurations }) => {
+    const recentStepCount = Math.round(calls.length * recentFraction);
+    if (recentStepCount === 0) return [];
+    const earlierDurations = mergeDurations(fineDurations.slice(0, -recentStepCount));
+    const recentDurations = mergeDurations(fineDurations.slice(-recentStepCount));
+    const sampleSize = Math.min(sumValues(calls.slice(0, -recentStepCount)), sumValues(calls.slice(-recentStepCount)));
     return [0.5, 0.95].flatMap((quantile) => {
       const beforeNs = computeQuantileNs(earlierDurations, quantile);
       const recentNs = computeQuantileNs(recentDurations, quantile);
       const isReliable = sampleSize * (1 - quantile) >= minTailCalls;
       return beforeNs === null || recentNs === null || !isReliable || recentNs < minSlowdownFactor * beforeNs
         ? []
-        : [{ name, quantile, beforeNs, recentNs, recentStepCount: steps }];
+        : [{ name, quantile, beforeNs, recentNs, recentStepCount }];
     });
   });
   return slowdowns.toSorted((a, b) => b.recentNs / b.beforeNs - a.recentNs / a.beforeNs)[0] ?? null;

@@ -9,15 +9,15 @@ import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { formatClock, formatCount, formatDuration } from '../../format.ts';
 import { settings } from '../../settings.ts';
-import { toRatesPerSecond, formatRate, type TrimmedRates, type Series, formatPercent, sumValues } from './rates.ts';
-import { type CallScope, buildStepTracesLink } from './call-query.ts';
+import { toRatesPerSecond, formatRate, type TrimmedRates, type RateSeries, formatPercent, sumValues } from './rates.ts';
+import { type CallFilter, buildStepTracesLink } from './call-query.ts';
 
 export interface RateChartsProps {
-  readonly series: Series;
+  readonly series: RateSeries;
   readonly rates: TrimmedRates;
   readonly marks: readonly ChartMark[];
   readonly cursor: Signal<ChartCursor | null>;
-  readonly scope: CallScope;
+  readonly scope: CallFilter;
 }
 
 /** The error axis extends to at least this fraction of the peak call rate. */
@@ -26,12 +26,12 @@ const minErrorAxisFraction = 0.1;
 export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsProps) {
   const { fromMs, stepMs } = rates;
   const { zone } = settings.value;
-  const steps = series.calls.length;
+  const stepCount = series.calls.length;
   const calls = toRatesPerSecond(series.calls, rates);
   const errors = toRatesPerSecond(series.errors, rates);
-  const maxCalls = Math.max(...calls, 1e-9);
+  const maxCallRate = Math.max(...calls, 1e-9);
   // Keep the bars low if only a few calls fail.
-  const maxErrors = Math.max(...errors, minErrorAxisFraction * maxCalls);
+  const maxErrorAxisRate = Math.max(...errors, minErrorAxisFraction * maxCallRate);
   const grid = buildHeatmapGrid({ durations: series.durations, errorDurations: [] });
   const formatStep = (step: number): string => formatClock(fromMs + step * stepMs, zone);
   /** Formats the time range, with any deployment in it. */
@@ -45,13 +45,13 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
    * series.
    */
   const createCaptionFormatter =
-    (describeSeries: (part: Series) => string) =>
+    (describeSeries: (slicedSeries: RateSeries) => string) =>
     (range: AxisRange | null): string =>
       range === null
         ? describeSeries(series)
         : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range))}`;
-  const sharedProps = { fromMs, stepMs, steps, marks, cursor };
-  const openTraces = (overrides: Partial<CallScope>, selectedSteps: AxisRange, durations?: DurationRange): void =>
+  const sharedProps = { fromMs, stepMs, steps: stepCount, marks, cursor };
+  const openTraces = (overrides: Partial<CallFilter>, selectedSteps: AxisRange, durations?: DurationRange): void =>
     navigate(buildStepTracesLink({ ...scope, ...overrides }, { fromMs, stepMs }, selectedSteps, durations));
   return (
     <div class="charts">
@@ -61,10 +61,10 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
         label="Calls over time"
         describe={(range) =>
           range === null
-            ? `up to ${formatRate(maxCalls)}/s`
+            ? `up to ${formatRate(maxCallRate)}/s`
             : `${describeRange(range)}: ${formatRate(mean(calls.slice(range.from, range.to)))}/s`
         }
-        draw={(area) => drawBars(area, calls, maxCalls, area.colors.bar)}
+        draw={(area) => drawBars(area, calls, maxCallRate, area.colors.bar)}
         onSelect={(selectedSteps) => openTraces({}, selectedSteps)}
       />
       <TimeChart
@@ -72,7 +72,7 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
         title="Errors"
         label="Errors over time"
         describe={createCaptionFormatter(describeErrors)}
-        draw={(area) => drawBars(area, errors, maxErrors, area.colors.error)}
+        draw={(area) => drawBars(area, errors, maxErrorAxisRate, area.colors.error)}
         onSelect={(selectedSteps) => openTraces({ isFailed: true }, selectedSteps)}
       />
       <TimeChart
@@ -97,10 +97,10 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
           drawDurationLabels(area, grid);
         }}
         onSelect={(selectedSteps, heights) => {
-          const [first, end] = [Math.floor(heights.from * grid.rows), Math.ceil(heights.to * grid.rows)];
+          const [firstRow, endRow] = [Math.floor(heights.from * grid.rows), Math.ceil(heights.to * grid.rows)];
           openTraces({}, selectedSteps, {
-            over: first === 0 ? null : getRowStartNs(grid, first),
-            upTo: end === grid.rows ? null : getRowStartNs(grid, end),
+            over: firstRow === 0 ? null : getRowStartNs(grid, firstRow),
+            upTo: endRow === grid.rows ? null : getRowStartNs(grid, endRow),
           });
         }}
       />
@@ -108,7 +108,10 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
   );
 }
 
-const sliceSeries = ({ name, calls, errors, durations, fineDurations }: Series, { from, to }: AxisRange): Series => ({
+const sliceSeries = (
+  { name, calls, errors, durations, fineDurations }: RateSeries,
+  { from, to }: AxisRange,
+): RateSeries => ({
   name,
   calls: calls.slice(from, to),
   errors: errors.slice(from, to),
@@ -118,17 +121,17 @@ const sliceSeries = ({ name, calls, errors, durations, fineDurations }: Series, 
 
 const mean = (values: readonly number[]): number => sumValues(values) / Math.max(1, values.length);
 
-function describeErrors({ calls, errors }: Series): string {
+function describeErrors({ calls, errors }: RateSeries): string {
   const errorCount = sumValues(errors);
   return errorCount === 0
     ? 'none'
     : `${formatCount(errorCount)}, ${formatPercent(errorCount, sumValues(calls))} of the calls`;
 }
 
-function describeDurations({ fineDurations }: Series): string {
-  const merged = mergeDurations(fineDurations);
-  const [p50, p95] = [computeQuantileNs(merged, 0.5), computeQuantileNs(merged, 0.95)];
-  return p50 === null || p95 === null
+function describeDurations({ fineDurations }: RateSeries): string {
+  const mergedDurations = mergeDurations(fineDurations);
+  const [p50Ns, p95Ns] = [computeQuantileNs(mergedDurations, 0.5), computeQuantileNs(mergedDurations, 0.95)];
+  return p50Ns === null || p95Ns === null
     ? 'no call'
-    : `half up to ${formatDuration(p50)}, 95 % up to ${formatDuration(p95)}`;
+    : `half up to ${formatDuration(p50Ns)}, 95 % up to ${formatDuration(p95Ns)}`;
 }

@@ -7,7 +7,7 @@ import { getServiceColor } from '../../colors.ts';
 import { pluralize, formatCount, formatDuration } from '../../format.ts';
 import { ErrorRateLink } from './error-rate-link.tsx';
 import {
-  formatOperation,
+  formatOperationLabel,
   type SeriesOrder,
   toRatesPerSecond,
   formatRate,
@@ -79,7 +79,7 @@ export function RateRow({ summary, rates, href, failedHref, isService = false, i
       <th scope="row" class="name">
         {isService ? <i style={{ background: getServiceColor(name) }} /> : null}
         <a href={href} onClick={onSelect}>
-          <bdi>{formatOperation({ ...summary, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
+          <bdi>{formatOperationLabel({ ...summary, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
         </a>
       </th>
       {cells}

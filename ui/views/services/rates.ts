@@ -3,7 +3,7 @@ import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../..
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { pluralize, formatCount } from '../../format.ts';
 
-export interface Series {
+export interface RateSeries {
   readonly name: string;
   /** The span kind. Set only for operations. */
   readonly kind?: string;
@@ -21,7 +21,7 @@ export interface Series {
 export interface CallRates {
   readonly fromMs: number;
   readonly stepMs: number;
-  readonly series: readonly Series[];
+  readonly series: readonly RateSeries[];
   /** Absent on nodes older than version 0.4.0. */
   readonly counted?: CountAccuracy;
   /** The time in ms from which the counts are complete, or null if all of them are. */
@@ -30,7 +30,8 @@ export interface CallRates {
   readonly more?: boolean;
 }
 
-export interface SeriesSummary extends Series {
+export interface SeriesSummary extends RateSeries {
+  /** Number of calls, and number of failed calls. */
   readonly total: number;
   readonly failed: number;
   readonly perSecond: number;
@@ -40,7 +41,7 @@ export interface SeriesSummary extends Series {
 }
 
 /** Returns `GET → bureau.example`. */
-export const formatOperation = ({ name, kind, to = '' }: Pick<Series, 'name' | 'kind' | 'to'>): string =>
+export const formatOperationLabel = ({ name, kind, to = '' }: Pick<RateSeries, 'name' | 'kind' | 'to'>): string =>
   to === '' ? name : `${name} ${kind === 'consumer' ? '←' : '→'} ${to}`;
 
 export const sumValues = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
@@ -58,7 +59,7 @@ function mergeHistograms(durations: readonly (readonly number[])[]): number[] {
 /** Call rates without future steps, and without the empty steps before the first call. */
 export interface TrimmedRates extends CallRates {
   /** Time from `fromMs` to now, or to the end of the period if that is earlier. */
-  readonly lengthMs: number;
+  readonly durationMs: number;
   /** Start of the first step with calls, or null if there are none. */
   readonly firstMs: number | null;
 }
@@ -76,14 +77,14 @@ export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
   const { fromMs, stepMs, series } = rates;
   const stepCount = series[0]?.calls.length ?? 0;
   const elapsedMs = Math.max(1_000, Math.min(nowMs - fromMs, stepCount * stepMs));
-  const end = Math.ceil(elapsedMs / stepMs);
+  const endStep = Math.ceil(elapsedMs / stepMs);
   const firstActiveStep = findFirstActiveStep(rates);
-  const start = Math.max(0, Math.min(firstActiveStep ?? end, end - minSteps));
-  const trim = <Value>(values: readonly Value[]): readonly Value[] => values.slice(start, end);
+  const startStep = Math.max(0, Math.min(firstActiveStep ?? endStep, endStep - minSteps));
+  const trim = <Value>(values: readonly Value[]): readonly Value[] => values.slice(startStep, endStep);
   return {
     ...rates,
-    fromMs: fromMs + start * stepMs,
-    lengthMs: elapsedMs - start * stepMs,
+    fromMs: fromMs + startStep * stepMs,
+    durationMs: elapsedMs - startStep * stepMs,
     firstMs: firstActiveStep === null ? null : fromMs + firstActiveStep * stepMs,
     series: series.map((entry) => ({
       ...entry,
@@ -98,30 +99,33 @@ export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
 /** The current step is omitted until this fraction of it has elapsed. */
 const minLastStepFraction = 1 / 4;
 
-/** Converts counts to rates. The last step is divided by its elapsed time, so that it does not look like a drop. */
-export function toRatesPerSecond(counts: readonly number[], { stepMs, lengthMs }: TrimmedRates): number[] {
-  const lastMs = lengthMs - (counts.length - 1) * stepMs;
-  const usableCounts = lastMs < minLastStepFraction * stepMs && counts.length > 1 ? counts.slice(0, -1) : counts;
-  return usableCounts.map((count, step) => (1_000 * count) / (step === counts.length - 1 ? lastMs : stepMs));
+/**
+ * Converts counts to rates. The last step is divided by its elapsed time, so that an unfinished step does not appear as
+ * a drop in traffic.
+ */
+export function toRatesPerSecond(counts: readonly number[], { stepMs, durationMs }: TrimmedRates): number[] {
+  const lastStepMs = durationMs - (counts.length - 1) * stepMs;
+  const usableCounts = lastStepMs < minLastStepFraction * stepMs && counts.length > 1 ? counts.slice(0, -1) : counts;
+  return usableCounts.map((count, step) => (1_000 * count) / (step === counts.length - 1 ? lastStepMs : stepMs));
 }
 
 /** `periodMs` is the time over which the calls arrived. */
-export function summarizeSeries(series: Series, periodMs: number): SeriesSummary {
-  const merged = mergeDurations(series.fineDurations);
+export function summarizeSeries(series: RateSeries, periodMs: number): SeriesSummary {
+  const mergedDurations = mergeDurations(series.fineDurations);
   const total = sumValues(series.calls);
   return {
     ...series,
     total,
     failed: sumValues(series.errors),
     perSecond: (1_000 * total) / periodMs,
-    p50Ns: computeQuantileNs(merged, 0.5),
-    p95Ns: computeQuantileNs(merged, 0.95),
+    p50Ns: computeQuantileNs(mergedDurations, 0.5),
+    p95Ns: computeQuantileNs(mergedDurations, 0.95),
   };
 }
 
-export function mergeSeries(name: string, series: readonly Series[]): Series {
-  const [first] = series;
-  const steps = first?.calls.map((_, step) => step) ?? [];
+export function mergeSeries(name: string, series: readonly RateSeries[]): RateSeries {
+  const [firstSeries] = series;
+  const steps = firstSeries?.calls.map((_, step) => step) ?? [];
   return {
     name,
     calls: steps.map((step) => sumValues(series.map(({ calls }) => calls[step] ?? 0))),
@@ -154,8 +158,10 @@ export function formatPercent(part: number, total: number): string {
 export const minCallsForRate = 20;
 
 /** Returns `8.3 %`, or `1 of 3 calls` if there are few calls. */
-export const formatFailures = (failed: number, total: number): string =>
-  total < minCallsForRate ? `${failed} of ${pluralize(total, 'call')}` : formatPercent(failed, total);
+export const formatFailures = (errorCount: number, callCount: number): string =>
+  callCount < minCallsForRate
+    ? `${errorCount} of ${pluralize(callCount, 'call')}`
+    : formatPercent(errorCount, callCount);
 
 /** Returns `0.02`, `1.40`, `36.2` or `812`. */
 export function formatRate(rate: number): string {

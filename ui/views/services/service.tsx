@@ -26,19 +26,19 @@ import { RateCharts } from './rate-charts.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
   type CallRates,
-  formatOperation,
+  formatOperationLabel,
   minCallsForRate,
   type SeriesOrder,
   seriesComparators,
   formatRate,
   type SeriesSummary,
   summarizeSeries,
-  type Series,
+  type RateSeries,
   formatPercent,
   mergeSeries,
 } from './rates.ts';
 import { buildServicesLink, buildServiceLink } from './service-link.ts';
-import { type CallScope, buildCallQuery, buildStepTracesLink } from './call-query.ts';
+import { type CallFilter, buildCallQuery, buildStepTracesLink } from './call-query.ts';
 import { findDeployments, getVersionLifetimes } from './versions.ts';
 
 const pollIntervalMs = 30_000;
@@ -60,7 +60,7 @@ export function ServiceView({ path }: ViewProps) {
   });
   // The map and the versions are optional: their errors are not shown, and a later poll may succeed.
   const [hasMap, setHasMap] = useState(false);
-  const map = useRequest<ServiceMap>(
+  const mapRequest = useRequest<ServiceMap>(
     period.key,
     (signal, onPartial) =>
       fetchUntilComplete(
@@ -69,8 +69,8 @@ export function ServiceView({ path }: ViewProps) {
       ),
     hasMap ? pollOptions : { pollIntervalMs: mapRetryMs },
   );
-  useEffect(() => setHasMap(map.value !== null), [map.value]);
-  const versions = useRequest(
+  useEffect(() => setHasMap(mapRequest.value !== null), [mapRequest.value]);
+  const versionsRequest = useRequest(
     period.key,
     (signal) =>
       getJson<CallRates>(
@@ -81,49 +81,52 @@ export function ServiceView({ path }: ViewProps) {
     pollOptions,
   );
   const cursor = useSignal<ChartCursor | null>(null);
-  const body = useRef<HTMLTableElement>(null);
+  const tableRef = useRef<HTMLTableElement>(null);
 
   const { rates = null, overall = mergeSeries(name, []), isCalled = false } = value ?? {};
-  const { find = '' } = parameters;
+  const { find: searchText = '' } = parameters;
   const { periodLabel, rows, overallSummary } = useMemo(() => {
     const effectivePeriod = getEffectivePeriod(period, rates?.firstMs ?? null);
     return {
       periodLabel: effectivePeriod.label,
-      rows: rates === null ? [] : buildOperationRows(rates, effectivePeriod.durationMs, { find, order }),
+      rows: rates === null ? [] : buildOperationRows(rates, effectivePeriod.durationMs, { find: searchText, order }),
       overallSummary: {
         ...summarizeSeries(overall, effectivePeriod.durationMs),
         name: isCalled ? 'All calls that came in' : 'All calls',
       },
     };
-  }, [value, find, order]);
+  }, [value, searchText, order]);
   const isCalling = rates?.series.some((series) => series.kind === 'client' || series.kind === 'producer') === true;
   const selectedRow = findSelectedRow(rows, parameters);
-  const displayedSeries: Series = rows[selectedRow]?.summary ?? overall;
-  const scope: CallScope = {
+  const displayedSeries: RateSeries = rows[selectedRow]?.summary ?? overall;
+  const callFilter: CallFilter = {
     service: name,
     operation: selectedRow === -1 ? null : toOperation(displayedSeries),
     isCalled,
   };
   const select = (row: number): void => {
-    const next = Math.max(-1, Math.min(row, rows.length - 1));
-    replaceParameters(toOperationParameters(rows, next));
-    body.current?.querySelectorAll('tbody tr.operation')[next + 1]?.scrollIntoView({ block: 'nearest' });
+    const clampedRow = Math.max(-1, Math.min(row, rows.length - 1));
+    replaceParameters(toOperationParameters(rows, clampedRow));
+    tableRef.current?.querySelectorAll('tbody tr.operation')[clampedRow + 1]?.scrollIntoView({ block: 'nearest' });
   };
   const stepCount = displayedSeries.calls.length;
-  /** Moves the chart cursor, or only its end if `isExtending` is set. */
+  /**
+   * Moves the chart cursor by `delta` steps. If `isExtending` is set, the anchor stays in place, which extends the
+   * selection.
+   */
   const moveCursor = (delta: number, isExtending = false): void => {
-    const to = Math.min(stepCount - 1, Math.max(0, (cursor.value?.to ?? stepCount) + delta));
-    cursor.value = { anchor: isExtending ? (cursor.value?.anchor ?? to) : to, to };
+    const head = Math.min(stepCount - 1, Math.max(0, (cursor.value?.to ?? stepCount) + delta));
+    cursor.value = { anchor: isExtending ? (cursor.value?.anchor ?? head) : head, to: head };
   };
-  const { fromMs = 0, stepMs = 1, lengthMs = 1 } = rates ?? {};
+  const { fromMs = 0, stepMs = 1, durationMs = 1 } = rates ?? {};
   const cursorSteps = cursor.value === null ? null : toStepRange(cursor.value);
   const tracesHref =
     cursorSteps === null
-      ? buildTracesLink(buildCallQuery(scope))
-      : buildStepTracesLink(scope, { fromMs, stepMs }, cursorSteps);
+      ? buildTracesLink(buildCallQuery(callFilter))
+      : buildStepTracesLink(callFilter, { fromMs, stepMs }, cursorSteps);
   useSearchBox({
     label: 'Find an operation, or paste a trace id',
-    text: find,
+    text: searchText,
     onType: (text) => replaceParameters({ ...toOperationParameters(rows, -1), find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
@@ -135,11 +138,11 @@ export function ServiceView({ path }: ViewProps) {
     ...(rates === null ? {} : { open: () => navigate(tracesHref) }),
     back: () => {
       if (cursor.value !== null) cursor.value = null;
-      else if (find !== '') replaceParameters({ find: null });
+      else if (searchText !== '') replaceParameters({ find: null });
       else if (parameters['op'] === undefined) navigate(buildServicesLink());
       else select(-1);
     },
-    ...(rates === null ? {} : { copyLink: () => copyPeriodLink(fromMs, fromMs + lengthMs) }),
+    ...(rates === null ? {} : { copyLink: () => copyPeriodLink(fromMs, fromMs + durationMs) }),
   });
   if (rates !== null && rates.series.length === 0)
     return (
@@ -154,9 +157,11 @@ export function ServiceView({ path }: ViewProps) {
       </div>
     );
   const marks =
-    versions.value === null ? [] : findDeployments(getVersionLifetimes(versions.value), versions.value.stepMs);
+    versionsRequest.value === null
+      ? []
+      : findDeployments(getVersionLifetimes(versionsRequest.value), versionsRequest.value.stepMs);
   const latestDeployment = marks.at(-1);
-  const failingVersion = versions.value === null ? null : findFailingVersion(versions.value.series);
+  const failingVersion = versionsRequest.value === null ? null : findFailingVersion(versionsRequest.value.series);
   const isAlreadyReported = reportedChanges.value.some(
     ({ service, attribute }) => service === name && attribute?.value === failingVersion?.version,
   );
@@ -189,23 +194,23 @@ export function ServiceView({ path }: ViewProps) {
         </h1>
         <PeriodButtons />
       </header>
-      <Neighbors name={name} map={rates === null ? null : map.value} isCalled={isCalled} isCalling={isCalling} />
+      <Neighbors name={name} map={rates === null ? null : mapRequest.value} isCalled={isCalled} isCalling={isCalling} />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {rates === null ? (
         <div class="charts" />
       ) : (
         <>
-          <RateCharts series={displayedSeries} rates={rates} marks={marks} cursor={cursor} scope={scope} />
+          <RateCharts series={displayedSeries} rates={rates} marks={marks} cursor={cursor} scope={callFilter} />
           <p>
             <a class="button" href={tracesHref}>
-              Show the traces of <bdi>{selectedRow === -1 ? name : formatOperation(displayedSeries)}</bdi>
+              Show the traces of <bdi>{selectedRow === -1 ? name : formatOperationLabel(displayedSeries)}</bdi>
               {cursorSteps === null
                 ? ` ${period.label}`
                 : ` from ${formatMinute(fromMs + cursorSteps.from * stepMs)} to ${formatMinute(fromMs + cursorSteps.to * stepMs)}`}
             </a>{' '}
             <kbd>Enter</kbd>
           </p>
-          <table ref={body} class="rates">
+          <table ref={tableRef} class="rates">
             <RateTableHead
               nameLabel="Operation"
               order={order}
@@ -216,7 +221,7 @@ export function ServiceView({ path }: ViewProps) {
                 summary={overallSummary}
                 rates={rates}
                 href={buildServiceLink(name)}
-                failedHref={buildTracesLink(buildCallQuery({ ...scope, operation: null, isFailed: true }))}
+                failedHref={buildTracesLink(buildCallQuery({ ...callFilter, operation: null, isFailed: true }))}
                 isCurrent={selectedRow === -1}
                 onSelect={(event) => {
                   event.preventDefault();
@@ -230,12 +235,12 @@ export function ServiceView({ path }: ViewProps) {
                   </tr>
                 ),
                 <RateRow
-                  key={`${summary.kind} ${formatOperation(summary)}`}
+                  key={`${summary.kind} ${formatOperationLabel(summary)}`}
                   summary={summary}
                   rates={rates}
-                  href={buildTracesLink(buildCallQuery({ ...scope, operation: toOperation(summary) }))}
+                  href={buildTracesLink(buildCallQuery({ ...callFilter, operation: toOperation(summary) }))}
                   failedHref={buildTracesLink(
-                    buildCallQuery({ ...scope, operation: toOperation(summary), isFailed: true }),
+                    buildCallQuery({ ...callFilter, operation: toOperation(summary), isFailed: true }),
                   )}
                   isCurrent={row === selectedRow}
                   onSelect={(event) => {
@@ -257,22 +262,22 @@ export function ServiceView({ path }: ViewProps) {
 const buildVersionErrorQuery = (service: string, version: string): string =>
   `service:${formatQueryValue(service)} version:${formatQueryValue(version)} error`;
 
-const toOperation = ({ name, kind = '', to = '' }: Series): CallScope['operation'] => ({ name, kind, to });
+const toOperation = ({ name, kind = '', to = '' }: RateSeries): CallFilter['operation'] => ({ name, kind, to });
 
 function describeService(
   { total, failed, perSecond, p50Ns, p95Ns }: SeriesSummary,
-  period: string,
+  periodLabel: string,
   isCalled: boolean,
 ): string {
   const verb = isCalled ? 'had' : 'made';
-  const calls = total < minCallsForRate ? pluralize(total, 'call') : `${formatRate(perSecond)} calls/s`;
-  const failures =
+  const callsLabel = total < minCallsForRate ? pluralize(total, 'call') : `${formatRate(perSecond)} calls/s`;
+  const failureClause =
     failed === 0 ? 'none failed' : `${total < minCallsForRate ? failed : formatPercent(failed, total)} failed`;
-  const latency =
+  const latencySentence =
     p50Ns === null || p95Ns === null
       ? ''
       : total === 1
         ? ` It took ${formatDuration(p95Ns)}.`
         : ` Half took up to ${formatDuration(p50Ns)}, 95 % up to ${formatDuration(p95Ns)}.`;
-  return `${verb} ${calls} ${period}, ${failures}.${latency}`;
+  return `${verb} ${callsLabel} ${periodLabel}, ${failureClause}.${latencySentence}`;
 }

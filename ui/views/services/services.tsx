@@ -36,7 +36,7 @@ const selectedService = signal<string | null>(null);
 export function ServicesView() {
   const { parameters } = currentLocation.value;
   const period = getPeriod(currentLocation.value);
-  const find = parameters['find'] ?? '';
+  const searchText = parameters['find'] ?? '';
   const order = Object.hasOwn(seriesComparators, parameters['sort'] ?? '')
     ? (parameters['sort'] as SeriesOrder)
     : 'calls';
@@ -53,17 +53,17 @@ export function ServicesView() {
       periodLabel: effectivePeriod.label,
     };
   }, [value]);
-  const term = find.toLowerCase();
+  const term = searchText.toLowerCase();
   const rows = summaries.filter(({ name }) => name.toLowerCase().includes(term)).toSorted(seriesComparators[order]);
   const selectedRow = Math.max(
     0,
     rows.findIndex(({ name }) => name === selectedService.value),
   );
-  const body = useRef<HTMLTableSectionElement>(null);
+  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
   const select = (row: number): void => {
-    const next = Math.min(Math.max(row, 0), rows.length - 1);
-    selectedService.value = rows[next]?.name ?? null;
-    body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
+    const clampedRow = Math.min(Math.max(row, 0), rows.length - 1);
+    selectedService.value = rows[clampedRow]?.name ?? null;
+    tableBodyRef.current?.children[clampedRow]?.scrollIntoView({ block: 'nearest' });
   };
   const openSelectedRow = (): void => {
     const row = rows[selectedRow];
@@ -71,14 +71,14 @@ export function ServicesView() {
   };
   useSearchBox({
     label: 'Find a service, or paste a trace id',
-    text: find,
+    text: searchText,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: openSelectedRow,
   });
   useRowShortcuts(selectedRow, select, {
     open: openSelectedRow,
-    ...(find === '' ? {} : { back: () => replaceParameters({ find: null }) }),
-    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.fromMs, value.fromMs + value.lengthMs) }),
+    ...(searchText === '' ? {} : { back: () => replaceParameters({ find: null }) }),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.fromMs, value.fromMs + value.durationMs) }),
   });
   return (
     <div class="page">
@@ -92,7 +92,7 @@ export function ServicesView() {
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || summaries.length === 0 ? null : rows.length === 0 ? (
         <p>
-          No service has “{find}” in its name.{' '}
+          No service has “{searchText}” in its name.{' '}
           <button onClick={() => replaceParameters({ find: null })}>show all</button>
         </p>
       ) : (
@@ -102,7 +102,7 @@ export function ServicesView() {
             order={order}
             onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
           />
-          <tbody ref={body}>
+          <tbody ref={tableBodyRef}>
             {rows.map((summary, row) => (
               <RateRow
                 key={summary.name}

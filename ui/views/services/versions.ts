@@ -8,7 +8,7 @@ export interface VersionLifetimes {
   readonly values: readonly { readonly value: string; readonly firstMs: number; readonly lastMs: number }[];
 }
 
-/** Takes the response of `GET /api/v1/services/:service/red?by=version`. */
+/** Derives the lifetimes from the response of `GET /api/v1/services/:service/red?by=version`. */
 export const getVersionLifetimes = ({ series, fromMs, stepMs }: CallRates): VersionLifetimes => ({
   values: series
     .filter(({ name }) => name !== '')
@@ -26,10 +26,12 @@ const toleranceSteps = 2;
 
 export function findDeployments({ values }: VersionLifetimes, stepMs: number): ChartMark[] {
   const isLater = (a: number, b: number): boolean => a - b > toleranceSteps * stepMs;
-  const deployedVersions = values.filter(({ firstMs }) => values.some((other) => isLater(firstMs, other.firstMs)));
-  // A version was rolled back if an older version kept sending spans after it stopped.
+  const deployedVersions = values.filter(({ firstMs }) =>
+    values.some((otherVersion) => isLater(firstMs, otherVersion.firstMs)),
+  );
+  // A version was rolled back if it stopped sending spans while an older version continued.
   const rolledBackVersions = deployedVersions.filter(({ firstMs, lastMs }) =>
-    values.some((other) => isLater(firstMs, other.firstMs) && isLater(other.lastMs, lastMs)),
+    values.some((otherVersion) => isLater(firstMs, otherVersion.firstMs) && isLater(otherVersion.lastMs, lastMs)),
   );
   return [
     ...deployedVersions.map(({ value, firstMs }) => ({

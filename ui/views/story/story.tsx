@@ -11,7 +11,7 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { fetchTracesUsage, describeCost } from '../../trace/agents/cost.tsx';
 import { describeRewrite, describeTokens } from '../../trace/agents/run-summary.ts';
-import { summarizeStory, getTimeRange, sumTokens, summarizeTurn, type StoryTrace } from './turn-summary.ts';
+import { summarizeStory, getTimeRange, sumStoryTokens, summarizeTurn, type StoryTrace } from './turn-summary.ts';
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
@@ -62,15 +62,15 @@ function Story({ parameters }: StoryProps) {
     back: () => navigate(listHref),
   });
   const nextCursor = value?.next ?? null;
-  const ids = traces.map(({ traceId }) => traceId);
-  const usageResult = useRequest(ids.join(' '), async (signal) =>
-    ids.length === 0 ? null : fetchTracesUsage({ traceIds: ids, ...getTimeRange(traces) }, signal),
+  const traceIds = traces.map(({ traceId }) => traceId);
+  const usageResult = useRequest(traceIds.join(' '), async (signal) =>
+    traceIds.length === 0 ? null : fetchTracesUsage({ traceIds, ...getTimeRange(traces) }, signal),
   ).value;
-  const tokens = sumTokens(traces);
+  const tokens = sumStoryTokens(traces);
   /** Total cost by trace ID. A trace can use several models. */
-  const costs = new Map<string | null, number>();
+  const costByTraceId = new Map<string | null, number>();
   for (const entry of usageResult?.usage ?? [])
-    if (entry.cost !== null) costs.set(entry.value, (costs.get(entry.value) ?? 0) + entry.cost);
+    if (entry.cost !== null) costByTraceId.set(entry.value, (costByTraceId.get(entry.value) ?? 0) + entry.cost);
   return (
     <div class="page story">
       <h1 class="sentence">
@@ -90,10 +90,10 @@ function Story({ parameters }: StoryProps) {
         </p>
       )}
       {traces.map((trace, index) => {
-        const { rewritten } = summarizeTurn(trace);
-        return rewritten === null ? null : (
+        const { rewritten: historyRewrite } = summarizeTurn(trace);
+        return historyRewrite === null ? null : (
           <p key={trace.traceId} class="warn">
-            ! Before turn {index + 1} the history was rewritten: {describeRewrite(rewritten)}. The provider’s cache
+            ! Before turn {index + 1} the history was rewritten: {describeRewrite(historyRewrite)}. The provider’s cache
             ended there, and helped with {pluralize(trace.tokens.cached, 'token')} only.
           </p>
         );
@@ -109,7 +109,7 @@ function Story({ parameters }: StoryProps) {
             key={trace.traceId}
             trace={trace}
             turn={index + 1}
-            cost={costs.get(trace.traceId) ?? null}
+            cost={costByTraceId.get(trace.traceId) ?? null}
             isCurrent={index === selectedRow}
           />
         ))}

@@ -8,11 +8,14 @@ import { getRootDurationNs } from '../traces/trace-duration.ts';
 import { TurnTime } from '../usage/turn-time.tsx';
 import { summarizeTurn, type StoryTrace } from './turn-summary.ts';
 
-/** An agent's trace opens in the conversation view. `span` is the span to select. */
-export const buildTraceLink = ({ traceId, steps }: StoryTrace, span?: string): string =>
+/** Returns a link to the trace, optionally with a span selected. An agent's trace opens in the conversation view. */
+export const buildTraceLink = ({ traceId, steps }: StoryTrace, spanId?: string): string =>
   formatUrl({
     path: `/ui/trace/${traceId}`,
-    parameters: { ...(steps.length === 0 ? {} : { view: 'conversation' }), ...(span === undefined ? {} : { span }) },
+    parameters: {
+      ...(steps.length === 0 ? {} : { view: 'conversation' }),
+      ...(spanId === undefined ? {} : { span: spanId }),
+    },
   });
 
 interface TurnRowProps {
@@ -25,12 +28,12 @@ interface TurnRowProps {
 }
 
 export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
-  const { startNs, root, errors, spans, steps, tokens } = trace;
+  const { startNs, root, errors: errorCount, spans: spanCount, steps, tokens } = trace;
   const { question, tools, answer, modelError, evaluations } = summarizeTurn(trace);
   const isTurn = steps.length > 0;
   const stats = [
     formatDuration(getRootDurationNs(trace)),
-    ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : formatTokenStats(tokens)),
+    ...(tokens.read + tokens.written === 0 ? [pluralize(spanCount, 'span')] : formatTokenStats(tokens)),
     ...(cost === null ? [] : [formatDollars(cost)]),
   ];
   return (
@@ -45,7 +48,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
         {isTurn ? null : (
           <>
             <bdi>{root?.name ?? 'the root is missing'}</bdi>{' '}
-            {errors === 0 ? null : <span class="error">✕ {pluralize(errors, 'error')}</span>}
+            {errorCount === 0 ? null : <span class="error">✕ {pluralize(errorCount, 'error')}</span>}
           </>
         )}
         {question === '' ? null : <Excerpt text={question} />}

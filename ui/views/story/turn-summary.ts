@@ -28,8 +28,8 @@ export interface TurnSummary {
 }
 
 export function summarizeTurn({ steps }: Pick<StoryTrace, 'steps'>): TurnSummary {
-  const getTexts = ({ said }: TurnStep, role: string): string[] =>
-    said
+  const getTexts = ({ said: messages }: TurnStep, role: string): string[] =>
+    messages
       .filter((message) => message.role === role)
       .map(({ parts }) => parts.flatMap((part) => (part.kind === 'text' ? part.text : [])).join('\n'))
       .filter((text) => text !== '');
@@ -50,8 +50,9 @@ function summarizeToolCalls(steps: readonly TurnStep[]): ToolCallSummary[] {
   const tools: ToolCallSummary[] = [];
   for (const { spanId, tool, error } of steps) {
     if (tool === null) continue;
-    const last = tools.at(-1);
-    if (last?.name === tool.name && last.error === error) tools[tools.length - 1] = { ...last, count: last.count + 1 };
+    const previousCall = tools.at(-1);
+    if (previousCall?.name === tool.name && previousCall.error === error)
+      tools[tools.length - 1] = { ...previousCall, count: previousCall.count + 1 };
     else tools.push({ spanId, name: tool.name, error, count: 1 });
   }
   return tools;
@@ -87,7 +88,7 @@ export function summarizeStory(traces: readonly StoryTrace[]): string {
   return `${agent === undefined ? 'An agent' : truncateMiddle(agent, 40)} ${answerClause} in ${formatDuration(durationNs)}${failureClause}.`;
 }
 
-export const sumTokens = (traces: readonly StoryTrace[]): Tokens => ({
+export const sumStoryTokens = (traces: readonly StoryTrace[]): Tokens => ({
   read: traces.reduce((sum, { tokens }) => sum + tokens.read, 0),
   cached: traces.reduce((sum, { tokens }) => sum + tokens.cached, 0),
   written: traces.reduce((sum, { tokens }) => sum + tokens.written, 0),

@@ -23,7 +23,7 @@ export interface TailState {
   readonly lines: readonly TailLine[];
   /** For each recent message, the number of traces that it included, and the number that it skipped. */
   readonly recentCounts: readonly { readonly shown: number; readonly skipped: number }[];
-  /** Whether the node could not keep up in the last message. */
+  /** Whether the last message reported that the node could not keep up. */
   readonly isTruncated: boolean;
 }
 
@@ -42,7 +42,7 @@ const isNote = (line: TailLine): line is TailNote => 'note' in line;
  */
 export function applyTailMessage(
   { lines, recentCounts }: TailState,
-  { traces, skipped, truncated = false }: TailMessage,
+  { traces, skipped: skippedCount, truncated = false }: TailMessage,
 ): TailState {
   const incomingById = new Map(traces.map((trace) => [trace.traceId, trace]));
   const updatedLines = lines.map((line) => {
@@ -55,7 +55,7 @@ export function applyTailMessage(
   const orderedTraces = [...incomingById.values()].toReversed().concat(tracesAboveNote).toSorted(compareNewestFirst);
   return {
     lines: [...orderedTraces, ...updatedLines.slice(tracesAboveNote.length)].slice(0, maxLines),
-    recentCounts: [...recentCounts, { shown: traces.length, skipped }].slice(-maxRecentMessages),
+    recentCounts: [...recentCounts, { shown: traces.length, skipped: skippedCount }].slice(-maxRecentMessages),
     isTruncated: truncated,
   };
 }
@@ -67,9 +67,9 @@ export const addNote = (tail: TailState, note: string, atMs: number): TailState 
 
 /** Returns the sampling ratio: the number of matching traces divided by the number shown. */
 export function getSamplingRatio({ recentCounts }: TailState): number {
-  const shown = recentCounts.reduce((sum, message) => sum + message.shown, 0);
-  const skipped = recentCounts.reduce((sum, message) => sum + message.skipped, 0);
-  return shown === 0 ? 1 : (shown + skipped) / shown;
+  const shownCount = recentCounts.reduce((sum, message) => sum + message.shown, 0);
+  const skippedCount = recentCounts.reduce((sum, message) => sum + message.skipped, 0);
+  return shownCount === 0 ? 1 : (shownCount + skippedCount) / shownCount;
 }
 
 /** The last log position received. Any node can resume the stream from it. */
@@ -84,7 +84,7 @@ const permanentErrorCodes = ['bad-request', 'forbidden', 'unauthenticated', 'no-
  * error.
  */
 export async function followTail(
-  q: string,
+  query: string,
   onUpdate: (update: (tail: TailState) => TailState) => void,
   abortSignal: AbortSignal,
 ): Promise<void> {
@@ -93,7 +93,7 @@ export async function followTail(
     try {
       for await (const { id, data } of streamEvents(
         '/api/v1/tail',
-        { q: q || null, after: resumeCursor.peek() },
+        { q: query || null, after: resumeCursor.peek() },
         abortSignal,
       )) {
         resumeCursor.value = id;

@@ -38,14 +38,15 @@ export function TailView() {
     setTail(emptyTail);
     setPausedTail(null);
     return runWhileVisible(
-      (signal) => void followTail(q, setTail, signal).catch((reason: unknown) => signal.aborted || setError(reason)),
+      (signal) =>
+        void followTail(q, setTail, signal).catch((streamError: unknown) => signal.aborted || setError(streamError)),
     );
   }, [q, attempt]);
 
   /** Whether the list is paused only because of the pointer. */
-  const isHovered = useRef(false);
+  const isPausedByHover = useRef(false);
   const pause = (): void => {
-    isHovered.current = false;
+    isPausedByHover.current = false;
     setPausedTail((previous) => previous ?? latestTail.current);
   };
   const resume = (): void => {
@@ -55,11 +56,11 @@ export function TailView() {
   const handlePointerEnter = (): void => {
     if (pausedTail !== null) return;
     pause();
-    isHovered.current = true;
+    isPausedByHover.current = true;
   };
   const handlePointerLeave = (): void => {
-    if (isHovered.current) setPausedTail(null);
-    isHovered.current = false;
+    if (isPausedByHover.current) setPausedTail(null);
+    isPausedByHover.current = false;
   };
   useEffect(() => {
     const handleScroll = (): void => (scrollY > 0 ? pause() : undefined);
@@ -79,7 +80,7 @@ export function TailView() {
     );
   const { lines } = pausedTail ?? tail;
   const getBarWidth = createBarScale(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
-  const newCount = pausedTail === null ? 0 : countNewTraces(tail.lines, pausedTail.lines);
+  const newTraceCount = pausedTail === null ? 0 : countNewTraces(tail.lines, pausedTail.lines);
   return (
     <div class="page tail">
       <header>
@@ -99,7 +100,7 @@ export function TailView() {
             </button>
           ) : (
             <>
-              Paused. {newCount === 0 ? 'Nothing new.' : `${pluralize(newCount, 'new trace')}.`}{' '}
+              Paused. {newTraceCount === 0 ? 'Nothing new.' : `${pluralize(newTraceCount, 'new trace')}.`}{' '}
               <button onClick={resume}>
                 go on <kbd aria-hidden="true">r</kbd>
               </button>
@@ -145,8 +146,8 @@ function countNewTraces(lines: readonly TailLine[], pausedLines: readonly TailLi
 }
 
 /**
- * Calls `start` whenever the page becomes visible, and aborts it when the page is hidden, to free one of the browser's
- * few connections. Returns a cleanup function.
+ * Calls `start` whenever the page becomes visible, and aborts its signal when the page is hidden, because browsers
+ * allow only a few connections per host. Returns a cleanup function.
  */
 function runWhileVisible(start: (signal: AbortSignal) => void): () => void {
   let controller = new AbortController();

@@ -3,9 +3,9 @@
  * logarithmic above it, so that one half-hour job does not make 20 ms requests invisible.
  */
 export function createBarScale(durationsNs: readonly number[]): (ns: number) => number {
-  const sorted = durationsNs.toSorted((a, b) => a - b);
-  const medianNs = Math.max(1, sorted[Math.floor(sorted.length / 2)] ?? 1);
+  const sortedNs = durationsNs.toSorted((a, b) => a - b);
+  const medianNs = Math.max(1, sortedNs[Math.floor(sortedNs.length / 2)] ?? 1);
   const scale = (ns: number): number => Math.log1p(Math.max(0, ns) / medianNs);
-  const max = Math.max(scale(1), scale(sorted.at(-1) ?? 1));
-  return (ns) => scale(ns) / max;
+  const maxScaledValue = Math.max(scale(1), scale(sortedNs.at(-1) ?? 1));
+  return (ns) => scale(ns) / maxScaledValue;
 }

@@ -4,7 +4,7 @@
  */
 
 /** The number of times that the median trace of the group, and of the baseline, calls an operation. */
-export interface RepeatedCalls {
+export interface RepeatedCallCounts {
   readonly service: string;
   readonly operation: string;
   /** The called address, unless the operation name already contains it. */
@@ -16,7 +16,7 @@ export interface RepeatedCalls {
 /** A condition or a repeated call, with the number of traces that have it in the group and in the baseline. */
 export interface Difference {
   readonly condition: string | null;
-  readonly calls?: RepeatedCalls;
+  readonly calls?: RepeatedCallCounts;
   readonly inside: number;
   readonly outside: number;
   /** Other conditions that match the same traces. */
@@ -43,9 +43,14 @@ export interface Differences {
 /** The node reports no differences if the group or the baseline has fewer traces than this. */
 export const minComparedTraces = 4;
 
-/** Under load, the node may not find enough traces for both the group and the baseline in time. */
-export const hasEnoughToCompare = ({ inside, outside }: Pick<Differences, 'inside' | 'outside'>): boolean =>
-  Math.min(inside, outside) >= minComparedTraces;
+/**
+ * Whether both the group and the baseline have enough traces. Under load, the node may not find enough before its
+ * deadline.
+ */
+export const hasEnoughToCompare = ({
+  inside: groupCount,
+  outside: baselineCount,
+}: Pick<Differences, 'inside' | 'outside'>): boolean => Math.min(groupCount, baselineCount) >= minComparedTraces;
 
 /** With fewer traces, finding no difference is inconclusive. */
 const minTracesForNoDifference = 20;
@@ -65,13 +70,19 @@ export async function fetchUntilConclusive(load: () => Promise<Differences>): Pr
 }
 
 /** Whether a larger sample could change the result. */
-export const isSampleTooSmall = ({ sampled, inside, outside, differences }: Differences): boolean =>
-  sampled &&
-  (outside < minBaselineTraces || (differences.length === 0 && Math.min(inside, outside) < minTracesForNoDifference));
+export const isSampleTooSmall = ({
+  sampled: isSampled,
+  inside: groupTotal,
+  outside: baselineTotal,
+  differences,
+}: Differences): boolean =>
+  isSampled &&
+  (baselineTotal < minBaselineTraces ||
+    (differences.length === 0 && Math.min(groupTotal, baselineTotal) < minTracesForNoDifference));
 
 type CauseCandidate = Pick<Difference, 'condition' | 'calls' | 'inside'>;
 
-/** A duration condition shows where the time went, but not why. */
+/** Whether the difference could be a cause. A duration condition is not: it shows where the time went, but not why. */
 const isCause = ({ condition, calls }: CauseCandidate): boolean =>
   calls !== undefined || !/ >\d+m?s$/.test(condition ?? '');
 
@@ -80,22 +91,24 @@ const minCauseFraction = 1 / 3;
 
 /** Prefers a cause that applies to many traces, and falls back to the top difference. */
 export function pickBestDifference<Item extends CauseCandidate>({
-  inside,
+  inside: groupTotal,
   differences,
 }: {
   readonly inside: number;
   readonly differences: readonly Item[];
 }): Item | undefined {
   return (
-    differences.find((difference) => isCause(difference) && difference.inside > inside * minCauseFraction) ??
+    differences.find((difference) => isCause(difference) && difference.inside > groupTotal * minCauseFraction) ??
     differences[0]
   );
 }
 
 type GroupCounts = Pick<Differences, 'inside' | 'outside'>;
 
-export const isMoreCommonInGroup = (difference: GroupCounts, { inside, outside }: GroupCounts): boolean =>
-  difference.inside * outside > difference.outside * inside;
+export const isMoreCommonInGroup = (
+  difference: GroupCounts,
+  { inside: groupTotal, outside: baselineTotal }: GroupCounts,
+): boolean => difference.inside * baselineTotal > difference.outside * groupTotal;
 
 /** Returns the possible causes that are more common in the group than in the baseline. */
 export const findCauses = (result: Differences): Difference[] =>

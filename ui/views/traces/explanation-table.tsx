@@ -107,7 +107,7 @@ interface DifferenceRowsProps {
 }
 
 function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
-  const searchFor = (q: string): void => replaceParameters({ q, over: null, upTo: null, why: null });
+  const runSearch = (q: string): void => replaceParameters({ q, over: null, upTo: null, why: null });
   const renderFractionCell = (count: number, total: number) => (
     <td>
       <i class="share" style={{ '--share': count / Math.max(1, total) }} /> {count} of {total}
@@ -115,33 +115,45 @@ function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
   );
   return (
     <>
-      {comparison.differences.slice(0, maxRows).map(({ condition, calls, inside, outside, also, only, without }) => (
-        <tr key={only ?? calls?.operation}>
-          <th scope="row">
-            {condition === null ? null : <code>{condition}</code>}
-            {calls === undefined || condition === null ? null : ' and '}
-            {calls === undefined ? null : <RepeatedCallsText {...calls} />}
-            {also.length === 0 ? null : (
-              <span class="quiet" title={also.join('\n')}>
-                {' '}
-                and {also.slice(0, 2).join(', ')}
-                {also.length > 2 ? ' ...' : ''}
-              </span>
-            )}
-          </th>
-          {renderFractionCell(inside, comparison.inside)}
-          {renderFractionCell(outside, comparison.outside)}
-          <td>
-            {only === null || without === null ? null : (
-              <>
-                <button onClick={() => searchFor(only)}>only these</button>{' '}
-                <button onClick={() => searchFor(without)}>without these</button>
-              </>
-            )}{' '}
-            <GroupByButton condition={condition} criteria={criteria} />
-          </td>
-        </tr>
-      ))}
+      {comparison.differences
+        .slice(0, maxRows)
+        .map(
+          ({
+            condition,
+            calls,
+            inside: groupCount,
+            outside: baselineCount,
+            also: equivalentConditions,
+            only: matchingQuery,
+            without: excludingQuery,
+          }) => (
+            <tr key={matchingQuery ?? calls?.operation}>
+              <th scope="row">
+                {condition === null ? null : <code>{condition}</code>}
+                {calls === undefined || condition === null ? null : ' and '}
+                {calls === undefined ? null : <RepeatedCallsText {...calls} />}
+                {equivalentConditions.length === 0 ? null : (
+                  <span class="quiet" title={equivalentConditions.join('\n')}>
+                    {' '}
+                    and {equivalentConditions.slice(0, 2).join(', ')}
+                    {equivalentConditions.length > 2 ? ' ...' : ''}
+                  </span>
+                )}
+              </th>
+              {renderFractionCell(groupCount, comparison.inside)}
+              {renderFractionCell(baselineCount, comparison.outside)}
+              <td>
+                {matchingQuery === null || excludingQuery === null ? null : (
+                  <>
+                    <button onClick={() => runSearch(matchingQuery)}>only these</button>{' '}
+                    <button onClick={() => runSearch(excludingQuery)}>without these</button>
+                  </>
+                )}{' '}
+                <GroupByButton condition={condition} criteria={criteria} />
+              </td>
+            </tr>
+          ),
+        )}
     </>
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Explains why a group of traces is slow, fails or otherwise differs, by what they have in common that other traces
- * lack.
+ * Explains why a group of traces is slow, fails or otherwise differs, by finding conditions that are common in the
+ * group and rare in other traces.
  */
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
@@ -16,7 +16,7 @@ import {
   hasEnoughToCompare,
   isMoreCommonInGroup,
   pickBestDifference,
-  type RepeatedCalls,
+  type RepeatedCallCounts,
 } from './differences.ts';
 import type { TraceGroupId } from './per-operation-differences.ts';
 import { ensureSpanCondition } from './search-period.ts';
@@ -50,10 +50,13 @@ export const isExplanationOpen = (): boolean => getOpenGroupId() !== undefined;
 const getOpenGroupId = (): string | undefined => currentLocation.value.parameters['why'];
 
 /** Explains the selected group, or else the first. Returns null if there is no group, or while loading. */
-export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly TraceGroup[]): Explanation | null {
+export function useExplanation(
+  { q, from, to: address }: SearchCriteria,
+  groups: readonly TraceGroup[],
+): Explanation | null {
   const group = groups.find(({ id }) => id === getOpenGroupId()) ?? groups[0];
   useShortcuts(group === undefined ? {} : { why: () => toggleExplanation(group) });
-  const parameters = { q: ensureSpanCondition(q), from, to, ...group?.parameters };
+  const parameters = { q: ensureSpanCondition(q), from, to: address, ...group?.parameters };
   const key = group === undefined ? '' : JSON.stringify(parameters);
   const { value } = useRequest(
     key,
@@ -78,15 +81,21 @@ const toggleExplanation = ({ id }: TraceGroup): void =>
   replaceParameters({ why: getOpenGroupId() === undefined ? id : null });
 
 /** Renders `55 calls of fleet GET → seats.example instead of 2`. */
-export function RepeatedCallsText({ service, operation, to, inside, outside }: RepeatedCalls) {
+export function RepeatedCallsText({
+  service,
+  operation,
+  to: address,
+  inside: groupCallCount,
+  outside: baselineCallCount,
+}: RepeatedCallCounts) {
   return (
     <>
-      {pluralize(inside, 'call')} of{' '}
+      {pluralize(groupCallCount, 'call')} of{' '}
       <bdi>
         {service} {operation}
-        {to === undefined ? '' : ` → ${to}`}
+        {address === undefined ? '' : ` → ${address}`}
       </bdi>{' '}
-      instead of {outside === 0 ? 'none' : formatCount(outside)}
+      instead of {baselineCallCount === 0 ? 'none' : formatCount(baselineCallCount)}
     </>
   );
 }

@@ -44,10 +44,10 @@ function countListedTraces(
   fromMs: number,
 ): ListCounts {
   const fromNs = BigInt(toNs(fromMs));
-  const inRange = traces.filter(({ rankNs }) => BigInt(rankNs) >= fromNs);
+  const tracesInRange = traces.filter(({ rankNs }) => BigInt(rankNs) >= fromNs);
   return {
-    count: inRange.length,
-    failedCount: inRange.filter(({ errors }) => errors > 0).length,
+    count: tracesInRange.length,
+    failedCount: tracesInRange.filter(({ errors }) => errors > 0).length,
     isComplete:
       end !== null &&
       !isCappedList(order, traces) &&
@@ -57,8 +57,8 @@ function countListedTraces(
 }
 
 /**
- * Counts traces, like the list. The histogram counts traces only if the query selects root spans. If it counts other
- * spans or a sample, the headline uses the list's count instead.
+ * Builds the headline, which counts traces rather than spans. The histogram counts traces only if the query selects
+ * root spans. If the histogram counts other spans or a sample, the headline uses the list's count instead.
  */
 export function buildTraceHeadline({
   criteria,
@@ -71,12 +71,12 @@ export function buildTraceHeadline({
   const pendingMessage = hasFailed ? 'The traces could not be counted.' : 'Searching for traces';
   if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
-  const durations = getDurationRange(criteria);
-  const rangeDescription = [formatDurationRange(durations), describeSearchPeriod(criteria, zone)]
+  const durationRange = getDurationRange(criteria);
+  const rangeDescription = [formatDurationRange(durationRange), describeSearchPeriod(criteria, zone)]
     .filter((text) => text !== '')
     .join(' ');
   const firstSeenClause = firstMs === null ? '' : `, none before ${formatClock(firstMs, zone)}`;
-  const [count, failedCount] = sumHistogram(histogram, durations);
+  const [count, failedCount] = sumHistogram(histogram, durationRange);
   const { sample } = histogram;
   const listCounts = countListedTraces(search, criteria, histogram.fromMs);
   const countQualifier = getCountQualifier(histogram);
@@ -129,7 +129,8 @@ export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: Time
   if (from !== null && to !== null && /^\d+$/.test(from + to))
     // Display an end just before a minute boundary as that minute.
     return `from ${formatClock(toMs(from), zone)} to ${formatClock(toMs(to) + 1, zone)}`;
-  const last = parseLastCondition(q);
-  if (last === null && to !== null && /^\d+$/.test(to)) return `in the hour before ${formatClock(toMs(to), zone)}`;
-  return `in the last ${last === null ? 'hour' : (periodPresets[last as keyof typeof periodPresets]?.label ?? last)}`;
+  const lastCondition = parseLastCondition(q);
+  if (lastCondition === null && to !== null && /^\d+$/.test(to))
+    return `in the hour before ${formatClock(toMs(to), zone)}`;
+  return `in the last ${lastCondition === null ? 'hour' : (periodPresets[lastCondition as keyof typeof periodPresets]?.label ?? lastCondition)}`;
 }

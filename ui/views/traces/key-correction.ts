@@ -42,7 +42,9 @@ export interface KeyCorrection {
 export function correctAttributeKey(query: string, storedKeys: readonly string[]): KeyCorrection | null {
   for (const key of extractAttributeKeys(query)) {
     if (storedKeys.includes(key)) continue;
-    const aliases = renamedKeys.flatMap(([old, current]) => (key === old ? [current] : key === current ? [old] : []));
+    const aliases = renamedKeys.flatMap(([oldKey, newKey]) =>
+      key === oldKey ? [newKey] : key === newKey ? [oldKey] : [],
+    );
     const suggestion = aliases.find((name) => storedKeys.includes(name)) ?? findTypoCorrection(key, storedKeys);
     if (suggestion !== undefined)
       return { key, suggestion, query: query.replaceAll(keyPattern, (match) => (match === key ? suggestion : match)) };

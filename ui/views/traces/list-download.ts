@@ -17,8 +17,8 @@ export async function downloadList(criteria: SearchCriteria, format: FileFormat)
   const text = isSpanList
     ? serializeSpans(await fetchSpans(criteria), format, criteria)
     : serializeTraces(await fetchTraces(criteria), format, criteria);
-  const type = format === 'csv' ? 'text/csv' : 'application/json';
-  saveFile(`${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}.${format}`, type, [text]);
+  const mimeType = format === 'csv' ? 'text/csv' : 'application/json';
+  saveFile(`${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}.${format}`, mimeType, [text]);
 }
 
 async function fetchTraces(criteria: SearchCriteria): Promise<readonly RankedTrace[]> {
@@ -40,10 +40,10 @@ async function fetchSpans(criteria: SearchCriteria): Promise<readonly ListedSpan
     traces.push(line);
     spanCount += line.matching?.length ?? 0;
     if (spanCount < maxDownloadRows) continue;
-    const ranked = rankSpans(traces, criteria.order, true);
-    if (ranked.length < maxDownloadRows) continue;
+    const rankedSpans = rankSpans(traces, criteria.order, true);
+    if (rankedSpans.length < maxDownloadRows) continue;
     controller.abort();
-    return ranked.slice(0, maxDownloadRows);
+    return rankedSpans.slice(0, maxDownloadRows);
   }
   return rankSpans(traces, criteria.order, traces.length >= maxDownloadRows).slice(0, maxDownloadRows);
 }

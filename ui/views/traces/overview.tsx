@@ -44,18 +44,18 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
   const { q, from, to, isSpanList = false } = criteria;
   const durationRange = getDurationRange(criteria);
   const durationLabel = formatDurationRange(durationRange);
-  const last = parseLastCondition(q);
+  const lastCondition = parseLastCondition(q);
   const clearedRange = { from: null, to: null };
-  const setLast = (preset: string | null): void =>
+  const selectPreset = (preset: string | null): void =>
     replaceParameters({ q: setLastCondition(q, preset) || null, ...clearedRange });
   // Without a period, the chart shows the last hour.
-  const isUnbounded = last === null && from === null && to === null;
+  const isUnbounded = lastCondition === null && from === null && to === null;
   // Only the default period is trimmed, because a new cluster has no data for most of it.
-  const isDefaultPeriod = last === null && from === null;
+  const isDefaultPeriod = lastCondition === null && from === null;
   // Memoized per response, so that the columns do not shift under the pointer when a new minute starts.
   const displayedHistogram = useMemo(
     () =>
-      histogram !== null && isComplete(histogram) && isDefaultPeriod
+      histogram !== null && isFullyCounted(histogram) && isDefaultPeriod
         ? trimEmptySteps(histogram, minSteps, Date.now())
         : histogram,
     [histogram, isDefaultPeriod],
@@ -72,19 +72,19 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
     ? displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.findIndex((count) => count > 0)
     : null;
   const { zone } = settings.value;
-  const isDone = !isStale && histogram?.isPart !== true;
+  const isHistogramFinal = !isStale && histogram?.isPart !== true;
   const headline = (isSpanList ? buildSpanHeadline : buildTraceHeadline)({
     criteria,
-    histogram: isDone ? histogram : null,
+    histogram: isHistogramFinal ? histogram : null,
     search,
     hasFailed,
     firstMs,
     zone,
   });
-  const failedQuery = isDone && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
+  const failedQuery = isHistogramFinal && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
   // Request the explanation only after the list has loaded.
-  const isReady = isDone && histogram !== null && search?.end != null && search.traces.length > 0;
-  const explanation = useExplanation(criteria, isReady ? getComparableGroups(histogram, criteria) : []);
+  const canExplain = isHistogramFinal && histogram !== null && search?.end != null && search.traces.length > 0;
+  const explanation = useExplanation(criteria, canExplain ? getComparableGroups(histogram, criteria) : []);
   const service = extractSingleService(q);
   const selectArea = (area: HeatmapArea): void =>
     pushParameters({
@@ -96,7 +96,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
       upTo: area.upTo === null ? null : String(area.upTo),
     });
   const openCell = (cell: HeatmapArea): void =>
-    void findNewestLink(criteria, cell).then(
+    void findNewestTraceLink(criteria, cell).then(
       (url) => (url === null ? showToast('This trace is not there any more.') : navigate(url)),
       (error: unknown) => showToast(String(error)),
     );
@@ -128,8 +128,8 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
           {Object.entries(presetLabels).map(([preset, label]) => (
             <button
               key={preset}
-              aria-pressed={(isUnbounded ? defaultPreset : last) === preset}
-              onClick={() => setLast(preset === defaultPreset ? null : preset)}
+              aria-pressed={(isUnbounded ? defaultPreset : lastCondition) === preset}
+              onClick={() => selectPreset(preset === defaultPreset ? null : preset)}
             >
               {label}
             </button>
@@ -138,7 +138,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
             displayed={{
               from,
               to,
-              durationMs: parseDurationMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms,
+              durationMs: parseDurationMs(lastCondition ?? defaultPreset) ?? periodPresets[defaultPreset].ms,
             }}
             onSelect={(range) => pushParameters({ q: setLastCondition(q, null) || null, ...clearedRange, ...range })}
           />
@@ -146,7 +146,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
       </header>
       {displayedHistogram === null ||
       (dots.length === 0 &&
-        isComplete(displayedHistogram) &&
+        isFullyCounted(displayedHistogram) &&
         displayedHistogram.counts.every((count) => count === 0)) ? (
         <div class="no-chart" />
       ) : (
@@ -180,11 +180,11 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
 }
 
 /** Whether the histogram counted every span. */
-const isComplete = ({ sample, searchedTo }: TraceHistogram): boolean => sample === undefined && searchedTo === null;
+const isFullyCounted = ({ sample, searchedTo }: TraceHistogram): boolean => sample === undefined && searchedTo === null;
 
-/** Plots the listed traces individually, because a sample can miss rare ones. */
+/** Plots the listed traces individually, because a sampled histogram can miss rare traces. */
 function buildDots(histogram: TraceHistogram, { traces }: SearchState): HeatmapDot[] {
-  if (isComplete(histogram)) return [];
+  if (isFullyCounted(histogram)) return [];
   const { fromMs, stepMs, counts } = histogram;
   return traces
     .map((trace) => {
@@ -235,7 +235,7 @@ function getComparableGroups(histogram: TraceHistogram, criteria: SearchCriteria
 }
 
 /** Returns the URL of the newest trace or span in an area of the chart, or null if there is none. */
-async function findNewestLink(criteria: SearchCriteria, area: HeatmapArea): Promise<string | null> {
+async function findNewestTraceLink(criteria: SearchCriteria, area: HeatmapArea): Promise<string | null> {
   const { over, upTo } = area;
   const q = getCountQuery({ ...criteria, q: setLastCondition(criteria.q, null) });
   const parameters = {

@@ -27,7 +27,7 @@ export interface PerOperationResult {
   readonly comparedCount: number;
 }
 
-/** The requests to the node, which tests replace. */
+/** The API calls that the comparison makes. Tests supply a fake. */
 export interface ComparisonApi {
   /** `query` selects one operation. */
   readonly compare: (query: string) => Promise<Differences>;
@@ -52,18 +52,18 @@ function scoreOperation(group: GroupStatistics, groupId: TraceGroupId): number {
     : groupSize;
 }
 
-/** `overall` is the comparison across all operations. `onProgress` is called after each operation. */
+/** `overallComparison` covers all operations together. `onProgress` is called after each operation. */
 export async function compareByOperation(
-  overall: Differences,
+  overallComparison: Differences,
   groupId: TraceGroupId,
   { compare, fetchOperations }: ComparisonApi,
   onProgress: (result: PerOperationResult) => void,
 ): Promise<PerOperationResult> {
   let result: PerOperationResult = { findings: [], comparedCount: 0 };
   const { groups } = await fetchOperations();
-  // With a single operation, the overall comparison already covered it.
+  // If there is only one operation, a per-operation comparison would repeat the overall comparison.
   if (groups.length < 2) return result;
-  const reportedKeys = new Set(overall.differences.map(getDifferenceKey));
+  const reportedKeys = new Set(overallComparison.differences.map(getDifferenceKey));
   const candidates = groups
     .filter((group) => scoreOperation(group, groupId) > 0)
     .toSorted((a, b) => scoreOperation(b, groupId) - scoreOperation(a, groupId));

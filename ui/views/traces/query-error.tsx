@@ -21,22 +21,22 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
     ? (suggestion?.replace(`service:${invalidText}`, `*=${invalidText}`) ?? null)
     : suggestion;
   const verifiedQueries = isGuess ? (storedSuggestions ?? []).filter((candidate) => candidate !== query) : [];
-  // The word could also be part of a longer text.
+  // Also offer a full-text search, because the word could be part of a longer value.
   const unverifiedQueries =
     correctedQuery === null
       ? []
       : [correctedQuery, ...(isUnverified ? [correctedQuery.replace(`*=${invalidText}`, `text:${invalidText}`)] : [])];
   const corrections = verifiedQueries.length > 0 ? verifiedQueries : isGuess && isLoading ? [] : unverifiedQueries;
   const isEnterPending = useRef(false);
-  const acceptFirst = (): void => {
-    const [first] = corrections;
-    if (first !== undefined) replaceParameters({ q: first });
+  const acceptFirstCorrection = (): void => {
+    const [firstCorrection] = corrections;
+    if (firstCorrection !== undefined) replaceParameters({ q: firstCorrection });
     else isEnterPending.current = isLoading;
   };
   useEffect(() => {
-    if (isEnterPending.current) acceptFirst();
+    if (isEnterPending.current) acceptFirstCorrection();
   }, [isLoading]);
-  useShortcuts({ open: acceptFirst });
+  useShortcuts({ open: acceptFirstCorrection });
   return (
     <div class="mistake" role="alert">
       <p class="query">

@@ -17,8 +17,8 @@ export function extractSingleService(query: string): string | null {
   const values = new Set(
     Array.from(simplifiedQuery.matchAll(serviceConditionPattern), ({ groups }) => groups?.['value'] ?? ''),
   );
-  const [value = '', ...others] = values;
-  if (others.length > 0 || value === '' || /^\/|\*$/.test(value)) return null;
+  const [value = '', ...otherValues] = values;
+  if (otherValues.length > 0 || value === '' || /^\/|\*$/.test(value)) return null;
   const [, literalIndex] = /^"(\d+)"$/.exec(value) ?? [];
   if (literalIndex === undefined) return value;
   return (literals[Number(literalIndex)] ?? '').slice(1, -1).replaceAll(/\\(["'\\])/g, '$1');

@@ -67,10 +67,10 @@ export function describeChangeContext({
   affects = [],
   alternatives = [],
 }: DetectedChange): string {
-  const affected = affects.filter((item) => item.service !== service || item.operation !== operation);
+  const affectedOperations = affects.filter((item) => item.service !== service || item.operation !== operation);
   const affectedLabels = Array.from(
-    Map.groupBy(affected, (item) => item.service),
-    ([root, operations]) => `${root} ${operations.map((item) => item.operation).join(', ')}`,
+    Map.groupBy(affectedOperations, (item) => item.service),
+    ([rootService, operations]) => `${rootService} ${operations.map((item) => item.operation).join(', ')}`,
   );
   const alternativeLabels = alternatives.map((item) => formatChangeAlternative(item, kind));
   return [
@@ -84,19 +84,19 @@ export function describeChangeContext({
  * results could otherwise be mistaken for current ones.
  */
 export function describeScanProgress(
-  { isReading, looked }: ChangesResponse,
+  { isReading: isScanning, looked: scannedRange }: ChangesResponse,
   zone: TimeZone,
   nowMs = Date.now(),
 ): string | null {
-  if (looked === null) return 'This node is reading the last three hours to see what changed.';
-  return isReading && nowMs - looked.toMs > exactToleranceMs
-    ? `This node is reading what came after ${formatClock(looked.toMs, zone)} to see what changed.`
+  if (scannedRange === null) return 'This node is reading the last three hours to see what changed.';
+  return isScanning && nowMs - scannedRange.toMs > exactToleranceMs
+    ? `This node is reading what came after ${formatClock(scannedRange.toMs, zone)} to see what changed.`
     : null;
 }
 
 /** Returns `since 12:57`, `since about 12:57` or `13:04 to 13:16, over`. */
 function formatChangePeriod({ sinceMs: [firstMs, lastMs], untilMs, time }: DetectedChange, zone: TimeZone): string {
   // Use the same start as the linked search.
-  const start = `${lastMs - firstMs > exactToleranceMs ? 'about ' : ''}${formatClock(toMs(time.from), zone)}`;
-  return untilMs === null ? `since ${start}` : `${start} to ${formatClock(untilMs, zone)}, over`;
+  const startLabel = `${lastMs - firstMs > exactToleranceMs ? 'about ' : ''}${formatClock(toMs(time.from), zone)}`;
+  return untilMs === null ? `since ${startLabel}` : `${startLabel} to ${formatClock(untilMs, zone)}, over`;
 }

@@ -10,15 +10,15 @@ export function parseLastCondition(query: string): string | null {
   return condition === undefined ? null : condition.slice('last:'.length);
 }
 
-/** Replaces the query's `last:` condition, or removes it if `last` is null. */
-export function setLastCondition(query: string, last: string | null): string {
+/** Replaces the query's `last:` condition, or removes it if `durationText` is null. */
+export function setLastCondition(query: string, durationText: string | null): string {
   const tokens = query.match(tokenPattern) ?? [];
   const isLastCondition = (token: string | undefined): boolean => token?.startsWith('last:') === true;
-  // Also remove the whitespace that follows it.
+  // Also remove the whitespace that follows the condition.
   const remainingTokens = tokens.filter(
     (token, index) => !isLastCondition(token) && !(isLastCondition(tokens[index - 1]) && token.trim() === ''),
   );
-  return `${remainingTokens.join('').trim()}${last === null ? '' : ` last:${last}`}`.trim();
+  return `${remainingTokens.join('').trim()}${durationText === null ? '' : ` last:${durationText}`}`.trim();
 }
 
 const hasNoSpanConditions = (query: string): boolean =>
@@ -44,19 +44,22 @@ interface QueryAndPeriod {
   readonly to: string | null;
 }
 
-/** Lengths that the node also accepts in `from`. */
-const relativeLengthPattern = /^[1-9]\d{0,5}[smhdw]$/;
+/** Matches the durations that the node also accepts in a relative `from` parameter. */
+const relativeDurationPattern = /^[1-9]\d{0,5}[smhdw]$/;
 
-/** The node's `to` is inclusive, so a span on the boundary of two ranges would otherwise be counted in both. */
+/**
+ * Converts an exclusive end time to an inclusive one. The API's `to` is inclusive, so a span on the boundary of two
+ * ranges would otherwise be counted in both.
+ */
 const toInclusiveEnd = (to: string | null): string | null =>
   to !== null && /^[1-9]\d*$/.test(to) ? String(BigInt(to) - 1n) : to;
 
 /** Returns the parameters for the list. `last:6h` starts on a whole minute: see `toAlignedRelativeTime`. */
 export function getListPeriod({ q, from, to }: QueryAndPeriod): QueryAndPeriod {
-  const last = parseLastCondition(q);
-  if (last === null || !relativeLengthPattern.test(last) || from !== null || to !== null)
+  const durationText = parseLastCondition(q);
+  if (durationText === null || !relativeDurationPattern.test(durationText) || from !== null || to !== null)
     return { q, from, to: toInclusiveEnd(to) };
-  return { q: setLastCondition(q, null), from: toAlignedRelativeTime(last), to };
+  return { q: setLastCondition(q, null), from: toAlignedRelativeTime(durationText), to };
 }
 
 /** Returns the parameters for the chart, which defaults to the last hour. */

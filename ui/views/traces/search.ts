@@ -71,7 +71,7 @@ const pageSize = 50;
 /** Maximum number of matching spans to request per trace, in a list of spans. Few traces have more. */
 const maxMatchingSpans = 100;
 /** Results older than this are fetched again when the user returns to the list. */
-const staleMs = 60_000;
+const maxResultAgeMs = 60_000;
 
 export const currentSearch = signal<SearchState | null>(null);
 /** Module-level, so that the selection survives opening a trace and returning. */
@@ -82,25 +82,26 @@ let lastPageCursor: string | null = null;
 
 const isSameCriteria = (a: SearchCriteria, b: SearchCriteria): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-/** Whether more traces match than are listed, in an order that does not support pagination. */
+/** Whether the list is cut off at one page. Only the newest-first order supports pagination. */
 export const isCappedList = (order: TraceOrder, traces: readonly unknown[]): boolean =>
   order !== 'newest' && traces.length >= pageSize;
 
 /** Starts a search, unless fresh results for it already exist. */
 export function ensureSearch(criteria: SearchCriteria): void {
-  const existing = currentSearch.peek();
+  const existingSearch = currentSearch.peek();
   const isFresh =
-    existing !== null && (criteria.includesArchive === true || Date.now() - existing.requestedAtMs < staleMs);
-  if (isFresh && isSameCriteria(existing.criteria, criteria) && existing.error === null) return;
+    existingSearch !== null &&
+    (criteria.includesArchive === true || Date.now() - existingSearch.requestedAtMs < maxResultAgeMs);
+  if (isFresh && isSameCriteria(existingSearch.criteria, criteria) && existingSearch.error === null) return;
   startSearch(criteria);
 }
 
 /** Restarts from the first page. If the criteria are unchanged, the current results stay until new ones arrive. */
 export function startSearch(criteria: SearchCriteria): void {
   selectedListRow.value = 0;
-  const existing = currentSearch.peek();
-  if (existing !== null && isSameCriteria({ ...existing.criteria, columns: criteria.columns }, criteria))
-    currentSearch.value = { ...existing, criteria };
+  const existingSearch = currentSearch.peek();
+  if (existingSearch !== null && isSameCriteria({ ...existingSearch.criteria, columns: criteria.columns }, criteria))
+    currentSearch.value = { ...existingSearch, criteria };
   else
     currentSearch.value = {
       criteria,
@@ -115,9 +116,9 @@ export function startSearch(criteria: SearchCriteria): void {
 }
 
 export function loadNextPage(): void {
-  const existing = currentSearch.peek();
-  const nextCursor = existing?.end?.next ?? null;
-  if (existing?.isLoading === false && nextCursor !== null) void fetchPage(nextCursor);
+  const existingSearch = currentSearch.peek();
+  const nextCursor = existingSearch?.end?.next ?? null;
+  if (existingSearch?.isLoading === false && nextCursor !== null) void fetchPage(nextCursor);
 }
 
 /** Requests the failed page again. */
@@ -129,28 +130,28 @@ async function fetchPage(cursor: string | null): Promise<void> {
   controller = new AbortController();
   lastPageCursor = cursor;
   const { signal: abortSignal } = controller;
-  const existing = currentSearch.peek();
-  if (existing === null) return;
+  const existingSearch = currentSearch.peek();
+  if (existingSearch === null) return;
   const update = (changes: Partial<SearchState>): void => {
-    const latest = currentSearch.peek();
-    if (!abortSignal.aborted && latest !== null) currentSearch.value = { ...latest, ...changes };
+    const latestSearch = currentSearch.peek();
+    if (!abortSignal.aborted && latestSearch !== null) currentSearch.value = { ...latestSearch, ...changes };
   };
   const requestedAtMs = Date.now();
-  update({ isLoading: true, error: null, ...(existing.end === null ? { requestedAtMs } : {}) });
-  const isRefresh = cursor === null && existing.traces.length > 0;
+  update({ isLoading: true, error: null, ...(existingSearch.end === null ? { requestedAtMs } : {}) });
+  const isRefresh = cursor === null && existingSearch.traces.length > 0;
   // Request turn summaries only on clusters that have agents.
   const turns = hasAgents.peek() ? 'true' : null;
-  let traces = cursor === null ? [] : existing.traces;
+  let traces = cursor === null ? [] : existingSearch.traces;
   let lastRenderMs = 0;
   try {
-    let end: PageTrailer | null = null;
+    let trailer: PageTrailer | null = null;
     for await (const line of streamJsonLines(
       '/api/v1/traces',
-      { ...buildSearchParameters(existing.criteria), turns, after: cursor },
+      { ...buildSearchParameters(existingSearch.criteria), turns, after: cursor },
       abortSignal,
     )) {
       if (!isTraceLine(line)) {
-        end = line as PageTrailer;
+        trailer = line as PageTrailer;
         break;
       }
       traces = [...traces, line];
@@ -159,32 +160,33 @@ async function fetchPage(cursor: string | null): Promise<void> {
       lastRenderMs = performance.now();
       update({ traces });
     }
-    if (end === null) throw new ApiError('cut-off', 'The node did not finish the search.');
-    // An empty result keeps the old request time, so that the chart is not fetched again.
+    if (trailer === null) throw new ApiError('cut-off', 'The node did not finish the search.');
+    // An empty result keeps the previous `requestedAtMs`, because changing it would refetch the chart.
     const hasNewResults = cursor === null && traces.length > 0;
-    if (hasNewResults) recordSuccessfulSearch(existing.criteria.q);
-    const previouslySkippedFiles = cursor === null ? [] : (existing.end?.skippedFiles ?? []);
-    end = { ...end, skippedFiles: [...previouslySkippedFiles, ...(end.skippedFiles ?? [])] };
+    if (hasNewResults) recordSuccessfulSearch(existingSearch.criteria.q);
+    const previouslySkippedFiles = cursor === null ? [] : (existingSearch.end?.skippedFiles ?? []);
+    trailer = { ...trailer, skippedFiles: [...previouslySkippedFiles, ...(trailer.skippedFiles ?? [])] };
     update({
       traces,
-      end,
+      end: trailer,
       isLoading: false,
       elapsedMs: Date.now() - requestedAtMs,
       ...(hasNewResults ? { requestedAtMs } : {}),
     });
   } catch (error) {
-    update({ error, isLoading: false, traces: existing.traces.length === 0 ? traces : existing.traces });
+    update({ error, isLoading: false, traces: existingSearch.traces.length === 0 ? traces : existingSearch.traces });
   }
 }
 
 export function buildSearchParameters(criteria: SearchCriteria): QueryParameters {
   const { q, from, to, over, upTo, order, columns, isSpanList = false, includesArchive = false } = criteria;
-  // An empty query lists all traces, even those without a root. Filtering or sorting by duration needs the root.
+  // An empty query lists all traces, even those without a root span. Filtering or sorting by duration requires a `root`
+  // condition.
   const query = over === null && upTo === null && order !== 'longest' ? q : getCountQuery(criteria);
   const queryAndPeriod = { q: query, from, to };
-  const matching = isSpanList ? maxMatchingSpans : null;
+  const matchingSpanLimit = isSpanList ? maxMatchingSpans : null;
   const archive = includesArchive ? 'true' : null;
-  const options = { over, upTo, limit: pageSize, columns: columns || null, matching, archive };
+  const options = { over, upTo, limit: pageSize, columns: columns || null, matching: matchingSpanLimit, archive };
   if (order === 'newest') return { ...getListPeriod(queryAndPeriod), ...options };
   // Other orders use the chart's period, rather than scanning all stored data.
   return { ...getChartPeriod(queryAndPeriod), ...options, order };

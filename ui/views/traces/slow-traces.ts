@@ -31,8 +31,8 @@ export async function findSlowTraces(
   loadBaselines = fetchBaselines,
 ): Promise<ReadonlyMap<string, string>> {
   const descriptions = new Map<string, string>();
-  const byHalfHour = Map.groupBy(traces, ({ startNs }) => Math.round(toMs(startNs) / halfHourMs));
-  for (const [halfHour, bucket] of [...byHalfHour].slice(0, maxBaselineRequests)) {
+  const tracesByHalfHour = Map.groupBy(traces, ({ startNs }) => Math.round(toMs(startNs) / halfHourMs));
+  for (const [halfHour, bucket] of [...tracesByHalfHour].slice(0, maxBaselineRequests)) {
     const roots = new Map(
       bucket.flatMap(({ root }) => (root === null ? [] : [[getOperationKey(root), root] as const])),
     );
@@ -42,11 +42,12 @@ export async function findSlowTraces(
       BigInt(toNs(halfHour * halfHourMs)),
       signal,
     );
-    const byOperation = Map.groupBy(baselines, getOperationKey);
+    const baselinesByOperation = Map.groupBy(baselines, getOperationKey);
     for (const { traceId, root } of bucket) {
-      const [baseline, ...others] = root === null ? [] : (byOperation.get(getOperationKey(root)) ?? []);
+      const [baseline, ...otherBaselines] =
+        root === null ? [] : (baselinesByOperation.get(getOperationKey(root)) ?? []);
       // The list lacks the root's kind and address, so skip operations with several baselines.
-      if (baseline === undefined || others.length > 0 || root?.durationNs === undefined) continue;
+      if (baseline === undefined || otherBaselines.length > 0 || root?.durationNs === undefined) continue;
       const durationNs = Number(root.durationNs);
       if (countShorterThan(baseline.fineDurations, durationNs) >= slowQuantile * baseline.calls)
         descriptions.set(traceId, formatLatencyRank(baseline, durationNs));

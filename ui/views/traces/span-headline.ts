@@ -14,11 +14,11 @@ import { setLastCondition } from './search-period.ts';
 export function buildSpanHeadline({ criteria, histogram, search, hasFailed = false, zone }: HeadlineInput): string {
   const pendingMessage = hasFailed ? 'The spans could not be counted.' : 'Searching for spans';
   if (histogram === null || search === null) return pendingMessage;
-  const durations = getDurationRange(criteria);
-  const rangeDescription = [formatDurationRange(durations), describeSearchPeriod(criteria, zone)]
+  const durationRange = getDurationRange(criteria);
+  const rangeDescription = [formatDurationRange(durationRange), describeSearchPeriod(criteria, zone)]
     .filter((text) => text !== '')
     .join(' ');
-  const [count, failedCount] = sumHistogram(histogram, durations);
+  const [count, failedCount] = sumHistogram(histogram, durationRange);
   const unit = setLastCondition(criteria.q, null) === '' ? 'span' : 'matching span';
   const listedSpanCount = search.traces.reduce((sum, { matches = 0 }) => sum + matches, 0);
   // A sample can miss rare spans, and a sample of whole traces gives only a lower bound.

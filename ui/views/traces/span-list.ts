@@ -16,15 +16,18 @@ const rankByOrder: Readonly<Record<TraceOrder, (span: MatchingSpan) => bigint>> 
 };
 
 /**
- * Traces arrive ordered by their top span. If more can follow, spans that rank below the last trace's top span are held
- * back, because spans of later traces could precede them.
+ * Sorts the matching spans of all traces. Traces arrive ordered by their top-ranked span. If more traces can follow,
+ * spans that rank below the last trace's top span are held back, because spans of later traces could precede them.
  */
 export function rankSpans(traces: readonly RankedTrace[], order: TraceOrder, hasMore: boolean): ListedSpan[] {
   const spansByTrace = traces.map((trace) =>
     (trace.matching ?? []).map((span) => ({ trace, span, rank: rankByOrder[order](span) })),
   );
-  const topRanks = spansByTrace.flatMap(([first]) => (first === undefined ? [] : [first.rank]));
-  const cutoff = topRanks.reduce<bigint | null>((low, rank) => (low === null || rank < low ? rank : low), null);
+  const topRanks = spansByTrace.flatMap(([topSpan]) => (topSpan === undefined ? [] : [topSpan.rank]));
+  const cutoff = topRanks.reduce<bigint | null>(
+    (minRank, rank) => (minRank === null || rank < minRank ? rank : minRank),
+    null,
+  );
   return spansByTrace
     .flat()
     .filter(({ rank }) => !hasMore || cutoff === null || rank >= cutoff)
@@ -40,4 +43,5 @@ export const buildSpanLink = ({ trace: { traceId }, span: { spanId } }: ListedSp
 
 /** Counts the traces that have more matching spans than were returned. */
 export const countTruncatedTraces = (traces: readonly RankedTrace[]): number =>
-  traces.filter(({ matches = 0, matching = [] }) => matches > matching.length).length;
+  traces.filter(({ matches: matchCount = 0, matching: returnedSpans = [] }) => matchCount > returnedSpans.length)
+    .length;

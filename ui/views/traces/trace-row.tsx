@@ -6,8 +6,8 @@ import { settings } from '../../settings.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
 /**
- * Props shared by trace rows and span rows. A row that reads a signal is rendered again only if one of its props
- * changes.
+ * Props shared by trace rows and span rows. Preact skips rerendering a component that reads a signal unless its props
+ * change, so these props must be stable between renders.
  */
 export interface RowProps {
   /** Maps a duration to a fraction of the width. All rows share the scale, so that slow ones stand out. */
@@ -21,7 +21,7 @@ export interface RowProps {
 export interface TraceRowProps extends RowProps {
   readonly trace: TraceOverview & Pick<RankedTrace, 'columns' | 'turn' | 'archived'>;
   /** For example, `slower than 98 % of 4,987 such calls in that hour`. Absent unless the trace is unusually slow. */
-  readonly slowness?: string | undefined;
+  readonly latencyRank?: string | undefined;
 }
 
 export const getColumnStyle = (columns: readonly string[]): Readonly<Record<string, string>> => ({
@@ -43,12 +43,12 @@ export function StartTime({ startNs, zone }: StartTimeProps) {
   );
 }
 
-interface ColumnValuesProps {
+interface ColumnCellsProps {
   readonly columns: readonly string[] | undefined;
   readonly values: RankedTrace['columns'];
 }
 
-export const ColumnValues = ({ columns = [], values }: ColumnValuesProps) => (
+export const ColumnCells = ({ columns = [], values }: ColumnCellsProps) => (
   <>
     {columns.map((name) => {
       const text = values?.[name]?.join(', ') ?? '';
@@ -78,8 +78,8 @@ export function ColumnHeaders({ columns, startNs }: { readonly columns: readonly
   );
 }
 
-export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, slowness, columns }: TraceRowProps) {
-  const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
+export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank, columns }: TraceRowProps) {
+  const { traceId, startNs, durationNs, root, spans: spanCount, errors: errorCount, services } = trace;
   const { zone } = settings.value;
   const totalNs = Math.max(1, Number(durationNs));
   return (
@@ -96,14 +96,14 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, slowness, co
               , asked: <bdi>{trace.turn.asked}</bdi>
             </span>
           )}
-          {slowness === undefined ? null : (
-            <span class="quiet" title={slowness}>
-              , {slowness}
+          {latencyRank === undefined ? null : (
+            <span class="quiet" title={latencyRank}>
+              , {latencyRank}
             </span>
           )}
           {trace.archived === true ? <span class="quiet">, from the archive</span> : null}
         </span>
-        <ColumnValues columns={columns} values={trace.columns} />
+        <ColumnCells columns={columns} values={trace.columns} />
         <span class="number">{formatDuration(getRootDurationNs(trace))}</span>
         <span class="strip" aria-hidden="true" style={{ width: `${100 * getBarWidth(totalNs)}%` }}>
           {services.map(([name, serviceStartNs, serviceDurationNs]) => (
@@ -118,8 +118,8 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, slowness, co
             />
           ))}
         </span>
-        <span class="number quiet">{pluralize(spans, 'span')}</span>
-        <span class="error">{errors === 0 ? '' : `✕ ${errors}`}</span>
+        <span class="number quiet">{pluralize(spanCount, 'span')}</span>
+        <span class="error">{errorCount === 0 ? '' : `✕ ${errorCount}`}</span>
         {isMarked ? <span class="spoken">marked</span> : null}
       </a>
     </li>

@@ -39,7 +39,7 @@ import {
 } from './search.ts';
 import { useSlowTraces } from './slow-traces.ts';
 import { type ListedSpan, getListedSpans, buildSpanLink } from './span-list.ts';
-import { StartTime, ColumnHeaders, getColumnStyle, ColumnValues, type RowProps, TraceRow } from './trace-row.tsx';
+import { StartTime, ColumnHeaders, getColumnStyle, ColumnCells, type RowProps, TraceRow } from './trace-row.tsx';
 import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
 import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import { useSearch } from './use-search.ts';
@@ -105,28 +105,30 @@ export function TracesView() {
     if (isSpanList) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listedSpan }));
     return sortTraces(search.traces, order).map((trace) => ({ trace, listedSpan: null }));
   }, [search?.traces, search?.end, order, isSpanList]);
-  const slowness = useSlowTraces(isSpanList ? null : search);
+  const latencyRanks = useSlowTraces(isSpanList ? null : search);
   const columns = useMemo(() => parseColumns(criteria), [criteria.columns]);
   const getBarWidth = useMemo(
     () => createBarScale(rows.map(({ trace, listedSpan }) => Number((listedSpan?.span ?? trace).durationNs))),
     [rows],
   );
-  const last = parseLastCondition(q);
+  const lastCondition = parseLastCondition(q);
   const selectedRow = Math.min(selectedListRow.value, rows.length - 1);
   const currentRow = rows[selectedRow];
-  const list = useRef<HTMLOListElement>(null);
+  const listRef = useRef<HTMLOListElement>(null);
   const select = (row: number): void => {
     if (row >= rows.length) loadNextPage();
     selectedListRow.value = Math.min(Math.max(row, 0), rows.length - 1);
-    list.current?.children[selectedListRow.value]?.scrollIntoView({ block: 'nearest' });
+    listRef.current?.children[selectedListRow.value]?.scrollIntoView({ block: 'nearest' });
   };
   // Restore the scroll position when the user returns from a trace.
   useEffect(() => {
-    if (selectedListRow.peek() > 0) list.current?.children[selectedListRow.peek()]?.scrollIntoView({ block: 'center' });
+    if (selectedListRow.peek() > 0)
+      listRef.current?.children[selectedListRow.peek()]?.scrollIntoView({ block: 'center' });
   }, []);
   const toggleMark = (id: string): void => {
-    const others = markedTraceIds.peek().filter((markedId) => markedId !== id);
-    markedTraceIds.value = others.length < markedTraceIds.peek().length ? others : [...others, id].slice(-2);
+    const otherMarkedIds = markedTraceIds.peek().filter((markedId) => markedId !== id);
+    markedTraceIds.value =
+      otherMarkedIds.length < markedTraceIds.peek().length ? otherMarkedIds : [...otherMarkedIds, id].slice(-2);
   };
   const compare = (): void => {
     const [a, b] = markedTraceIds.peek();
@@ -153,7 +155,7 @@ export function TracesView() {
         histogram === null || search === null || to !== null
           ? {}
           : {
-              ...(last === null ? {} : { q: setLastCondition(q, null), from: toNs(histogram.fromMs) }),
+              ...(lastCondition === null ? {} : { q: setLastCondition(q, null), from: toNs(histogram.fromMs) }),
               to: toNs(search.requestedAtMs),
             };
       const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
@@ -204,7 +206,7 @@ export function TracesView() {
             <ColumnHeaders columns={columns} startNs={(rows[0].listedSpan?.span ?? rows[0].trace).startNs} />
           )}
           <ol
-            ref={list}
+            ref={listRef}
             class="found"
             style={getColumnStyle(columns)}
             aria-label={`${isSpanList ? 'Spans' : 'Traces'}, ${orderLabels[order]}`}
@@ -218,7 +220,7 @@ export function TracesView() {
                 columns,
               };
               return listedSpan === null ? (
-                <TraceRow key={traceId} trace={trace} slowness={slowness.get(traceId)} {...rowProps} />
+                <TraceRow key={traceId} trace={trace} latencyRank={latencyRanks.get(traceId)} {...rowProps} />
               ) : (
                 <SpanRow key={`${traceId} ${listedSpan.span.spanId}`} listedSpan={listedSpan} {...rowProps} />
               );
@@ -266,7 +268,7 @@ const previewDelayMs = 150;
 
 /** Previews the selected trace next to the list: a timeline of its services, and where the time went. */
 function TracePreview({ trace }: { readonly trace: TraceOverview }) {
-  const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
+  const { traceId, startNs, durationNs, root, spans: spanCount, errors: errorCount, services } = trace;
   const { loaded, error } = useTrace(traceId, { delayMs: previewDelayMs });
   const totalNs = Math.max(1, Number(durationNs));
   return (
@@ -275,8 +277,10 @@ function TracePreview({ trace }: { readonly trace: TraceOverview }) {
         <bdi>{root === null ? traceId : `${root.service} ${root.name}`}</bdi>
       </h2>
       <p class="quiet">
-        {formatDuration(getRootDurationNs(trace))}, {pluralize(spans, 'span')},{' '}
-        <span class={errors > 0 ? 'error' : ''}>{errors > 0 ? `✕ ${pluralize(errors, 'error')}` : 'no errors'}</span>
+        {formatDuration(getRootDurationNs(trace))}, {pluralize(spanCount, 'span')},{' '}
+        <span class={errorCount > 0 ? 'error' : ''}>
+          {errorCount > 0 ? `✕ ${pluralize(errorCount, 'error')}` : 'no errors'}
+        </span>
       </p>
       {loaded === null || loaded.failure === null ? null : <p>{summarizeFailure(loaded.trace, loaded.failure)}</p>}
       <p class="where">{loaded === null ? error?.message : summarizeBottleneck(loaded.trace, loaded.path).text}</p>
@@ -310,7 +314,7 @@ function SpanRow({
   isMarked,
   columns,
 }: RowProps & { readonly listedSpan: ListedSpan }) {
-  const { service, name, startNs, durationNs, failed } = listedSpan.span;
+  const { service, name, startNs, durationNs, failed: hasFailed } = listedSpan.span;
   const spanDurationNs = Number(durationNs);
   return (
     <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
@@ -322,14 +326,14 @@ function SpanRow({
           </span>{' '}
           <bdi>{name || '(no name)'}</bdi>
         </span>
-        <ColumnValues columns={columns} values={listedSpan.span.columns} />
+        <ColumnCells columns={columns} values={listedSpan.span.columns} />
         <span class="number">{formatDuration(spanDurationNs)}</span>
         <span
           class="strip"
           aria-hidden="true"
           style={{ width: `${100 * getBarWidth(spanDurationNs)}%`, background: getServiceColor(service) }}
         />
-        <span class="error">{failed ? '✕ failed' : ''}</span>
+        <span class="error">{hasFailed ? '✕ failed' : ''}</span>
         {isMarked ? <span class="spoken">its trace is marked</span> : null}
       </a>
     </li>

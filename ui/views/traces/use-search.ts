@@ -7,18 +7,21 @@ import { ensureSearch, currentSearch, type SearchState, startSearch, type Search
 export function useSearch(criteria: SearchCriteria): SearchState | null {
   const key = JSON.stringify(criteria);
   useEffect(() => ensureSearch(criteria), [key]);
-  const latest = currentSearch.value;
-  const search = latest !== null && JSON.stringify(latest.criteria) === key ? latest : null;
-  const pollMs = search === null ? null : getSearchPollMs(search);
+  const latestSearch = currentSearch.value;
+  const search = latestSearch !== null && JSON.stringify(latestSearch.criteria) === key ? latestSearch : null;
+  const pollIntervalMs = search === null ? null : getSearchPollMs(search);
   useEffect(() => {
-    if (pollMs === null) return undefined;
-    const timer = setInterval(() => document.hidden || startSearch(criteria), pollMs);
+    if (pollIntervalMs === null) return undefined;
+    const timer = setInterval(() => document.hidden || startSearch(criteria), pollIntervalMs);
     return () => clearInterval(timer);
   }, [search]);
   return search;
 }
 
-/** An empty, open-ended search is repeated, because matching traces may still arrive. Returns the delay, or null. */
+/**
+ * Returns the delay before the search is repeated, or null if it is not. Only an empty, open-ended search is repeated,
+ * because matching traces may still arrive.
+ */
 export function getSearchPollMs({ criteria, traces, end, isLoading, error, elapsedMs }: SearchState): number | null {
   const isEmpty = traces.length === 0 && end !== null && end.next === null;
   return isEmpty && !isLoading && error === null && criteria.to === null && criteria.includesArchive !== true

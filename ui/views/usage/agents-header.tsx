@@ -44,9 +44,12 @@ export function useAgentsSearchBox(label: string): void {
     text: currentLocation.value.parameters['q'] ?? '',
     isQuery: true,
     onEnter: (text) => {
-      const last = parseLastCondition(text);
+      const lastCondition = parseLastCondition(text);
       const q = interpretSearchText(setLastCondition(text, null));
-      pushParameters({ q: q || null, ...(last === null ? {} : { last, from: null, to: null }) });
+      pushParameters({
+        q: q || null,
+        ...(lastCondition === null ? {} : { last: lastCondition, from: null, to: null }),
+      });
     },
   });
 }

@@ -37,8 +37,8 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
     // A trace without a conversation ID counts as its own conversation.
     Map.groupBy(turns, ({ conversation, traceId }) => conversation ?? ` ${traceId}`),
     ([key, conversationTurns]) => {
-      const [newest] = conversationTurns as [(typeof conversationTurns)[number]];
-      const { conversation, traceId, startNs } = newest;
+      const [newestTurn] = conversationTurns as [(typeof conversationTurns)[number]];
+      const { conversation, traceId, startNs } = newestTurn;
       const totals = conversation === null ? undefined : usageByConversation.get(conversation);
       const tokens = conversationTurns.reduce((sum, turn) => sum + turn.tokens, 0);
       const costs = conversationTurns.flatMap(({ cost }) => cost ?? []);
@@ -66,8 +66,8 @@ const buildConversationLink = (conversation: string): string =>
   formatUrl({ path: '/ui/story', parameters: { q: `conversation:${formatQueryValue(conversation)}` } });
 
 /** Restricts a query to agent traces. */
-export function buildAgentsQuery(q: string, isFailed: boolean): string {
-  const callCondition = isFailed ? '{(model:* or tool:*) error}' : '{model:*}';
+export function buildAgentsQuery(q: string, isFailedOnly: boolean): string {
+  const callCondition = isFailedOnly ? '{(model:* or tool:*) error}' : '{model:*}';
   return `${callCondition} ${q === '' || /[{}]/.test(q) ? q : `{${q}}`}`.trim();
 }
 

@@ -48,9 +48,9 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
     getJson<UsageResponse>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, signal),
   );
   const usageRows = buildUsageRows(usageRequest.value?.usage ?? []);
-  const [previousPage, setPreviousPage] = useState<TracePage | null>(null);
+  const [previousPage, setPreviousPage] = useState<LoadedTraces | null>(null);
   const costliestQuery = isSortedByCost ? buildCostliestQuery(usageRows) : '';
-  const { value, error, isLoading, retry } = useRequest<TracePage>(
+  const { value, error, isLoading, retry } = useRequest<LoadedTraces>(
     `${costliestQuery} ${previousPage?.next}`,
     async (signal, onPartial) => {
       // The most expensive conversations are not known yet.
@@ -66,8 +66,8 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
     ? conversations.toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.tokens - a.tokens)
     : conversations;
   const cursor = useSignal<ChartCursor | null>(null);
-  const list = useRef<HTMLOListElement>(null);
-  const [selectedRow, select] = useRowSelection(list, rows.length);
+  const listRef = useRef<HTMLOListElement>(null);
+  const [selectedRow, select] = useRowSelection(listRef, rows.length);
   useRowShortcuts(selectedRow, select, {
     open: () => {
       const row = rows[selectedRow];
@@ -75,7 +75,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
     },
     back: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
   });
-  const next = value?.next ?? null;
+  const nextCursor = value?.next ?? null;
   // Without prices, conversations are ranked by tokens.
   const rankingLabel = usageRows.some(({ cost }) => cost !== null) ? 'most expensive' : 'longest';
   const isBusy = isLoading || (isSortedByCost && usageRequest.isLoading);
@@ -89,7 +89,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
             : isBusy && rows.length === 0
               ? 'Reading the conversations'
               : summarizeConversations(rows, {
-                  selection: isSortedByCost ? rankingLabel : next === null ? '' : 'newest',
+                  selection: isSortedByCost ? rankingLabel : nextCursor === null ? '' : 'newest',
                   periodLabel: period.label,
                 })
         }
@@ -112,12 +112,12 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
       {usageRequest.value === null || q !== '' || rows.length === 0 ? null : (
         <UsageCharts response={usageRequest.value} cursor={cursor} metrics={['cost', 'tokens']} />
       )}
-      <ol ref={list} class="conversations">
+      <ol ref={listRef} class="conversations">
         {rows.map((row, index) => (
           <ConversationItem key={row.key} row={row} isCurrent={index === selectedRow} />
         ))}
       </ol>
-      {next === null ? null : (
+      {nextCursor === null ? null : (
         <button disabled={isLoading} onClick={() => setPreviousPage(value)}>
           {isLoading ? 'Reading' : 'show'} older ones
           {value?.searchedTo == null ? '' : `, before ${formatClock(toMs(value.searchedTo), settings.value.zone)}`}
@@ -132,7 +132,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
 
 // The agent traces loaded so far.
 
-interface TracePage {
+interface LoadedTraces {
   /** Includes the traces of earlier pages. */
   readonly traces: readonly RankedTrace[];
   /** The cursor of the next page, or null on the last page. */
@@ -146,13 +146,13 @@ const pageSize = 200;
 /** Streams the page after `previousPage`, or the first page if that is null. `onPartial` receives the traces so far. */
 async function fetchConversationTraces(
   query: QueryParameters,
-  previousPage: TracePage | null,
-  { signal, onPartial }: { readonly signal: AbortSignal; readonly onPartial: (part: TracePage) => void },
-): Promise<TracePage> {
+  previousPage: LoadedTraces | null,
+  { signal, onPartial }: { readonly signal: AbortSignal; readonly onPartial: (partialResult: LoadedTraces) => void },
+): Promise<LoadedTraces> {
   const parameters = { ...query, turns: 'true', limit: pageSize, after: previousPage?.next };
   let traces = previousPage?.traces ?? [];
   for await (const line of streamJsonLines('/api/v1/traces', parameters, signal)) {
-    if (!isTraceLine(line)) return { ...(line as Omit<TracePage, 'traces'>), traces };
+    if (!isTraceLine(line)) return { ...(line as Omit<LoadedTraces, 'traces'>), traces };
     traces = [...traces, line];
     onPartial({ traces, next: null, searchedTo: null });
   }

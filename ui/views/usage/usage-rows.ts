@@ -57,7 +57,7 @@ export const sumUsage = (usage: readonly ModelUsage[]): UsageSummary =>
     emptySummary,
   );
 
-/** Merges the per-model entries of each value, since an agent can call several models. */
+/** Merges the per-model entries of each row, since an agent or user can call several models. */
 export const buildUsageRows = (usage: readonly ModelUsage[]): UsageRow[] =>
   Array.from(
     Map.groupBy(usage, ({ value }) => value),

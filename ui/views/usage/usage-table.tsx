@@ -8,7 +8,7 @@ import { ErrorRateLink } from '../services/error-rate-link.tsx';
 import { formatPercent } from '../services/rates.ts';
 import { type UsageGrouping, buildUsageQuery, type UsageRow } from './usage-rows.ts';
 
-interface Column {
+interface UsageColumn {
   readonly label: string;
   readonly title?: string;
   /** Rows are sorted by this value, descending. */
@@ -18,7 +18,7 @@ interface Column {
 }
 
 type ColumnId = 'calls' | 'errors' | 'read' | 'cached' | 'written' | 'cost' | 'mean' | 'took';
-const columns: Readonly<Record<ColumnId, Column>> = {
+const columns: Readonly<Record<ColumnId, UsageColumn>> = {
   calls: { label: 'Calls', getSortValue: ({ calls }) => calls, renderCell: ({ calls }) => formatCount(calls) },
   errors: {
     label: 'Errors',
@@ -30,7 +30,7 @@ const columns: Readonly<Record<ColumnId, Column>> = {
     label: 'Read',
     title: 'Tokens that the models were sent',
     getSortValue: ({ read }) => read,
-    renderCell: ({ read }) => <Amount count={read} />,
+    renderCell: ({ read }) => <CompactCount count={read} />,
   },
   cached: {
     label: 'Cached',
@@ -42,9 +42,9 @@ const columns: Readonly<Record<ColumnId, Column>> = {
     label: 'Written',
     title: 'Tokens that the models answered',
     getSortValue: ({ written }) => written,
-    renderCell: ({ written }) => <Amount count={written} />,
+    renderCell: ({ written }) => <CompactCount count={written} />,
   },
-  cost: { label: 'Cost', getSortValue: ({ cost }) => cost ?? -1, renderCell: (row) => <Cost row={row} /> },
+  cost: { label: 'Cost', getSortValue: ({ cost }) => cost ?? -1, renderCell: (row) => <CostCell row={row} /> },
   mean: {
     label: 'On average',
     title: 'How long a call took',
@@ -149,11 +149,11 @@ export function UsageTable({ kind, rows, sort, q, selectedRow, body }: UsageTabl
   );
 }
 
-const Amount = ({ count }: { readonly count: number }) => (
+const CompactCount = ({ count }: { readonly count: number }) => (
   <span title={formatCount(count)}>{formatCompact(count)}</span>
 );
 
-function Cost({ row: { cost, unpricedCalls } }: { readonly row: UsageRow }) {
+function CostCell({ row: { cost, unpricedCalls } }: { readonly row: UsageRow }) {
   if (cost === null) return unpricedCalls === 0 ? null : <span class="quiet">no price</span>;
   if (unpricedCalls === 0) return <>{formatDollars(cost)}</>;
   return <span title={`${pluralize(unpricedCalls, 'call')} without a price`}>&gt;{formatDollars(cost)}</span>;

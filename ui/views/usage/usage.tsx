@@ -31,8 +31,8 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
     [value, sort],
   );
   const cursor = useSignal<ChartCursor | null>(null);
-  const body = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(body, rows.length);
+  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
+  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
   useAgentsSearchBox('Which calls count, for example agent:support service:shop');
   useRowShortcuts(selectedRow, select, {
     open: () => {
@@ -65,7 +65,14 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
       {value === null || rows.length === 0 ? null : (
         <>
           <UsageCharts response={value.response} cursor={cursor} />
-          <UsageTable kind={value.kind} rows={rows} sort={sort} q={value.q} selectedRow={selectedRow} body={body} />
+          <UsageTable
+            kind={value.kind}
+            rows={rows}
+            sort={sort}
+            q={value.q}
+            selectedRow={selectedRow}
+            body={tableBodyRef}
+          />
           <UsageNotes kind={value.kind} response={value.response} />
         </>
       )}
