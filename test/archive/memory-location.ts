@@ -7,7 +7,7 @@ import { MemoryWorker } from './memory-worker.ts';
 
 export class MemoryLocation extends MemoryWorker {
   owner: string | null = null;
-  /** Runs before a take-over inspects a file that is missing from the published records. */
+  /** Runs before a take-over inspects a file for which it has no metadata record. */
   beforeInspect = (_name: string): Promise<void> => Promise.resolve();
   readonly state = new Map<PublishedState['kind'], { readonly epoch: string; readonly state: PublishedState }>();
 

@@ -170,7 +170,7 @@ interface MergedAdd {
   readonly element: string;
   start: number;
   end: number;
-  first: AddOperation | undefined;
+  firstAttempt: AddOperation | undefined;
   acked: AddOperation | undefined;
   rejected: AddOperation | undefined;
   /** The index of the first set in the chain that contains the element, or -1 if there is none yet. */
@@ -226,7 +226,7 @@ function mergeAdd(adds: Map<string, MergedAdd>, operation: AddOperation): void {
       element: operation.element,
       start: Infinity,
       end: Infinity,
-      first: undefined,
+      firstAttempt: undefined,
       acked: undefined,
       rejected: undefined,
       lastRead: undefined,
@@ -238,9 +238,9 @@ function mergeAdd(adds: Map<string, MergedAdd>, operation: AddOperation): void {
     merged.rejected = operation;
     return;
   }
-  if (merged.first === undefined || operation.start < merged.start) {
+  if (merged.firstAttempt === undefined || operation.start < merged.start) {
     merged.start = operation.start;
-    merged.first = operation;
+    merged.firstAttempt = operation;
   }
   if (operation.outcome === 'ok' && (merged.acked === undefined || operation.end < merged.end)) {
     merged.end = operation.end;
@@ -269,7 +269,7 @@ function checkTrace(traceId: string, { adds, reads }: TraceHistory): number | Vi
           `${describeRead(read)} holds ${element}, which nobody ever sent`,
         );
       }
-      if (add.first === undefined) {
+      if (add.firstAttempt === undefined) {
         const rejected = add.rejected === undefined ? [] : [add.rejected];
         const explanation = `${describeRead(read)} holds ${element}, which was refused to everyone who sent it`;
         return createViolation('refused yet visible', traceId, [...rejected, read], explanation);
@@ -289,7 +289,7 @@ function checkTrace(traceId: string, { adds, reads }: TraceHistory): number | Vi
     leveledOperations.push({ level: 2 * index, start, end: read.end, operation: read });
   }
   for (const add of adds.values()) {
-    if (add.first === undefined || (add.chainIndex < 0 && add.acked === undefined)) continue;
+    if (add.firstAttempt === undefined || (add.chainIndex < 0 && add.acked === undefined)) continue;
     const level = 2 * (add.chainIndex < 0 ? chain.length : add.chainIndex) - 1;
     leveledOperations.push({ level, start: add.start, end: add.end, operation: add });
   }
@@ -327,33 +327,33 @@ function checkOrder(
   return chain.length;
 }
 
-/** Explains why `earlier` must be ordered after `laterOperation`, although it ended before `laterOperation` started. */
+/** Explains why `earlierOperation` must be ordered after `laterOperation`, although it ended before `laterOperation` started. */
 function explainOrder(
   traceId: string,
-  earlier: MergedAdd | ReadOperation,
+  earlierOperation: MergedAdd | ReadOperation,
   laterOperation: MergedAdd | ReadOperation,
   chain: readonly ReadOperation[],
 ): Violation {
-  if ('kind' in earlier) {
+  if ('kind' in earlierOperation) {
     if ('kind' in laterOperation) {
-      const missing = formatDifference(earlier.elements, laterOperation.elements);
-      const explanation = `${describeRead(laterOperation)} lacks ${missing}, which ${describeRead(earlier)} had already returned`;
-      return createViolation('read went backwards', traceId, [earlier, laterOperation], explanation);
+      const missing = formatDifference(earlierOperation.elements, laterOperation.elements);
+      const explanation = `${describeRead(laterOperation)} lacks ${missing}, which ${describeRead(earlierOperation)} had already returned`;
+      return createViolation('read went backwards', traceId, [earlierOperation, laterOperation], explanation);
     }
-    const firstAttempt = laterOperation.first;
-    const explanation = `${describeRead(earlier)} holds ${laterOperation.element}, which was first sent later, by ${describeAdd(firstAttempt)}`;
+    const firstAttempt = laterOperation.firstAttempt;
+    const explanation = `${describeRead(earlierOperation)} holds ${laterOperation.element}, which was first sent later, by ${describeAdd(firstAttempt)}`;
     return createViolation(
       'read from the future',
       traceId,
-      firstAttempt === undefined ? [earlier] : [firstAttempt, earlier],
+      firstAttempt === undefined ? [earlierOperation] : [firstAttempt, earlierOperation],
       explanation,
     );
   }
-  const acked = earlier.acked;
-  const ackDescription = `${earlier.element}, acked to ${describeAdd(acked)}`;
+  const acked = earlierOperation.acked;
+  const ackDescription = `${earlierOperation.element}, acked to ${describeAdd(acked)}`;
   const ackedOperation = acked === undefined ? [] : [acked];
   if ('kind' in laterOperation) {
-    const firstObservingRead = chain[earlier.chainIndex];
+    const firstObservingRead = chain[earlierOperation.chainIndex];
     if (firstObservingRead === undefined) {
       const explanation = `${describeRead(laterOperation)} lacks ${ackDescription}; no read ever returned it`;
       return createViolation('lost ack', traceId, [...ackedOperation, laterOperation], explanation);
@@ -362,9 +362,12 @@ function explainOrder(
     return createViolation('stale read', traceId, [...ackedOperation, laterOperation, firstObservingRead], explanation);
   }
   const observingRead = chain[laterOperation.chainIndex];
-  const laterAddDescription = `${laterOperation.element}, which was sent only after that by ${describeAdd(laterOperation.first)}`;
+  const laterAddDescription = `${laterOperation.element}, which was sent only after that by ${describeAdd(laterOperation.firstAttempt)}`;
   const explanation = `${observingRead === undefined ? 'a read' : describeRead(observingRead)} lacks ${ackDescription}, but holds ${laterAddDescription}`;
-  const involvedOperations = [...ackedOperation, ...(laterOperation.first === undefined ? [] : [laterOperation.first])];
+  const involvedOperations = [
+    ...ackedOperation,
+    ...(laterOperation.firstAttempt === undefined ? [] : [laterOperation.firstAttempt]),
+  ];
   return createViolation(
     'acks out of order',
     traceId,

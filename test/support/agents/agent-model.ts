@@ -33,7 +33,7 @@ export interface AgentRun {
   readonly turn: number;
   readonly priorMessages: readonly AgentMessage[];
   readonly question: AgentMessage;
-  readonly total: TokenUsage;
+  readonly totalUsage: TokenUsage;
 }
 
 export interface ToolCall {

@@ -117,7 +117,7 @@ class TraceWriter {
   ): string {
     const id = randomHex(this.#random, 8);
     const spanStartMs = this.#nowMs;
-    const total: TokenUsage = { input: 0, output: 0, cacheRead: 0 };
+    const totalUsage: TokenUsage = { input: 0, output: 0, cacheRead: 0 };
     const question = messages.at(-1) as AgentMessage;
     const run: AgentRun = {
       ...conversation,
@@ -125,7 +125,7 @@ class TraceWriter {
       user: 'customer-4',
       priorMessages: [...messages],
       question,
-      total,
+      totalUsage,
     };
     const callTool = (toolName: string, args: JsonMap, execute: (toolSpanId: string) => ToolOutcome): void => {
       const callId = `call_${randomHex(this.#random, 6)}`;
@@ -184,7 +184,7 @@ class TraceWriter {
     this.#nowMs += 700 + usage.output * 12;
     const description = this.#format.chat(messages, { ...reply, finishReason: 'stop' }, usage, run);
     this.#addSpan(parentId, randomHex(this.#random, 8), description, spanStartMs);
-    for (const field of ['input', 'output', 'cacheRead'] as const) run.total[field] += usage[field];
+    for (const field of ['input', 'output', 'cacheRead'] as const) run.totalUsage[field] += usage[field];
     this.#expectedUsage.input += usage.input;
     this.#expectedUsage.output += usage.output;
     this.#expectedUsage.cached += cacheRead;

@@ -205,7 +205,7 @@ export const sdkFormats = {
       attributes: {
         ...toAgentAttributes(run),
         'session.id': run.session,
-        ...toGenAiUsage(run.total),
+        ...toGenAiUsage(run.totalUsage),
         ...toMessageAttributes(run.priorMessages, run.reply),
       },
     }),
@@ -224,7 +224,7 @@ export const sdkFormats = {
       attributes: {
         ...toAgentAttributes(run),
         'gen_ai.conversation.id': run.session,
-        ...toGenAiUsage(run.total, 'gen_ai.aggregated_usage.'),
+        ...toGenAiUsage(run.totalUsage, 'gen_ai.aggregated_usage.'),
         'pydantic_ai.all_messages': toJson(toSemconvMessages([...run.priorMessages, run.reply])),
         final_result: getMessageText(run.reply),
       },
@@ -353,7 +353,7 @@ export const sdkFormats = {
         'ai.telemetry.metadata.sessionId': run.session,
         'ai.model.id': modelName,
         'ai.response.text': getMessageText(run.reply),
-        ...toUsageAttributes(run.total, { input: 'ai.usage.inputTokens', output: 'ai.usage.outputTokens' }),
+        ...toUsageAttributes(run.totalUsage, { input: 'ai.usage.inputTokens', output: 'ai.usage.outputTokens' }),
       },
     }),
     chat: (history, reply, usage) => {
@@ -393,7 +393,7 @@ export const sdkFormats = {
     scope: 'strands-agents',
     agent: (run) => ({
       name: `invoke_agent ${run.name}`,
-      attributes: { ...toAgentAttributes(run), 'session.id': run.session, ...toGenAiUsage(run.total) },
+      attributes: { ...toAgentAttributes(run), 'session.id': run.session, ...toGenAiUsage(run.totalUsage) },
     }),
     chat: (history, reply, usage) => {
       const events = history.map((chatMessage) => {
@@ -427,7 +427,7 @@ export const sdkFormats = {
         'langsmith.metadata.thread_id': run.session,
         'gen_ai.operation.name': 'chain',
         'gen_ai.completion': toJson({ messages: [...run.priorMessages, run.reply].map(toLangChainMessage) }),
-        ...toGenAiUsage(run.total),
+        ...toGenAiUsage(run.totalUsage),
       },
     }),
     chat: (history, reply, usage, { session }) => ({

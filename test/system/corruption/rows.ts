@@ -49,7 +49,10 @@ const findLargestFile = (directory: string, suffix: string): string => {
   return file;
 };
 
-type DamageOptions = Pick<FileDamage, 'method'> & { readonly extent?: number; readonly at?: (bytes: Buffer) => number };
+type DamageOptions = Pick<FileDamage, 'method'> & {
+  readonly extent?: number;
+  readonly findOffset?: (bytes: Buffer) => number;
+};
 
 const findMidpoint = (bytes: Buffer): number => Math.floor(bytes.length / 2);
 
@@ -81,7 +84,7 @@ function findOffsetInValue(bytes: Buffer): number {
 function createFileDamager(
   store: 'log' | 'index',
   suffix: string,
-  { method, extent = 0, at: findOffset = findMidpoint }: DamageOptions,
+  { method, extent = 0, findOffset = findMidpoint }: DamageOptions,
 ): (dataDir: string) => void {
   return (dataDir) => {
     const directory = join(dataDir, store);
@@ -154,7 +157,7 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'one bit in a table',
     outcomes: ['repaired'],
     messages: ['a damaged log entry was repaired'],
-    inflict: createFileDamager('log', tableSuffix, { method: 'flip', at: findOffsetInFrame }),
+    inflict: createFileDamager('log', tableSuffix, { method: 'flip', findOffset: findOffsetInFrame }),
   },
   {
     part: 'log',
@@ -253,7 +256,7 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'one bit in a table',
     outcomes: ['rebuilt'],
     messages: ['the index is rebuilt from the log'],
-    inflict: createFileDamager('index', tableSuffix, { method: 'flip', at: findOffsetInValue }),
+    inflict: createFileDamager('index', tableSuffix, { method: 'flip', findOffset: findOffsetInValue }),
   },
   {
     part: 'index',
