@@ -195,7 +195,7 @@ export class TraceStore {
     return this.#node.group?.replica.createUnavailableError() ?? this.#node.noClusterError;
   }
 
-  /** Stores an ExportTraceServiceRequest. See `Ingest.write`. */
+  /** Stores an ExportTraceServiceRequest. See `IngestBatcher.write`. */
   async write(request: Uint8Array, { origin }: { readonly origin?: ExportOrigin } = {}): Promise<WriteResult> {
     this.#node.requireGroup();
     const { diskMonitor } = this.#node.context;

@@ -55,7 +55,7 @@ export class CallGraphSampler {
     const windows = await view.rollupWindows(time);
     const blocks = selectBlockRuns(windows, this.#runBytes);
     const applyWeights = async (builder: CallGraphBuilder): Promise<SampledCallGraph> => {
-      const weights = new SpanWeights(builder.sampled, time);
+      const weights = new SpanWeights(builder.sampledSpans, time);
       // Extend the range to whole minutes. The weights prorate the partial minutes, so their spans need not be scanned.
       const wholeMinutes = {
         fromNs: time.fromNs - (time.fromNs % nsPerMinute),

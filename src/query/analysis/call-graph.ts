@@ -74,7 +74,7 @@ export class CallGraphBuilder {
   spanCount = 0;
   /** The timestamp of the first block that contains a span in the time range. */
   firstMs: number | null = null;
-  readonly sampled = new SampledSpans();
+  readonly sampledSpans = new SampledSpans();
   readonly #visibility: Visibility;
   readonly #time: TimeRangeNs;
   readonly #nodeKinds = new Map<string, MapNode['kind']>();
@@ -125,7 +125,7 @@ export class CallGraphBuilder {
     const { traceIdOffset, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind, statusCode, attributes } =
       fields;
     const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
-    const series = this.sampled.getSeries(service, bytes, fields);
+    const series = this.sampledSpans.getSeries(service, bytes, fields);
     this.#spansByKey.set(key, { service, series });
     const hasAddress = readPeerAddress(bytes, fields).length > 0;
     if (hasAddress) this.#keysWithAddress.add(key);
@@ -133,7 +133,7 @@ export class CallGraphBuilder {
     const { startNs } = fields;
     if (startNs < this.#time.fromNs || startNs > this.#time.toNs) return;
     this.spanCount += 1;
-    this.sampled.recordSpan(series);
+    this.sampledSpans.recordSpan(series);
     this.#addNode(service, 'service');
     const call = { isError: statusCode === statusCodes.error, durationNs: fields.durationNs };
     const database =

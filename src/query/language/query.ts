@@ -32,6 +32,7 @@ export type SpanCondition =
   | LeafCondition
   /** An `and` without operands holds for every span, and an `or` without operands for none. */
   | { readonly kind: 'and' | 'or'; readonly operands: readonly SpanCondition[] }
+  /** `operands` is the single condition that is negated. */
   | { readonly kind: 'not'; readonly operands: SpanCondition }
   /**
    * Holds if the span meets the single condition in `operands`, which is used for pruning, and the predicate `passes`

@@ -16,7 +16,7 @@ export class OpenBlock {
   readonly reader: BlockReader;
   readonly #frames: (Frame | undefined)[] = [];
   /** The total size of the decompressed frames. */
-  bytes = 0;
+  decompressedBytes = 0;
 
   constructor(reader: BlockReader) {
     this.reader = reader;
@@ -54,7 +54,7 @@ export class OpenBlock {
 
   #cacheFrame(frameNumber: number, frame: Frame): Frame {
     this.#frames[frameNumber] = frame;
-    this.bytes += frame.raw.length;
+    this.decompressedBytes += frame.raw.length;
     return frame;
   }
 }
@@ -85,11 +85,11 @@ export class OpenBlockCache {
   /** Evicts the least recently used blocks. They remain valid for callers that still hold them. */
   #evict(): void {
     let bytes = 0;
-    for (const block of this.#blocks.values()) bytes += block.bytes;
+    for (const block of this.#blocks.values()) bytes += block.decompressedBytes;
     for (const [key, block] of this.#blocks) {
       if (bytes <= maxCachedBytes) return;
       this.#blocks.delete(key);
-      bytes -= block.bytes;
+      bytes -= block.decompressedBytes;
     }
   }
 }

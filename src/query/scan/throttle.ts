@@ -43,9 +43,9 @@ export class QueryThrottle {
   /** The balance of the token bucket. Queries must wait while it is negative. */
   #creditMs: number = limits.searchFreeMs;
   #lastRefillMs = 0;
-  #lastActivity = { work: 0, atMs: -Infinity };
+  #lastActivity = { workCount: 0, atMs: -Infinity };
   /** The work counter and time at the start of the current interval, and the amount of work in the previous one. */
-  #interval = { work: 0, atMs: -Infinity, previousWorkCount: 0 };
+  #interval = { workCount: 0, atMs: -Infinity, previousWorkCount: 0 };
 
   constructor(options: QueryThrottleOptions) {
     this.#options = options;
@@ -80,16 +80,16 @@ export class QueryThrottle {
   get #load(): 'none' | 'light' | 'heavy' {
     const nowMs = this.#options.clock.monotonicMs();
     const workCount = this.#options.countOtherWork();
-    if (workCount !== this.#lastActivity.work) this.#lastActivity = { work: workCount, atMs: nowMs };
+    if (workCount !== this.#lastActivity.workCount) this.#lastActivity = { workCount, atMs: nowMs };
     const elapsedMs = nowMs - this.#interval.atMs;
     if (elapsedMs >= loadIntervalMs)
       this.#interval = {
-        work: workCount,
+        workCount,
         atMs: nowMs,
-        previousWorkCount: ((workCount - this.#interval.work) * loadIntervalMs) / elapsedMs,
+        previousWorkCount: ((workCount - this.#interval.workCount) * loadIntervalMs) / elapsedMs,
       };
     if (nowMs - this.#lastActivity.atMs >= idleAfterMs) return 'none';
-    return Math.max(workCount - this.#interval.work, this.#interval.previousWorkCount) > maxLightLoad
+    return Math.max(workCount - this.#interval.workCount, this.#interval.previousWorkCount) > maxLightLoad
       ? 'heavy'
       : 'light';
   }

@@ -205,7 +205,7 @@ class SearchRun {
     const { ids, residual } =
       request.scanTime === undefined
         ? splitByTraceIds(drivingPredicate.spans)
-        : { ids: [], rest: drivingPredicate.spans };
+        : { ids: [], residual: drivingPredicate.spans };
     const spans = residual ?? noSpan;
     this.#pruner = compilePruner(spans);
     this.#blockScan = new BlockScan(spans, this.#scanTime);
