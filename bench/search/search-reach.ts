@@ -81,7 +81,7 @@ export async function measureReach({ dataDir, spanCount }: ReachOptions): Promis
   logProgress(`copying ${source.length} windows of the index ${copyCount} times`);
   await platform.disk.destroyKeyValue(copyStoreName);
   const store = await platform.disk.openKeyValue(copyStoreName);
-  const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
+  const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
   try {
     const copied = await copyWindows(store, { source, copyCount, platform, spanCount });
     const hours: number[] = [];

@@ -64,7 +64,7 @@ export async function proposeArchiveChange(
         : 'nothing is archived, so there is nothing to give up',
     );
   try {
-    await archiveJournal.loadUpTo(archive);
+    await archiveJournal.loadThrough(archive);
   } catch {
     return createRejection('unavailable', 'the leader still copies the list of archived files: retry');
   }

@@ -133,8 +133,8 @@ export class ArchivePurger {
     try {
       // Apply all deletions, because the accepted contents may come from an old copy of the file.
       const traceIds = collectDeletedIds(await this.#loadDeletions(group), {
-        after: emptyLog.index,
-        upTo: purgedThrough,
+        afterIndex: emptyLog.index,
+        lastIndex: purgedThrough,
       });
       const heldTraceIds = node.context.archiveJournal.holds.map(({ traceId }) => traceId);
       const files = await worker.purge({ file, traceIds, cleanTo: purgedThrough, accepted: { sha256, heldTraceIds } });
@@ -208,7 +208,7 @@ export class ArchivePurger {
     await this.#findAffectedFiles(unpurgedFiles, deletions, deletionIndex);
     for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurgedFiles)) {
       this.#faultyFiles.delete(file.name);
-      const traceIds = collectDeletedIds(deletions, { after: previousWatermark, upTo: purgedThrough });
+      const traceIds = collectDeletedIds(deletions, { afterIndex: previousWatermark, lastIndex: purgedThrough });
       try {
         const rewrittenFiles = await this.#options.worker.purge({ file, traceIds, cleanTo: purgedThrough });
         if (rewrittenFiles[0]?.name === file.name) {
@@ -268,7 +268,7 @@ export class ArchivePurger {
     const traceIds =
       reader === null
         ? new Uint8Array(0)
-        : collectDeletedIds(deletions, { after: lowestWatermark, upTo: deletionIndex });
+        : collectDeletedIds(deletions, { afterIndex: lowestWatermark, lastIndex: deletionIndex });
     for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes)
       for (const { name } of await this.#findFilesWithTrace(traceIds.subarray(offset, offset + traceIdBytes), files))
         affectedNames.add(name);
@@ -287,7 +287,7 @@ export class ArchivePurger {
 
   async #loadDeletions({ metadata }: LogGroup): Promise<readonly TombstonePart[]> {
     const { erased: tombstoneState } = metadata.current;
-    return tombstoneState === undefined ? [] : this.#options.node.context.tombstoneJournal.loadUpTo(tombstoneState);
+    return tombstoneState === undefined ? [] : this.#options.node.context.tombstoneJournal.loadThrough(tombstoneState);
   }
 
   async #sweep({ epoch, to, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {

@@ -107,7 +107,7 @@ export class Archive {
   async loadFiles(): Promise<readonly ArchivedFile[]> {
     const { archiveJournal, log } = this.#node.context;
     const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
-    if (archive !== null) await archiveJournal.loadUpTo(archive);
+    if (archive !== null) await archiveJournal.loadThrough(archive);
     return archive === null ? [] : this.files;
   }
 

@@ -264,11 +264,11 @@ export class Archiver {
     }
     const archive = getArchiveState(group.metadata.current, this.#node.context.log.clusterId);
     if (archive?.holdsBack !== true) {
-      if (archive !== null) await this.#node.context.archiveJournal.loadUpTo(archive);
+      if (archive !== null) await this.#node.context.archiveJournal.loadThrough(archive);
       this.#proposeBegin(group, archive);
       return;
     }
-    const ownership = getOwnership(await this.#node.context.archiveJournal.loadUpTo(archive));
+    const ownership = getOwnership(await this.#node.context.archiveJournal.loadThrough(archive));
     if (ownership !== 'owned')
       this.#options.acceptance?.pendingRequest?.fail(
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
@@ -386,7 +386,7 @@ export class Archiver {
     const archive = group && getArchiveState(group.metadata.current, context.log.clusterId);
     // Unapplied entries may still change, and an archived range is never written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
-    const settings = findArchiveSettings(await context.archiveJournal.loadUpTo(archive).catch(() => []), first);
+    const settings = findArchiveSettings(await context.archiveJournal.loadThrough(archive).catch(() => []), first);
     const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#leaderGroup === null;
     if (
       settings === null ||
@@ -432,7 +432,7 @@ export class Archiver {
     // Read the applied index first: the journal loaded below has the settings only for files that start at or before
     // this index.
     const { applied: appliedIndex } = replica.status;
-    await archiveJournal.loadUpTo(archive);
+    await archiveJournal.loadThrough(archive);
     let splitter = this.#splitter;
     if (splitter === null || (this.#archivedThrough !== archive.to && !splitter.dropRangesThrough(archive.to)))
       splitter = new RangeSplitter({

@@ -76,7 +76,7 @@ export class StatePublisher {
     };
     await publishIfChanged('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
     if (metadata.current.erased !== undefined) {
-      const deletions = await tombstoneJournal.loadUpTo(metadata.current.erased);
+      const deletions = await tombstoneJournal.loadThrough(metadata.current.erased);
       await publishIfChanged('deletions', deletions.at(-1)?.index ?? 0, () => ({
         kind: 'deletions',
         list: encodeDeletions({

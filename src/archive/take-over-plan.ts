@@ -31,8 +31,8 @@ export async function planTakeOver(
   const group = node.requireGroup();
   const clusterId = log.clusterId ?? '';
   const archive = getArchiveState(group.metadata.current, clusterId);
-  if (archive !== null) await archiveJournal.loadUpTo(archive);
-  const abandonedJournal = await archiveJournal.findAbandoned();
+  if (archive !== null) await archiveJournal.loadThrough(archive);
+  const abandonedJournal = await archiveJournal.findAbandonedJournal();
   if (group.tombstoneTracker.isRebuilding)
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
   const { entries, holds } = archiveJournal;

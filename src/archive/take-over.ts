@@ -115,7 +115,7 @@ export class TakeOverAttempt {
     await this.#appendEntry(async () => {
       const { erased: tombstoneState } = metadata.current;
       const latestTombstone =
-        tombstoneState === undefined ? undefined : (await tombstoneJournal.loadUpTo(tombstoneState)).at(-1);
+        tombstoneState === undefined ? undefined : (await tombstoneJournal.loadThrough(tombstoneState)).at(-1);
       await this.#readJournal();
       if (archiveJournal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
         throw new Error('a hold was placed during the take-over, so it starts over');
@@ -251,7 +251,7 @@ export class TakeOverAttempt {
       const archive = getArchiveState(this.#group.metadata.current, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
       if (archiveJournal.hasLoaded(archive)) return archive;
-      await archiveJournal.loadUpTo(archive);
+      await archiveJournal.loadThrough(archive);
     }
   }
 

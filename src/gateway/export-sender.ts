@@ -7,7 +7,7 @@ import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeli
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { getContentType, readExportResponse } from '../otlp/responses.ts';
+import { getContentType, decodeExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { CellPool } from './cells.ts';
 import { getUpstreamCredentials } from './credentials.ts';
@@ -117,7 +117,7 @@ export class ExportSender {
       if (response.status !== 200) throw toNodeError(response, body);
       const mode = response.headers['quorate-mode'];
       if (mode !== 'ap' && mode !== 'cp') throw createNotANodeError();
-      return { mode, ...readExportResponse(body) };
+      return { mode, ...decodeExportResponse(body) };
     } finally {
       cancelTimeout();
       // Abort any hedged request, because a slower cell may still be receiving the same export. One acknowledgement is

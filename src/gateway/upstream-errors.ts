@@ -1,7 +1,7 @@
 /** Converts the error response of an upstream OTLP endpoint into the error that the gateway's client receives. */
 import { busyHeader } from '../api/http/error-responses.ts';
 import { type ErrorCode, QuorateError } from '../common/errors.ts';
-import { readRpcStatus } from '../otlp/responses.ts';
+import { decodeRpcStatus } from '../otlp/responses.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { MemberResponse } from './member.ts';
 
@@ -54,7 +54,7 @@ const parseRetryAfter = ({ 'retry-after': value }: MemberResponse['headers']): n
 function parseErrorMessage(body: Uint8Array, contentType = ''): string {
   if (contentType.startsWith('text/plain')) return Buffer.from(body).toString('utf8', 0, maxMessageBytes).trim();
   try {
-    return readRpcStatus(body).message;
+    return decodeRpcStatus(body).message;
   } catch (error) {
     if (error instanceof WireError) return '';
     throw error;

@@ -16,7 +16,7 @@ const rankByKey: ReadonlyMap<string, number> = new Map(addressKeys.map((key, ran
 const keyLengths: ReadonlySet<number> = new Set(addressKeys.map((key) => key.length));
 
 /** Whether spans of this kind can have a peer address. */
-export const hasAddress = (kind: number): boolean => kind >= spanKind.client && kind <= spanKind.consumer;
+export const canHavePeerAddress = (kind: number): boolean => kind >= spanKind.client && kind <= spanKind.consumer;
 
 /** A cheap prefilter: the key length rules out nearly all other attributes. */
 export const isAddressKeyLength = (length: number): boolean => keyLengths.has(length);

@@ -23,7 +23,7 @@ export function readFields(message: Uint8Array): EncodedField[] {
 }
 
 /** Returns the value of every field with this tag. */
-export const readValues = (message: Uint8Array, tag: number): Uint8Array[] =>
+export const readFieldValues = (message: Uint8Array, tag: number): Uint8Array[] =>
   readFields(message)
     .filter((field) => field.tag === tag)
     .map(({ value }) => value);

@@ -1,5 +1,5 @@
 /** Reads the peer address of an encoded span: the target of a call, or the source of a message. */
-import { rankAddress, hasAddress, isAddressKeyLength, isIpAddress } from './address-keys.ts';
+import { rankAddress, canHavePeerAddress, isAddressKeyLength, isIpAddress } from './address-keys.ts';
 import { getSpanAttributes, type SpanFields, readStringAttribute } from './span-fields.ts';
 
 const keyTag = 0x0a;
@@ -9,7 +9,7 @@ const noBytes: Uint8Array = new Uint8Array(0);
  * Returns the address as UTF-8 bytes, which are empty if the span has none. `fields` must have been read from `bytes`.
  */
 export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Array {
-  if (!hasAddress(fields.kind)) return noBytes;
+  if (!canHavePeerAddress(fields.kind)) return noBytes;
   const { length, start, end } = getSpanAttributes(bytes, fields);
   let [bestAddress, bestRank]: [Uint8Array, number] = [noBytes, Infinity];
   for (let index = 0; index < length; index += 1) {

@@ -76,9 +76,9 @@ export interface DecodedLink {
 }
 
 /** Decodes the spans of a TracesData message, in order. Throws WireError if it is malformed. */
-export const readTrace = (traces: Uint8Array): DecodedSpan[] => [...iterateSpans(traces)];
+export const decodeTrace = (traces: Uint8Array): DecodedSpan[] => [...iterateSpans(traces)];
 
-/** Like `readTrace`, but decodes lazily, because a trace can have 100,000 spans. */
+/** Like `decodeTrace`, but decodes lazily, because a trace can have 100,000 spans. */
 export function* iterateSpans(traces: Uint8Array): Generator<DecodedSpan, void, void> {
   for (const resourceReader of iterateNestedMessages(new WireReader(traces), makeMessageTag(1))) {
     const resource = toResource(readObject(resourceSpans, cloneReader(resourceReader), makeMessageTag(2)));
@@ -91,7 +91,7 @@ export function* iterateSpans(traces: Uint8Array): Generator<DecodedSpan, void, 
 }
 
 /** Decodes the resource and scope that the spans of a ScopeSpans message share. */
-export function readScope({
+export function decodeResourceAndScope({
   resourceBytes,
   scopeBytes,
 }: {
@@ -105,7 +105,7 @@ export function readScope({
 }
 
 /** Decodes the value of the KeyValue message in bytes[start, end). Throws WireError if it is malformed. */
-export const readAttribute = (bytes: Uint8Array, start: number, end: number): AttributeValue =>
+export const decodeAttributeValue = (bytes: Uint8Array, start: number, end: number): AttributeValue =>
   toAttributeValue(getObject(readObject(keyValue, new WireReader(bytes, start, end)), 'value'));
 
 /** Decodes the span message in bytes[start, end). Throws WireError if it is malformed. */

@@ -119,7 +119,7 @@ function encodeJson(value: object): Uint8Array {
 }
 
 /** Decodes a protobuf ExportTraceServiceResponse. Throws WireError if it is malformed. */
-export function readExportResponse(body: Uint8Array): { readonly rejectedSpans: number; readonly message: string } {
+export function decodeExportResponse(body: Uint8Array): { readonly rejectedSpans: number; readonly message: string } {
   const reader = new WireReader(body);
   let partialSuccess: Uint8Array = new Uint8Array(0);
   while (reader.offset < reader.end) {
@@ -130,18 +130,18 @@ export function readExportResponse(body: Uint8Array): { readonly rejectedSpans: 
       reader.advance(length);
     } else reader.skip(tag);
   }
-  const { count, text } = readCountAndString(partialSuccess);
+  const { count, text } = decodeCountAndString(partialSuccess);
   return { rejectedSpans: count, message: text };
 }
 
 /** Decodes the code and message of a protobuf google.rpc.Status. Throws WireError if it is malformed. */
-export function readRpcStatus(body: Uint8Array): Pick<RpcStatus, 'code' | 'message'> {
-  const { count, text } = readCountAndString(body);
+export function decodeRpcStatus(body: Uint8Array): Pick<RpcStatus, 'code' | 'message'> {
+  const { count, text } = decodeCountAndString(body);
   return { code: count, message: text };
 }
 
 /** The inverse of `encodeCountAndString`, for fields 1 and 2. */
-function readCountAndString(body: Uint8Array): { readonly count: number; readonly text: string } {
+function decodeCountAndString(body: Uint8Array): { readonly count: number; readonly text: string } {
   const reader = new WireReader(body);
   let [count, text] = [0, ''];
   while (reader.offset < reader.end) {

@@ -30,8 +30,8 @@ export class SpanCollection {
   idLow = new Uint32Array(256);
   readonly #scopeIndexes = new WeakMap<Scope, number>();
   /**
-   * Keyed by the bytes of a resource. Holds a copy of them, and the indexes of the resource's scopes keyed by their
-   * bytes.
+   * Keyed by the bytes of a resource. Each value holds a copy of those bytes, and a map from the bytes of each scope to
+   * its index.
    */
   readonly #resources = new Map<string, { readonly bytes: Uint8Array; readonly scopes: Map<string, number> }>();
   /** The slice that currently receives copies. */

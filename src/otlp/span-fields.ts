@@ -47,7 +47,8 @@ export class AttributeRanges {
 }
 
 /**
- * If a scalar field occurs twice, the last one wins. Absent numbers are 0, and absent strings and IDs have length 0.
+ * The fields of one span. If a scalar field occurs twice, the last one wins. Absent numbers are 0, and absent strings
+ * and IDs have length 0.
  */
 export class SpanFields {
   /** The span message is bytes[start, end). */
@@ -359,7 +360,7 @@ function collectFieldRanges(reader: WireReader, childTag: number, ranges: Attrib
 
 const uint64View = new DataView(new ArrayBuffer(8));
 
-/** Allocates one BigInt, where shifting and combining the halves allocates four. */
+/** Allocates one BigInt, whereas shifting and combining the halves would allocate four. */
 function toUint64(high: number, low: number): bigint {
   uint64View.setUint32(0, high);
   uint64View.setUint32(4, low);

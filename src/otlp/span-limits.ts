@@ -31,7 +31,9 @@ export interface SpanLimits {
   readonly spansPerRequestMax: number;
 }
 
-/** For reading stored spans, which may have been accepted under other limits. */
+/**
+ * Limits for reading stored spans, which may have been accepted under different limits and must not be rejected now.
+ */
 export const noSpanLimits: SpanLimits = {
   spanBytesMax: Number.POSITIVE_INFINITY,
   // This limit stays finite, because it bounds the stack of the validator.

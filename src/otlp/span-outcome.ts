@@ -16,7 +16,8 @@ export type FailedSpan = Pick<DecodedSpan, 'status'> & {
 };
 
 /**
- * Example: `card declined (CardDeclined: the bank refused the card)`. The generic exception type `Error` is omitted.
+ * Summarizes a failure from the status message and exception event, for example
+ * `card declined (CardDeclined: the bank refused the card)`. The generic exception type `Error` is omitted.
  */
 export function describeFailure({ status, events }: FailedSpan): string {
   const exception = events.find(({ name }) => name === 'exception');

@@ -194,7 +194,9 @@ function* deduplicateByHash(
       distinctRows.push(rows[position] as number);
     if (index % spansPerYield === 0) yield;
   }
-  return distinctRows.length === 1 ? distinctRows : yield* deduplicateReordered(collection, distinctRows, sortedScopes);
+  return distinctRows.length === 1
+    ? distinctRows
+    : yield* deduplicateIgnoringAttributeOrder(collection, distinctRows, sortedScopes);
 }
 
 /**
@@ -202,7 +204,7 @@ function* deduplicateByHash(
  * the spans of one export stay together. `sortedScopes` caches the canonical form of each scope, which many spans may
  * share.
  */
-function* deduplicateReordered(
+function* deduplicateIgnoringAttributeOrder(
   collection: SpanCollection,
   rows: readonly number[],
   sortedScopes: Map<number, Scope>,
@@ -215,8 +217,8 @@ function* deduplicateReordered(
     const identity = Buffer.from(
       computeSpanIdentity(scope, sortAttributes(spanSchema, collection.getSpanBytes(row))),
     ).toString('latin1');
-    const existing = rowsByIdentity.get(identity);
-    if (existing === undefined || compareBytes(collection, row, existing) < 0) rowsByIdentity.set(identity, row);
+    const existingRow = rowsByIdentity.get(identity);
+    if (existingRow === undefined || compareBytes(collection, row, existingRow) < 0) rowsByIdentity.set(identity, row);
     yield;
   }
   const retainedRows = new Set(rowsByIdentity.values());

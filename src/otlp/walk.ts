@@ -93,8 +93,8 @@ const legacyScopeSpansTag = makeTag(legacyScopeSpans.number, wireTypes.bytes);
 /** Bytes walked between yields. The walker never yields within a span, but the limits bound the time for one. */
 const yieldIntervalBytes = 64 * KiB;
 
-/** The total size of scopes and their resources that is allowed in any request, however small. */
-const sharedBytesAllowance = MiB;
+/** A request may always have this many bytes of scopes and resources, even if that exceeds `sharedRatioMax`. */
+const minSharedBytesLimit = MiB;
 
 const resourceSpansTable = getTagTable(resourceSpans);
 const scopeSpansTable = getTagTable(scopeSpans);
@@ -158,7 +158,7 @@ class ExportWalker {
     const start = reader.offset;
     this.#countEnvelope();
     this.#validator.reset();
-    const resourceBytes = yield* this.#readEnvelope(resourceSpansTable);
+    const resourceBytes = yield* this.#readEnvelopeFields(resourceSpansTable);
     const resourceViolation = this.#validator.violation;
     const envelopeCountBefore = this.#envelopeCount;
     let scopesTag = childTag;
@@ -189,7 +189,7 @@ class ExportWalker {
     const start = reader.offset;
     this.#countEnvelope();
     this.#validator.reset();
-    const scopeBytes = yield* this.#readEnvelope(scopeSpansTable);
+    const scopeBytes = yield* this.#readEnvelopeFields(scopeSpansTable);
     const sharedViolation =
       resourceViolation ?? this.#validator.violation ?? this.#checkSharedSize(resourceBytes.length + scopeBytes.length);
     const spanCountBefore = this.#columns.length;
@@ -208,7 +208,7 @@ class ExportWalker {
   #checkSharedSize(combinedBytes: number): SpanRejectionReason | null {
     const { spanBytesMax, sharedRatioMax } = this.#limits;
     if (combinedBytes > spanBytesMax) return 'shared-bytes';
-    const maxBytes = Math.max(sharedBytesAllowance, sharedRatioMax * this.#reader.bytes.length);
+    const maxBytes = Math.max(minSharedBytesLimit, sharedRatioMax * this.#reader.bytes.length);
     return this.#sharedBytes + combinedBytes > maxBytes ? 'shared-ratio' : null;
   }
 
@@ -234,7 +234,7 @@ class ExportWalker {
    * Validates the fields of the current message other than its children, and returns their bytes in wire order. Stops
    * collecting once a limit is exceeded. This is a separate pass, because these fields may follow the children.
    */
-  *#readEnvelope(table: TagTable): Generator<void, Uint8Array, void> {
+  *#readEnvelopeFields(table: TagTable): Generator<void, Uint8Array, void> {
     const reader = this.#reader;
     const pieces: Uint8Array[] = [];
     let pieceStart = reader.offset;
@@ -284,7 +284,7 @@ class ExportWalker {
     const reader = this.#reader;
     const { offset: start, end } = reader;
     reader.offset = end;
-    const reason = this.#checkBeforeScan(end - start) ?? this.#scanAndCheck(start, end, sharedViolation);
+    const reason = this.#checkBeforeScan(end - start) ?? this.#scanAndCheckSpan(start, end, sharedViolation);
     if (reason === null) this.#columns.add(this.#scopes.length, start, end, this.#scanner);
     else this.#reject(reason, reason === sharedViolation);
     this.#spanIndex += 1;
@@ -297,7 +297,11 @@ class ExportWalker {
   }
 
   /** Validates the bytes of a span. Returns the rejection reason, or null. */
-  #scanAndCheck(start: number, end: number, sharedViolation: SpanRejectionReason | null): SpanRejectionReason | null {
+  #scanAndCheckSpan(
+    start: number,
+    end: number,
+    sharedViolation: SpanRejectionReason | null,
+  ): SpanRejectionReason | null {
     const limits = this.#limits;
     this.#validator.reset();
     this.#scanner.scan(start, end);
@@ -310,7 +314,8 @@ class ExportWalker {
     if (this.#validator.violation === 'fields') return 'fields';
     if (traceIdLength !== traceIdBytes || this.#isZero(traceIdOffset, traceIdBytes)) return 'trace-id';
     if (spanIdLength !== spanIdBytes || this.#isZero(spanIdOffset, spanIdBytes)) return 'span-id';
-    // This takes precedence over the remaining violations, because fixing them would not get the span accepted.
+    // A deleted trace takes precedence over the remaining violations, because fixing them would not get the span
+    // accepted.
     if (this.#deletedTraces?.has(this.#reader.bytes, traceIdOffset) === true) return 'deleted';
     if (this.#validator.violation !== null) return this.#validator.violation;
     return sharedViolation;
@@ -365,7 +370,9 @@ class ExportWalker {
     this.#yieldOffset = Math.min(this.#yieldOffset, offset);
   }
 
-  /** If this returns true, the caller must yield, because the next yield has already been scheduled. */
+  /**
+   * If this returns true, the caller must yield, because the method has already advanced the offset for the next yield.
+   */
   #shouldYield(): boolean {
     if (this.#reader.offset < this.#yieldOffset) return false;
     this.#yieldOffset = this.#reader.offset + yieldIntervalBytes;

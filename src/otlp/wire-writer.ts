@@ -107,17 +107,17 @@ export class WireWriter {
   }
 
   /**
-   * Reorders the bytes in [from, length). `pieces` holds the start and end of each piece, in the new order, and must
-   * cover the whole range.
+   * Reorders the bytes in [startOffset, length). `pieces` holds the start and end of each piece, in the new order, and
+   * must cover the whole range.
    */
-  rearrange(from: number, pieces: readonly number[]): void {
-    const size = this.length - from;
+  rearrange(startOffset: number, pieces: readonly number[]): void {
+    const size = this.length - startOffset;
     if (this.#scratch.length < size) this.#scratch = Buffer.allocUnsafe(Math.max(size, 2 * this.#scratch.length));
-    this.#buffer.copy(this.#scratch, 0, from, this.length);
-    let offset = from;
+    this.#buffer.copy(this.#scratch, 0, startOffset, this.length);
+    let offset = startOffset;
     for (let index = 0; index < pieces.length; index += 2) {
-      const start = (pieces[index] as number) - from;
-      const end = (pieces[index + 1] as number) - from;
+      const start = (pieces[index] as number) - startOffset;
+      const end = (pieces[index + 1] as number) - startOffset;
       this.#scratch.copy(this.#buffer, offset, start, end);
       offset += end - start;
     }

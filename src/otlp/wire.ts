@@ -136,7 +136,7 @@ export class WireReader {
     for (let index = 0; this.#nextVarintByte(start, index) >= 0x80; index += 1);
   }
 
-  /** Skips the value that follows `tag`, whatever its wire type. */
+  /** Skips the value that follows `tag`, for any wire type. */
   skip(tag: number): void {
     switch (tag & 7) {
       case wireTypes.varint:

@@ -6,7 +6,7 @@
  */
 import { type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
 import { nsPerMinute } from '../common/units.ts';
-import type { Services } from '../otlp/services.ts';
+import type { ServiceSet } from '../otlp/services.ts';
 import { readServiceName } from '../otlp/span-fields.ts';
 import type { SeriesLabels } from '../store/blocks/series-labels.ts';
 import type { Rollup, Rollups } from '../store/blocks/rollups.ts';
@@ -22,13 +22,13 @@ const replacementCharacter = '\uFFFD';
 export class Visibility {
   static readonly all = new Visibility(null);
 
-  readonly #services: Services;
+  readonly #services: ServiceSet;
 
-  private constructor(services: Services) {
+  private constructor(services: ServiceSet) {
     this.#services = services;
   }
 
-  static forServices(services: Services): Visibility {
+  static forServices(services: ServiceSet): Visibility {
     return Visibility.all.narrow(services);
   }
 

@@ -16,7 +16,7 @@ import {
 } from '../raft/types.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
 import type { WriteSummary } from './replica/write-times.ts';
-import { isAp } from '../store/log/log-metadata.ts';
+import { isApMode } from '../store/log/log-metadata.ts';
 import {
   type MemberChange,
   type ModeChange,
@@ -119,7 +119,7 @@ export class ClusterAdmin {
   get mode(): ModeStatus {
     const { group, context } = this.#node;
     const { modeEpoch: epoch } = context.hardState.state ?? { modeEpoch: 0 };
-    return { mode: isAp({ modeEpoch: epoch }) ? 'ap' : 'cp', epoch, unsettled: group?.undrainedMembers ?? [] };
+    return { mode: isApMode({ modeEpoch: epoch }) ? 'ap' : 'cp', epoch, unsettled: group?.undrainedMembers ?? [] };
   }
 
   /** Acknowledged spans that exist only on this node's disk. */
@@ -253,7 +253,7 @@ export class ClusterAdmin {
   async copyDeletions(): Promise<DeletionList> {
     const { tombstoneJournal, log, platform } = this.#node.context;
     const { erased: tombstoneState } = this.#node.requireGroup().metadata.current;
-    const records = tombstoneState === undefined ? [] : await tombstoneJournal.loadUpTo(tombstoneState);
+    const records = tombstoneState === undefined ? [] : await tombstoneJournal.loadThrough(tombstoneState);
     const header = { clusterId: log.clusterId ?? '', atMs: platform.clock.nowMs() };
     return { ...header, parts: groupCompleteDeletions(records).flat() };
   }

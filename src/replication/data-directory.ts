@@ -36,11 +36,11 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   // Read the hard state before the log, because it shows whether this binary is too old for the data (rule B4).
   const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots), newestFormat);
   const durableTail = hardState.state && { tail: hardState.state.promised, commit: hardState.state.commit };
-  const log = await BlockLog.open({ keyValue: kvStore, durableTail, newestFormat, verifyBytes: logVerifyBytes });
-  if (log.opened.reason !== null) {
+  const log = await BlockLog.open({ kvStore, durableTail, newestFormat, verifyBytes: logVerifyBytes });
+  if (log.recoveryResult.reason !== null) {
     logger.warn(
-      { dropped: log.opened.dropped, end: log.last.index },
-      `the log is damaged (${log.opened.reason}), so this node keeps the entries up to ${log.last.index}. It gets the others from the other nodes by itself`,
+      { dropped: log.recoveryResult.droppedCount, end: log.last.index },
+      `the log is damaged (${log.recoveryResult.reason}), so this node keeps the entries up to ${log.last.index}. It gets the others from the other nodes by itself`,
     );
   }
   const recordedClusterId = hardState.state?.clusterId ?? log.clusterId;
@@ -90,7 +90,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
 }
 
 /** Whether a recovery was interrupted, leaving the log in the new cluster and the hard state in the old one. */
-function isInterruptedRecovery({ opened, last }: BlockLog, previousClusterId: string | null): boolean {
-  const newest = opened.configurations.at(-1);
+function isInterruptedRecovery({ recoveryResult, last }: BlockLog, previousClusterId: string | null): boolean {
+  const newest = recoveryResult.configurations.at(-1);
   return newest?.index === last.index && decodeConfiguration(newest.payload).recovery?.clusterId === previousClusterId;
 }

@@ -40,7 +40,7 @@ import type { BlockLog } from '../store/log/block-log.ts';
 import { getPurgedIndex } from '../store/log/purge-record.ts';
 import { unlimited } from '../platform/semaphore.ts';
 import type { HardStateFile } from '../store/log/hard-state.ts';
-import { getArchiveState, LogMetadataTracker, isAp } from '../store/log/log-metadata.ts';
+import { getArchiveState, LogMetadataTracker, isApMode } from '../store/log/log-metadata.ts';
 import { type TombstoneJournal, findNewestTombstone } from '../store/log/tombstone-journal.ts';
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
@@ -266,7 +266,7 @@ export class LogGroup {
       computeEntryTimeMs: (previousMs) => expiry.computeEntryTimeMs(previousMs),
       canAcceptBlocks: () => group?.leaderHealth.canAcceptBlocks ?? false,
     });
-    for (const { index: hole, reason } of log.opened.holes) logReader.reportCorruption(hole, reason);
+    for (const { index: hole, reason } of log.recoveryResult.holes) logReader.reportCorruption(hole, reason);
     const components = {
       index,
       localWrites,
@@ -292,7 +292,7 @@ export class LogGroup {
   get undrainedMembers(): readonly NodeId[] {
     const { self, peers } = this.#context;
     const { modeEpoch } = this.metadata.current;
-    if (modeEpoch === 0 || isAp({ modeEpoch })) return [];
+    if (modeEpoch === 0 || isApMode({ modeEpoch })) return [];
     const { voters } = this.replica.configuration.configuration;
     const isUndrained = (voter: ReplicaId): boolean =>
       voter === self ? this.localWrites.isUndrained : peers.getDrainedEpoch(voter) < modeEpoch;
@@ -430,7 +430,7 @@ export class LogGroup {
     const archive = getArchiveState(this.metadata.current, log.clusterId);
     // A failed fetch is retried by the next poll.
     if (archive !== null && !archiveJournal.hasLoaded(archive))
-      void archiveJournal.loadUpTo(archive).catch(() => undefined);
+      void archiveJournal.loadThrough(archive).catch(() => undefined);
   }
 
   /** The current observations for `history`. */

@@ -390,7 +390,7 @@ export class RaftNode {
     this.#stop();
     await this.#options.transport.close();
     await this.#starter.close();
-    await logReader.idle();
+    await logReader.waitUntilIdle();
     await diskMonitor.idle();
     await log.close();
     await hardState.close();

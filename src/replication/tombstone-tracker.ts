@@ -71,7 +71,7 @@ export class TombstoneTracker implements LogConsumer {
       state !== undefined && !tombstoneJournal.hasLoaded(state);
       { erased: state } = metadata.current
     ) {
-      const entries = await tombstoneJournal.loadUpTo(state);
+      const entries = await tombstoneJournal.loadThrough(state);
       for (const entry of entries) if (entry.index > this.#table.appliedIndex) this.#table.apply(entry);
     }
   }

@@ -16,7 +16,7 @@ import { toSpansKey } from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { readTrace } from '../otlp/read-trace.ts';
+import { decodeTrace } from '../otlp/read-trace.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
@@ -191,7 +191,7 @@ function selectFilesWithPossibleSpans(
   uncheckedFiles: readonly ArchivedFile[],
 ): readonly ArchivedFile[] {
   if (uncheckedFiles.length === 0) return uncheckedFiles;
-  const roots = readTrace(trace ?? new Uint8Array(0)).filter(({ parentSpanId }) => parentSpanId === '');
+  const roots = decodeTrace(trace ?? new Uint8Array(0)).filter(({ parentSpanId }) => parentSpanId === '');
   const traceStartMs = roots.length === 1 ? Number((roots[0]?.startTimeUnixNano ?? 0n) / 1_000_000n) : 0;
   return uncheckedFiles.filter(({ lastMs }) => lastMs >= traceStartMs - maxClockSkewMs);
 }

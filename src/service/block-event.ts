@@ -3,7 +3,7 @@
  */
 import { limits } from '../common/limits.ts';
 import { statusCode as statusCodes, traceIdBytes } from '../otlp/constants.ts';
-import type { Services } from '../otlp/services.ts';
+import type { ServiceSet } from '../otlp/services.ts';
 import { readServiceName, SpanFields } from '../otlp/span-fields.ts';
 import { type StoredSpan, visitBlockSpans } from '../query/scan/block-spans.ts';
 import { Visibility } from '../query/visibility.ts';
@@ -15,7 +15,7 @@ import { SpanCursor } from '../store/blocks/span-cursor.ts';
 
 /** Selects the spans that an event covers. A block without matching spans has no event. */
 export interface EventFilter {
-  readonly services: Services;
+  readonly services: ServiceSet;
   /** If true, selects only spans with status error. */
   readonly onlyErrors: boolean;
 }

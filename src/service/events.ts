@@ -108,7 +108,7 @@ export class EventReader {
       this.#filteredLog.readRange(firstIndex, lastIndex, limits.appendBytesMax, deadlineMs);
     const { tombstoneIndex } = this.#filteredLog;
     const { unfilteredEvents, traceCounts } = this.#getCaches();
-    const isRecent = this.#log.getCached(firstIndex, lastIndex) !== null;
+    const isRecent = this.#log.getCachedEntries(firstIndex, lastIndex) !== null;
     const entries = await (isRecent ? read() : this.#diskReadSemaphore.createLimiter(deadlineMs)(read));
     const runner = isRecent ? executor : this.#throttle;
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;

@@ -8,7 +8,7 @@ import type { ArchiveOptions } from '../archive/archiver.ts';
 import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
-import type { Services } from '../otlp/services.ts';
+import type { ServiceSet } from '../otlp/services.ts';
 import type { Semaphore } from '../platform/semaphore.ts';
 import { Visibility } from '../query/visibility.ts';
 import { supportedFormatLevels } from '../raft/format-level.ts';
@@ -83,7 +83,7 @@ export type TraceService = Pick<
 
 /** The dependencies of the read-only routes. */
 export interface QueryService extends Pick<TraceService, 'id' | 'ready'> {
-  readonly getScopedReadApi: (services: Services) => TraceReadApi;
+  readonly getScopedReadApi: (services: ServiceSet) => TraceReadApi;
   readonly changes: Pick<ChangeService, 'read'>;
 }
 
@@ -246,7 +246,7 @@ export class TraceStore {
    * Returns the read operations for a client that may see only these services. Every result is computed as if no other
    * services existed.
    */
-  getScopedReadApi(services: Services): NodeReadApi {
+  getScopedReadApi(services: ServiceSet): NodeReadApi {
     return services === null ? this : this.#createReadApi(Visibility.forServices(services));
   }
 

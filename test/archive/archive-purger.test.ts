@@ -44,7 +44,7 @@ function createPurger(
 ): { readonly purger: ArchivePurger; readonly runStep: () => Promise<PurgeStep | null> } {
   const clock = { monotonicMs: () => 0, nowMs: () => 0 };
   const tombstoneJournal = {
-    loadUpTo: async () => [{ index: deletionIndex, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
+    loadThrough: async () => [{ index: deletionIndex, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
   };
   const node = {
     context: { archiveJournal: { entries }, tombstoneJournal, platform: { clock }, limits, logger: silentLogger },

@@ -3,20 +3,20 @@ import { expect, test } from 'vitest';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../../cluster/sample/seeded-random.ts';
 import { SupportAgent } from '../../cluster/sample/support-agent.ts';
-import { Conversation } from '../../src/otlp/agents/conversation.ts';
+import { ConversationReader } from '../../src/otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
-import { readTrace } from '../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { runSync } from '../../src/platform/executor.ts';
 
 test('the first conversation contains a question, tool calls, and the failed payment behind one of them', () => {
   const random = new SeededRandom(1);
   const shop = createSampleShop(random);
   const agent = new SupportAgent(shop, random);
-  const conversation = new Conversation();
+  const conversation = new ConversationReader();
   const [first = [], second = []] = [1, 2].map(() => {
     const sampleSpans: SampleSpans = new Map();
     shop.encodeTrace(agent.nextTurn(), 1_798_000_000_000, sampleSpans);
-    const spans = readTrace(encodeSampleExport(sampleSpans));
+    const spans = decodeTrace(encodeSampleExport(sampleSpans));
     return [...toTurnSteps(spans, runSync(conversation.readSteps(spans)).steps)];
   });
   expect(first.map(({ tool }) => tool?.name ?? null)).toEqual([null, 'find_order', null, 'place_order', null]);

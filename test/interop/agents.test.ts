@@ -5,8 +5,8 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { Conversation } from '../../src/otlp/agents/conversation.ts';
-import { readTrace } from '../../src/otlp/read-trace.ts';
+import { ConversationReader } from '../../src/otlp/agents/conversation.ts';
+import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { runSync } from '../../src/platform/executor.ts';
 import { TestNode } from '../api/test-node.ts';
 import { formatStep } from '../support/agents/format-step.ts';
@@ -43,7 +43,7 @@ test.for(agentApps)('$sdk', async ({ sdk, prepare }, { skip }) => {
     headers: { accept: 'application/x-protobuf' },
   });
   const { steps, tokens } = runSync(
-    new Conversation().readSteps(readTrace(new Uint8Array(await response.arrayBuffer()))),
+    new ConversationReader().readSteps(decodeTrace(new Uint8Array(await response.arrayBuffer()))),
   );
   expect(steps.map(formatStep)).toEqual([
     'system: You find orders.\nuser: Where is order 4711?\nassistant: find_order({"order":4711})',

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
-import { readTrace } from '../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../src/otlp/read-trace.ts';
 
 test('decodes every field of a span, with defaults for absent fields', () => {
-  const [root, child] = readTrace(
+  const [root, child] = decodeTrace(
     decodeJsonExport(
       Buffer.from(
         JSON.stringify({

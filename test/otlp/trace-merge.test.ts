@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { mergeTraceSync, mergeTrace, computeSpanIdentity } from '../../src/otlp/trace-merge.ts';
 import { SpanCollection } from '../../src/otlp/span-collection.ts';
 import { SpanFields } from '../../src/otlp/span-fields.ts';
-import { readTrace } from '../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { WireError } from '../../src/otlp/wire.ts';
 import { bytesField, messageField, varintField } from '../support/protobuf-writer.ts';
 import {
@@ -145,7 +145,7 @@ describe('span order', () => {
   test('compares times as unsigned 64-bit integers', () => {
     const late = encodeSpansAsExport(encodeSpanFields(encodeStartTime(2n ** 63n + 1n), varintField(777, 1)));
     const early = encodeSpansAsExport(encodeSpanFields(encodeStartTime(2n ** 63n - 1n), varintField(777, 2)));
-    const times = readTrace(mergeTraceSync([late, early], traceIdA)).map((span) => span.startTimeUnixNano);
+    const times = decodeTrace(mergeTraceSync([late, early], traceIdA)).map((span) => span.startTimeUnixNano);
     expect(times).toEqual([2n ** 63n - 1n, 2n ** 63n + 1n]);
   });
 
@@ -259,7 +259,7 @@ test('returns no bytes if no span belongs to the trace', () => {
 
 test('reads a span that was stored under larger limits', () => {
   expect(
-    readTrace(
+    decodeTrace(
       mergeTraceSync(
         [encodeSpansAsExport(encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(60, 'list'))))],
         traceIdA,
@@ -306,7 +306,7 @@ test('merges a trace of 20,000 spans in many short steps', () => {
   let step = job.next();
   for (; !step.done; step = job.next()) steps += 1;
   expect(steps).toBeGreaterThan(30);
-  expect(readTrace(step.value).map((span) => span.startTimeUnixNano)).toEqual(spans.map((_, index) => BigInt(index)));
+  expect(decodeTrace(step.value).map((span) => span.startTimeUnixNano)).toEqual(spans.map((_, index) => BigInt(index)));
 });
 
 test('merges 5,000 copies of one span in at least as many steps', () => {

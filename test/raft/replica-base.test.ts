@@ -75,7 +75,7 @@ class Follower {
       compact: (range) => keyValue.compact(range),
       close: () => keyValue.close(),
     };
-    return BlockLog.open({ keyValue: gated });
+    return BlockLog.open({ kvStore: gated });
   }
 
   start(): Promise<void> {

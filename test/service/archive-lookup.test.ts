@@ -4,7 +4,7 @@ import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { limits } from '../../src/common/limits.ts';
-import type { Services } from '../../src/otlp/services.ts';
+import type { ServiceSet } from '../../src/otlp/services.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { isArchiveCursor, addArchivedSpans } from '../../src/service/archive-lookup.ts';
@@ -12,7 +12,7 @@ import { createLargeLookupSemaphore, type PageCursor, type TraceLookupPage } fro
 import { FakeArchive } from '../archive/fake-archive.ts';
 import { encodeSpanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
-import { readTrace } from '../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
@@ -50,7 +50,7 @@ interface TestLookup {
   readonly trace: Uint8Array | null;
   readonly expiredIndexes?: readonly number[];
   readonly traceId?: Uint8Array;
-  readonly services?: Services;
+  readonly services?: ServiceSet;
   readonly after?: PageCursor | null;
   /** The first entry that the index covers. */
   readonly firstIndexedEntry?: number;
@@ -106,7 +106,7 @@ function runToCompletion<Result>(job: Iterator<void, Result, void>): Result {
 }
 
 const listSpanNames = ({ trace }: TraceLookupPage): string[] =>
-  (trace === null ? [] : readTrace(trace)).map(({ name }) => name.replace(/\.+$/, '')).toSorted();
+  (trace === null ? [] : decodeTrace(trace)).map(({ name }) => name.replace(/\.+$/, '')).toSorted();
 
 test('merges spans from three files and the log into one trace without duplicates', async () => {
   const logTrace = mergeTraceSync([encodeSpan('four'), encodeSpan('three')], traceIdA);

@@ -58,7 +58,7 @@ export class IsolatedNode {
     await this.machine.run(async () => {
       const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots));
       await hardState.write(state);
-      const blockLog = await BlockLog.open({ keyValue: await disk.openKeyValue('log') });
+      const blockLog = await BlockLog.open({ kvStore: await disk.openKeyValue('log') });
       if (log !== null)
         await blockLog.bootstrap({
           clusterId: 'c1',

@@ -12,7 +12,7 @@ import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { encodeBaseRecord } from '../../src/store/log/base-record.ts';
-import { NotInLogError, type Pin } from '../../src/store/log/block-log.ts';
+import { NotInLogError, type LogPin } from '../../src/store/log/block-log.ts';
 import { CorruptEntryError, CorruptionError } from '../../src/store/storage-errors.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import type { Semaphore } from '../../src/platform/semaphore.ts';
@@ -67,7 +67,7 @@ class MockLogBase {
   /** The total number of pins that were acquired. */
   pinCount = 0;
 
-  pin(): Pin {
+  pin(): LogPin {
     const { base } = this;
     this.pinCount += 1;
     this.pinnedBases.push(base);

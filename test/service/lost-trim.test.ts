@@ -43,12 +43,12 @@ test.each([
   }
   const durableTail = { tail: getPosition(entries.at(-1) as Entry), commit: asIndex(9) };
   const trims = await machine.run(async () => {
-    const keyValue = await machine.platform.disk.openKeyValue('log');
-    const log = await BlockLog.open({ keyValue });
+    const kvStore = await machine.platform.disk.openKeyValue('log');
+    const log = await BlockLog.open({ kvStore });
     await log.bootstrap({ clusterId: 'c1', configuration: createVoterConfiguration([]), formatLevel: 2 });
     log.stage({ sequence: 1, truncateFrom: null, entries: entries.slice(0, entries.length - lost) });
     await log.flush();
-    return (await BlockLog.open({ keyValue, durableTail, verifyBytes: 200 })).opened.trims;
+    return (await BlockLog.open({ kvStore, durableTail, verifyBytes: 200 })).recoveryResult.trims;
   });
   expect(trims.map(({ index }) => index)).toEqual(expected);
 });

@@ -10,7 +10,7 @@ import { type BaseRecord, decodeBaseRecord } from '../../src/store/log/base-reco
 import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { type HardState, hardStateSlots, readHardState } from '../../src/store/log/hard-state.ts';
-import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../src/store/log/log-keys.ts';
+import { baseKey, entriesEndKey, entryKey, parseEntryKey } from '../../src/store/log/log-keys.ts';
 import { simCodec } from './platform/codec.ts';
 import type { SimDiskState } from './platform/disk-state.ts';
 import type { Batch, KeyValueState } from './platform/key-value-state.ts';
@@ -206,7 +206,7 @@ export class DiskView {
     this.#inPlaceChanges = log.inPlaceChanges;
     const entries = new Map<LogIndex, EntryOnDisk>();
     this.#base = tryDecodeBase(log.contents.get(baseByteKey));
-    for (const key of log.contents.keys(toByteKey(entryKey(0)), toByteKey(entriesEnd))) {
+    for (const key of log.contents.keys(toByteKey(entryKey(0)), toByteKey(entriesEndKey))) {
       const index = parseIndex(key);
       const value = log.contents.get(key);
       if (index === null || value === undefined || pending.has(key)) continue;

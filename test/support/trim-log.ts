@@ -10,7 +10,7 @@ import { baseKey } from '../../src/store/log/log-keys.ts';
  */
 export async function trimLog(dataDir: string, index: number): Promise<number> {
   const platform = await openRealPlatform({ dataDir });
-  const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
+  const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
   const { base } = log;
   if (base === null) throw new Error('the log was founded');
   const { term, hash, timeMs } = await log.read(asIndex(index));

@@ -5,7 +5,7 @@
 import { chmodSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { readTrace } from '../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -79,7 +79,7 @@ async function countSpans(path: string, headers: Readonly<Record<string, string>
       200,
       after === undefined ? null : 'page',
     ]);
-    spans += readTrace(new Uint8Array(await response.arrayBuffer())).length;
+    spans += decodeTrace(new Uint8Array(await response.arrayBuffer())).length;
   }
   return spans;
 }

@@ -9,7 +9,7 @@ import type { Deletion } from '../../src/common/api-types.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { decodeEntry } from '../../src/store/log/entry.ts';
-import { entriesEnd, entryKey } from '../../src/store/log/log-keys.ts';
+import { entriesEndKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster } from '../support/fixtures.ts';
@@ -72,7 +72,7 @@ async function expectPurged(cluster: TestCluster, markers: Readonly<Record<strin
 /** Removes the first block that a purge has rewritten from the log of a stopped node. */
 async function dropRewrittenBlock(dataDir: string): Promise<void> {
   const log = await (await openRealPlatform({ dataDir })).disk.openKeyValue('log');
-  const entries = await log.range({ gte: entryKey(0), lt: entriesEnd });
+  const entries = await log.range({ gte: entryKey(0), lt: entriesEndKey });
   const [key] = entries.find(([, record]) => decodeEntry(record).rewritten !== undefined) ?? [];
   if (key === undefined) throw new Error('a block was written again');
   await log.batch([{ type: 'del', key }], { sync: true });

@@ -1,6 +1,6 @@
 /** Tests the summary of a four-turn conversation, built from a `GET /api/v1/turns` response. */
 import { expect, test } from 'vitest';
-import { Conversation } from '../../src/otlp/agents/conversation.ts';
+import { ConversationReader } from '../../src/otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
 import { runSync } from '../../src/platform/executor.ts';
 import { describeCost } from '../../ui/trace/agents/cost.tsx';
@@ -15,7 +15,7 @@ import { decodeTurnSpans } from '../support/agents/read-spans.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-const conversation = new Conversation();
+const conversation = new ConversationReader();
 const traces = new ConversationGenerator('semconv', new SeededRandom(1), { startMs: 1_798_000_000_000 })
   .generateAllTurns()
   .map((turn): StoryTrace => {

@@ -4,7 +4,7 @@
  *
  * A span that appears on two pages is stored once.
  */
-import { hasAddress } from '../../src/otlp/address-keys.ts';
+import { canHavePeerAddress } from '../../src/otlp/address-keys.ts';
 import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findCalledAddress } from './called-address.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
@@ -221,7 +221,7 @@ export class SpanColumnTable {
     target.start[span] = start;
     target.end[span] = end;
     target.name[span] = this.strings.intern(page, nameStart, nameEnd);
-    target.address[span] = hasAddress(kind)
+    target.address[span] = canHavePeerAddress(kind)
       ? this.strings.intern(page, ...findCalledAddress(new WireReader(page, start, end), kind))
       : 0;
     target.kind[span] = kind < spanKindNames.length ? kind : 0;

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { readTrace } from '../../otlp/read-trace.ts';
+import { decodeTrace } from '../../otlp/read-trace.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -28,7 +28,7 @@ export async function proofRoutes(
         'not-found',
         `no span of trace ${String(request.params['traceId'])} is stored: check the trace id; the trace may also have expired`,
       );
-    const unprovenSpanCount = new Set(readTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
+    const unprovenSpanCount = new Set(decodeTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
     return {
       proof,
       unproven: unprovenSpanCount,

@@ -10,7 +10,7 @@ import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import { maskCardNumbers } from '../../otlp/redaction/card-numbers.ts';
 import {
-  hashValue,
+  computeRedactionHash,
   mayRemoveAttribute,
   mayReplaceSpanName,
   type RedactionRules,
@@ -158,7 +158,7 @@ export class DeletionSearchPlan {
     // Any attribute can be a map with a hashed entry, so this does not depend on the name.
     if (hashInput !== null && rules.hash.length > 0 && condition.kind !== 'operation') {
       passingConditions.push(
-        withTest(condition, { kind: 'equals', text: hashValue(rules.hashKey, Buffer.from(hashInput)) }),
+        withTest(condition, { kind: 'equals', text: computeRedactionHash(rules.hashKey, Buffer.from(hashInput)) }),
       );
       if (hashing !== 'none') this.#reportGap('hash-key', name);
     }

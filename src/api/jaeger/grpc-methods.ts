@@ -5,7 +5,7 @@
  */
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { nsPerMs, nsPerSecond } from '../../common/units.ts';
-import { readAttribute } from '../../otlp/read-trace.ts';
+import { decodeAttributeValue } from '../../otlp/read-trace.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
 import { keyValue, type MessageSchema } from '../../otlp/schema.ts';
 import { type JsonObject, readObject } from '../../otlp/read-object.ts';
@@ -196,7 +196,7 @@ function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number):
 function formatValue(attribute: JsonObject): string {
   if (typeof attribute['value'] !== 'object') return getStringField(attribute, 'value');
   const bytes = writeObject(keyValue, attribute);
-  return formatAttributeValue(readAttribute(bytes, 0, bytes.length));
+  return formatAttributeValue(decodeAttributeValue(bytes, 0, bytes.length));
 }
 
 /**

@@ -8,7 +8,7 @@ import {
   type AttributeValue,
   iterateSpans,
   type DecodedResource,
-  readScope,
+  decodeResourceAndScope,
   type DecodedSpan,
 } from '../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../otlp/format-value.ts';
@@ -219,6 +219,6 @@ function* findSpanWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<strin
 }
 
 function readHost(scope: Scope): string {
-  const attributes = new Map(readScope(scope).resource.attributes);
+  const attributes = new Map(decodeResourceAndScope(scope).resource.attributes);
   return formatAttributeValue(attributes.get(hostKeys.find((key) => attributes.has(key)) ?? '') ?? null);
 }

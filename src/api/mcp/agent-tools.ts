@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { dayMs, nsPerMs } from '../../common/units.ts';
-import { Conversation } from '../../otlp/agents/conversation.ts';
+import { ConversationReader } from '../../otlp/agents/conversation.ts';
 import { buildAgentCondition } from '../../query/language/agent-keywords.ts';
 import { usageKeys, toCallSelection } from '../../query/analysis/agent-usage.ts';
 import { sumTraceUsage } from '../../query/analysis/trace-calls.ts';
@@ -96,7 +96,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
       const usageSummary =
         conversation === undefined || firstStep > 1 || ids.length === 1 ? [] : await summarizeUsage(conversation);
       const page = new ConversationPage(firstStep);
-      const transcript = new Conversation();
+      const transcript = new ConversationReader();
       const allNotes = new Set([...usageSummary, ...notes]);
       let remainingBytes = maxConversationBytes;
       for (const id of ids) {

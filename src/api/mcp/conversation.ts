@@ -4,7 +4,7 @@
  */
 import { formatDuration } from '../../common/format.ts';
 import type { ModelUsage } from '../../common/api-types.ts';
-import type { Step, TraceSteps } from '../../otlp/agents/conversation.ts';
+import type { ConversationStep, TraceSteps } from '../../otlp/agents/conversation.ts';
 import type { MessagePart } from '../../otlp/agents/messages.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
@@ -115,7 +115,11 @@ export class ConversationPage {
       .trim();
   }
 
-  #formatStep(step: Step, span: DecodedSpan, { startNs, spansById, executedCallIds }: TraceContext): string[] {
+  #formatStep(
+    step: ConversationStep,
+    span: DecodedSpan,
+    { startNs, spansById, executedCallIds }: TraceContext,
+  ): string[] {
     const {
       agents,
       model,

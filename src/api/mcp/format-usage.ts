@@ -1,7 +1,7 @@
 /** Formats the usage of AI agents (calls, tokens and cost) for tool output. */
 import { formatDollars, formatDuration } from '../../common/format.ts';
 import type { ModelUsage } from '../../common/api-types.ts';
-import type { Tokens } from '../../otlp/agents/call.ts';
+import type { TokenCounts } from '../../otlp/agents/call.ts';
 import type { UsageKey } from '../../query/analysis/agent-usage.ts';
 import { mergeUsage } from '../../query/analysis/usage-accumulator.ts';
 import { quoteName } from './outline.ts';
@@ -51,7 +51,7 @@ export function describeMissingPrices(usage: readonly ModelUsage[]): string[] {
 }
 
 /** For example, `read 1323 tokens (87 % cached), wrote 86`. */
-export function formatTokenCounts({ read, cached, written }: Tokens): string {
+export function formatTokenCounts({ read, cached, written }: TokenCounts): string {
   const cachedNote = read === 0 || cached === 0 ? '' : ` (${Math.round((100 * cached) / read)} % cached)`;
   return `read ${read} tokens${cachedNote}, wrote ${written}`;
 }

@@ -4,7 +4,7 @@
 import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';
-import type { Services } from '../../otlp/services.ts';
+import type { ServiceSet } from '../../otlp/services.ts';
 import type { McpOptions } from './tool-types.ts';
 import { createMcpServer } from './tools.ts';
 
@@ -12,7 +12,7 @@ export async function mcpRoutes(server: FastifyInstance, options: McpOptions): P
   const { store, logger } = options;
   const handler = createMcpHandler(
     ({ authInfo }) =>
-      createMcpServer(store.getScopedReadApi((authInfo?.extra?.['services'] ?? null) as Services), options),
+      createMcpServer(store.getScopedReadApi((authInfo?.extra?.['services'] ?? null) as ServiceSet), options),
     {
       maxSubscriptions: 0,
       onerror: ({ message }) =>

@@ -4,7 +4,7 @@
  */
 import { formatDuration } from '../../common/format.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { rankAddress, hasAddress } from '../../otlp/address-keys.ts';
+import { rankAddress, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
@@ -41,7 +41,7 @@ export function formatOperation(span: DecodedSpan): string {
 
 /** The equivalent of `readPeerAddress` for a decoded span. */
 function findPeerAddress({ kind, attributes }: DecodedSpan): string {
-  if (!hasAddress(kind)) return '';
+  if (!canHavePeerAddress(kind)) return '';
   let [bestAddress, bestRank] = ['', Infinity];
   for (const [key, value] of attributes) {
     const rank = typeof value === 'string' ? rankAddress(kind, key, value) : null;

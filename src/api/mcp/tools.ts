@@ -11,7 +11,7 @@ import { sumCalls, sumErrors, groupOrderNames, groupOrders } from '../../common/
 import type { GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { Conversation } from '../../otlp/agents/conversation.ts';
+import { ConversationReader } from '../../otlp/agents/conversation.ts';
 import { type TurnStep, toTurnSteps } from '../../otlp/agents/turn.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
@@ -390,7 +390,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
   addAgentTools({ ...options, addTool, reads, loadTrace });
 
   const readTurnSteps = async (spans: readonly DecodedSpan[]): Promise<TurnStep[]> => [
-    ...toTurnSteps(spans, (await executor.run(new Conversation().readSteps(spans))).steps),
+    ...toTurnSteps(spans, (await executor.run(new ConversationReader().readSteps(spans))).steps),
   ];
 
   addTool(

@@ -15,7 +15,7 @@ import { limits as fixedLimits } from '../../common/limits.ts';
 import { encodeExportResponse } from '../../otlp/responses.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
-import type { Services } from '../../otlp/services.ts';
+import type { ServiceSet } from '../../otlp/services.ts';
 import type { TraceReadApi, TraceService } from '../../service/trace-store.ts';
 import { asQuorateError, toExportRejection, toRpcStatus, tracesOnlyMessage } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
@@ -87,7 +87,7 @@ export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerD
   readonly store: Pick<TraceService, 'ready' | 'unconfirmedWriteError'> & {
     /** `signal` is aborted when the call has ended. */
     readonly getScopedReads: (
-      services: Services,
+      services: ServiceSet,
       call: { readonly principal: Principal; readonly signal: AbortSignal },
     ) => TraceReadApi;
   };

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';
-import { Conversation } from '../../otlp/agents/conversation.ts';
+import { ConversationReader } from '../../otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../otlp/agents/turn.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
@@ -62,7 +62,7 @@ async function* serializePage(
   { traces, offset, isTruncated }: TurnPage,
   { reader, json }: { readonly reader: TraceSpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
-  const conversation = new Conversation();
+  const conversation = new ConversationReader();
   const pageTraces = traces.slice(offset, offset + maxTurnsPerPage);
   let traceCount = 0;
   let totalBytes = 0;
@@ -94,7 +94,7 @@ async function* serializePage(
 function* serializeTurn(
   summary: TraceSummary,
   { spans, isTruncated }: DecodedSpans,
-  conversation: Conversation,
+  conversation: ConversationReader,
 ): Generator<string | void, void, void> {
   const { steps, ...turn } = yield* conversation.readSteps(spans);
   // Messages may be missing because the sender omitted them, or because the trace was not read completely.

@@ -2,7 +2,7 @@
 import { fullSha256 } from '../../platform/digest.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { readTrace } from '../../otlp/read-trace.ts';
+import { decodeTrace } from '../../otlp/read-trace.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
@@ -62,7 +62,7 @@ export async function buildProof(traceId: Uint8Array, { files, payloads, reader 
     const part = { ...(await findLeaf(reader, { file, traceId, scopes })), scopes, source: file };
     // Two files with the same spans, for example after a retried export, have the same tree.
     if (!locatedParts.some(({ source }) => source.tree.root === file.tree.root)) locatedParts.push(part);
-    for (const { spanId } of messages.flatMap(readTrace)) spanIds.add(spanId);
+    for (const { spanId } of messages.flatMap(decodeTrace)) spanIds.add(spanId);
   }
   const proof =
     locatedParts.length === 0 ? null : { traceId: Buffer.from(traceId), ...buildChain(payloads, locatedParts) };

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { MiB } from '../../common/units.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
-import { readExportResponse, readRpcStatus } from '../../otlp/responses.ts';
+import { decodeExportResponse, decodeRpcStatus } from '../../otlp/responses.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import { runSync } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
@@ -157,7 +157,7 @@ export class SpanSender {
   }
 
   #recordAcknowledged(request: Uint8Array, responseBody: Uint8Array): void {
-    const { rejectedSpans, message } = readExportResponse(responseBody);
+    const { rejectedSpans, message } = decodeExportResponse(responseBody);
     const walkedExport = tryWalkExport(request);
     if (walkedExport === null) return;
     const { spanCount, spans, rejected } = walkedExport;
@@ -173,7 +173,7 @@ export class SpanSender {
 /** Returns the message of a google.rpc.Status body in parentheses, or '' if there is none. */
 function formatStatusDetail(body: Uint8Array): string {
   try {
-    const { message } = readRpcStatus(body);
+    const { message } = decodeRpcStatus(body);
     return message === '' ? '' : ` (${message.replace(/\.$/, '')})`;
   } catch {
     return '';

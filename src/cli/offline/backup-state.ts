@@ -9,7 +9,7 @@ import { toArchiveState } from '../../store/log/archive-record.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { type DeletionList, addMissingDeletions } from '../../store/log/deletion-list.ts';
 import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombstone-record.ts';
-import type { FindEntry } from '../../store/log/journal-chain.ts';
+import type { EntryFinder } from '../../store/log/journal-chain.ts';
 import { type BackupFile, openBackupFile } from './backup-file.ts';
 import { type CarriedState, incompleteJournalMessage } from './compliance-state.ts';
 import { dropHoldsOnDeletedTraces, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
@@ -96,7 +96,7 @@ export class BackupStateCollector {
       ...[...this.#archiveEntries.values()].map(toArchiveState),
       ...(baseArchiveState === undefined ? [] : [baseArchiveState]),
     ];
-    const findEntry: FindEntry = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
+    const findEntry: EntryFinder = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
     return readInheritedArchive(states, { base: base.position.index, end }, findEntry);
   }
 }

@@ -9,7 +9,7 @@ import { toArchiveState } from '../../store/log/archive-record.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { mergeDeletionLists } from '../../store/log/deletion-list.ts';
 import { type TombstonePart, type TombstoneRecord, groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
-import type { FindEntry } from '../../store/log/journal-chain.ts';
+import type { EntryFinder } from '../../store/log/journal-chain.ts';
 import { entryKey, parseJournalKey, journalKey } from '../../store/log/log-keys.ts';
 import { dropHoldsOnDeletedTraces, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
 import { readStoredEntry, readStoredTombstones } from './stored-deletions.ts';
@@ -38,7 +38,7 @@ export async function readComplianceState(
   base: BaseRecord,
   endIndex: LogIndex,
 ): Promise<ComplianceState> {
-  const findEntry: FindEntry = async ({ index, hash }) => {
+  const findEntry: EntryFinder = async ({ index, hash }) => {
     const journalCopy = await readStoredEntry(log, journalKey(index));
     return journalCopy?.hash === hash ? journalCopy : readStoredEntry(log, entryKey(index));
   };

@@ -17,7 +17,7 @@ import {
 } from '../../store/log/archive-record.ts';
 import type { TombstoneRecord } from '../../store/log/tombstone-record.ts';
 import { findMissingHolds } from '../../store/log/hold-list.ts';
-import { type FindEntry, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
+import { type EntryFinder, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
 import type { RecoveryEntryBuilder } from './appended-entries.ts';
 
 export interface InheritedArchive extends Pick<ArchiveState, 'to' | 'holdsBack'> {
@@ -39,7 +39,7 @@ const filesPerEntry = 500;
 export async function readInheritedArchive(
   states: readonly ArchiveState[],
   { base, end }: { readonly base: LogIndex; readonly end: LogIndex },
-  findEntry: FindEntry,
+  findEntry: EntryFinder,
 ): Promise<InheritedArchive | null> {
   const sortedStates = states.toSorted((a, b) => a.newest.index - b.newest.index);
   const [newestState, stateAtEnd] = [sortedStates.at(-1), sortedStates.findLast((state) => state.newest.index <= end)];
@@ -53,7 +53,7 @@ export async function readInheritedArchive(
   return { ...archiveAtEnd, holds, hasAllHolds: newestArchive.hasAllHolds };
 }
 
-async function readArchiveAtState(state: ArchiveState, findEntry: FindEntry): Promise<InheritedArchive> {
+async function readArchiveAtState(state: ArchiveState, findEntry: EntryFinder): Promise<InheritedArchive> {
   const newestEntry = await findEntry(state.newest);
   if (newestEntry?.hash !== state.newest.hash) {
     const { to, holdsBack } = state;

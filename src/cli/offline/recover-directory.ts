@@ -77,7 +77,7 @@ export async function recoverDirectory(
       throw new Error(`${expectedSource.directory} has changed in the meantime: run \`quorate recover\` again`);
     const generateRandomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
     const oldBase = requireBase(log);
-    const requiredLevels = log.opened.formatLevelEntries.map(getRequiredFormatLevel);
+    const requiredLevels = log.recoveryResult.formatLevelEntries.map(getRequiredFormatLevel);
     const formatLevel = Math.max(oldBase.formatLevel, hardState.state?.formatLevel ?? 1, ...requiredLevels);
     if (source.interruptedRecovery === null) {
       const carried = carriedState ?? {

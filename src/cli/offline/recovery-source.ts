@@ -10,7 +10,7 @@ import type { Configuration, IndexedConfiguration, LogPosition, ReplicaId } from
 import { BlockLog } from '../../store/log/block-log.ts';
 import { decodeConfiguration, type RecoveryOrigin } from '../../store/log/configuration-record.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
-import type { Hole } from '../../store/log/verified-tail.ts';
+import type { LogHole } from '../../store/log/verified-tail.ts';
 import { type ComplianceState, readComplianceState } from './compliance-state.ts';
 import { readStoredHardState } from './stored-state.ts';
 
@@ -26,7 +26,7 @@ export interface RecoverySource {
   /** Why the log was truncated at `end`, or null if it was not. */
   readonly truncationReason: string | null;
   /** Corrupt entries before `end`. */
-  readonly holes: readonly Hole[];
+  readonly holes: readonly LogHole[];
   /** Whether the log contains the durable tail that the hard state records (rule A2 in docs/protocol.md). */
   readonly hasDurableTail: boolean;
   /** The newest configuration, committed or not. */
@@ -63,7 +63,7 @@ export function openVerifiedLog(
   state: HardState | null,
 ): Promise<BlockLog> {
   const durableTail = state && { tail: state.promised, commit: state.commit };
-  return BlockLog.open({ keyValue: kvStore, durableTail, verifyBytes: Infinity });
+  return BlockLog.open({ kvStore, durableTail, verifyBytes: Infinity });
 }
 
 export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
@@ -82,12 +82,12 @@ export async function buildRecoverySource(
   log: BlockLog,
   { state, directory, localBlockCount }: Pick<RecoverySource, 'state' | 'directory' | 'localBlockCount'>,
 ): Promise<RecoverySource> {
-  const { base, opened } = log;
+  const { base, recoveryResult } = log;
   if (base === null) {
-    const reason = opened.reason ?? 'it never belonged to a cluster';
+    const reason = recoveryResult.reason ?? 'it never belonged to a cluster';
     throw new Error(`${directory} has no log to recover from (${reason}): give the directory of another node`);
   }
-  const decodedConfigurations = opened.configurations.map(({ index, payload }) => ({
+  const decodedConfigurations = recoveryResult.configurations.map(({ index, payload }) => ({
     index,
     ...decodeConfiguration(payload),
   }));
@@ -109,8 +109,8 @@ export async function buildRecoverySource(
     clusterId: base.clusterId,
     end: log.last,
     endTimeMs: log.lastTimeMs,
-    truncationReason: opened.reason,
-    holes: opened.holes,
+    truncationReason: recoveryResult.reason,
+    holes: recoveryResult.holes,
     hasDurableTail: state !== null && (await log.contains(state.promised)),
     configuration: { index: configuration.index, configuration: configuration.configuration },
     localBlockCount,

@@ -40,7 +40,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
   const durableTail = state && { tail: state.promised, commit: state.commit };
   let log: BlockLog;
   try {
-    log = await BlockLog.open({ keyValue: kvStore, durableTail });
+    log = await BlockLog.open({ kvStore, durableTail });
   } catch (error) {
     await kvStore.close();
     throw error;

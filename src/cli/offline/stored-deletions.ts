@@ -9,7 +9,7 @@ import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeEntry } from '../../store/log/entry.ts';
 import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombstone-record.ts';
 import { walkHashChain } from '../../store/log/hash-chain.ts';
-import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
+import { entryKey, journalEndKey, journalKey } from '../../store/log/log-keys.ts';
 
 /**
  * Returns the `erase` entries in log order. If `missing` is not null, it is the index of the newest `erase` entry that
@@ -36,7 +36,7 @@ export async function readStoredTombstones(
 async function findNewestTombstone(log: KeyValueStore, base: BaseRecord): Promise<EntryRef> {
   const keys = await log.keys({
     gte: journalKey(asIndex(base.position.index + 1), 'erase'),
-    lt: journalEnd,
+    lt: journalEndKey,
     reverse: true,
   });
   for (const key of keys) {

@@ -76,7 +76,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
   const logStore = await openStore(options, 'log');
   const indexStore = logStore === null ? null : await openStore(options, 'index');
   try {
-    const logVerifier = logStore === null ? null : await LogVerifier.open({ keyValue: logStore, codec, onFinding });
+    const logVerifier = logStore === null ? null : await LogVerifier.open({ kvStore: logStore, codec, onFinding });
     if (logStore === null || logVerifier === null) {
       if (logStore !== null && state?.clusterId != null)
         onFinding({
@@ -134,8 +134,7 @@ async function checkLocalLog(options: VerifyOptions): Promise<number> {
   const kvStore = await openStore(options, localStoreNames.log);
   try {
     const { codec, onFinding } = options;
-    const log =
-      kvStore === null ? null : await LogVerifier.open({ keyValue: kvStore, codec, onFinding, part: 'own log' });
+    const log = kvStore === null ? null : await LogVerifier.open({ kvStore, codec, onFinding, part: 'own log' });
     let blockCount = 0;
     for await (const { checked } of log?.entries() ?? []) if (checked !== null) blockCount += 1;
     return blockCount;

@@ -5,7 +5,7 @@
  */
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { Services } from '../../otlp/services.ts';
+import type { ServiceSet } from '../../otlp/services.ts';
 import { mergeTrace } from '../../otlp/trace-merge.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
 import { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
@@ -45,7 +45,7 @@ export class FederatedReads implements TraceReadApi {
   readonly #options: FederationOptions;
   readonly #visibility: Visibility;
 
-  constructor(options: FederationOptions, services: Services) {
+  constructor(options: FederationOptions, services: ServiceSet) {
     this.#options = options;
     const visibility = Visibility.forServices(services);
     this.#visibility = visibility;

@@ -4,7 +4,7 @@
  */
 import type { Attributes, AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { findFirstValue, isMap, scalarToString, parseEmbeddedJson, type ValueMap } from './json-value.ts';
-import { parseIndexedMessages, type Message, parseMessages, parseToolResult } from './messages.ts';
+import { parseIndexedMessages, type ChatMessage, parseMessages, parseToolResult } from './messages.ts';
 import { type CallKind, type GenAiField, genAiKeys, callKindKeys } from './genai-keys.ts';
 
 /** The span fields from which a call is read. */
@@ -35,11 +35,11 @@ export interface GenAiCall extends CallMetadata {
   /** Null unless this is a tool call. */
   readonly tool: ToolUse | null;
   /** The prompt, starting with the system instructions, and the response. Empty if the SDK records no content. */
-  readonly input: readonly Message[];
-  readonly output: readonly Message[];
+  readonly input: readonly ChatMessage[];
+  readonly output: readonly ChatMessage[];
 }
 
-export interface Tokens {
+export interface TokenCounts {
   /** Input tokens, including those served from the provider's prompt cache. */
   readonly read: number;
   /** The part of `read` that was served from the cache. */
@@ -48,7 +48,7 @@ export interface Tokens {
   readonly written: number;
 }
 
-export interface BilledTokens extends Tokens {
+export interface BilledTokens extends TokenCounts {
   /** The part of `read` that the provider wrote to its cache. */
   readonly cacheWritten: number;
 }
@@ -62,7 +62,7 @@ export interface ToolUse<Value = AttributeValue> {
 }
 
 /** Returns null if the span is not a GenAI span. */
-export function readCall(span: GenAiSpan): GenAiCall | null {
+export function readGenAiCall(span: GenAiSpan): GenAiCall | null {
   const attributes = mergeAttributes(span);
   const metadata = extractMetadata(span, attributes);
   if (metadata === null) return null;
@@ -75,7 +75,7 @@ export function readCall(span: GenAiSpan): GenAiCall | null {
   };
 }
 
-/** Like `readCall`, but skips the message content, which can be large. */
+/** Like `readGenAiCall`, but skips the message content, which can be large. */
 export const readCallMetadata = (span: GenAiSpan): CallMetadata | null => extractMetadata(span, mergeAttributes(span));
 
 function extractMetadata({ name }: GenAiSpan, attributes: ValueMap): CallMetadata | null {
@@ -83,10 +83,10 @@ function extractMetadata({ name }: GenAiSpan, attributes: ValueMap): CallMetadat
   const tokens = readTokens(readField);
   const kind = detectCallKind(attributes) ?? (readField('tool') === null ? null : 'tool');
   if (kind === null && tokens.read + tokens.written === 0) return null;
-  const entity = scalarToString(attributes.get('traceloop.entity.name'));
+  const entityName = scalarToString(attributes.get('traceloop.entity.name'));
   return {
     kind: kind ?? 'step',
-    agent: scalarToString(readField('agent')) ?? (kind === 'agent' ? entity : null),
+    agent: scalarToString(readField('agent')) ?? (kind === 'agent' ? entityName : null),
     model: scalarToString(readField('model')),
     conversation: scalarToString(readField('conversation')),
     user: scalarToString(readField('user')),
@@ -95,15 +95,15 @@ function extractMetadata({ name }: GenAiSpan, attributes: ValueMap): CallMetadat
     serviceTier: scalarToString(readField('serviceTier')),
     tokens,
     cost: parseNonNegativeNumber(readField('cost')),
-    toolName: kind === 'tool' ? (scalarToString(readField('tool')) ?? entity ?? name) : null,
+    toolName: kind === 'tool' ? (scalarToString(readField('tool')) ?? entityName ?? name) : null,
   };
 }
 
-/** Some senders put these attributes on an event instead of on the span. */
-const detailsEvent = 'gen_ai.client.inference.operation.details';
+/** Some senders put the GenAI attributes on this event instead of on the span. */
+const detailsEventName = 'gen_ai.client.inference.operation.details';
 
 function mergeAttributes({ attributes, events }: GenAiSpan): ValueMap {
-  const details = events.filter(({ name }) => name === detailsEvent).flatMap((event) => event.attributes);
+  const details = events.filter(({ name }) => name === detailsEventName).flatMap((event) => event.attributes);
   return new Map([...details, ...attributes]);
 }
 
@@ -118,7 +118,7 @@ function detectCallKind(attributes: ValueMap): CallKind | null {
   return hasUnknownKind ? 'step' : null;
 }
 
-/** OpenInference has the ID only in its copy of the response. */
+/** OpenInference records the response ID only inside its copy of the response body. */
 function findResponseId(attributes: ValueMap): string | null {
   const output = attributes.get('output.value');
   return typeof output === 'string'
@@ -129,23 +129,24 @@ function findResponseId(attributes: ValueMap): string | null {
 function readTokens(readField: (name: GenAiField) => AttributeValue): BilledTokens {
   const readCount = (name: GenAiField): number | null => parseNonNegativeNumber(readField(name));
   const details = readField('inputDetails');
-  const cached = readCount('cached') ?? readDetail(details, 'cache_read');
-  const cacheWritten = readCount('cacheWritten') ?? readDetail(details, 'cache_creation');
+  const cached = readCount('cached') ?? readTokenDetail(details, 'cache_read');
+  const cacheWritten = readCount('cacheWritten') ?? readTokenDetail(details, 'cache_creation');
   const [reportedInput, reportedOutput, cacheTotal] = [
     readCount('read') ?? 0,
     readCount('written') ?? 0,
     cached + cacheWritten,
   ];
-  // Anthropic and Bedrock leave the cache out of the input count, and some SDKs pass that count on unchanged.
-  const excludesCache =
+  // Anthropic and Bedrock leave cached tokens out of the input count, and some SDKs pass that count on unchanged.
+  const isCacheExcluded =
     cacheTotal > reportedInput || readCount('total') === reportedInput + cacheTotal + reportedOutput;
   const inputTokens =
     reportedInput === 0
       ? (readCount('uncached') ?? 0) + cacheTotal
-      : excludesCache
+      : isCacheExcluded
         ? reportedInput + cacheTotal
         : reportedInput;
-  // Gemini bills thinking as output, but leaves it out of the output count. Some SDKs include it only in the total.
+  // Gemini bills thinking tokens as output, but leaves them out of the output count. Some SDKs include them only in the
+  // total.
   const [reasoningTokens, unexplainedTokens] = [
     readCount('reasoning') ?? 0,
     Math.max(0, (readCount('total') ?? 0) - inputTokens - reportedOutput),
@@ -160,8 +161,11 @@ function readTokens(readField: (name: GenAiField) => AttributeValue): BilledToke
   return { read: inputTokens, cached, cacheWritten, written: reportedOutput + thinkingTokens };
 }
 
-/** LangChain prefixes the name with the service tier, as in `priority_cache_read`. */
-function readDetail(details: AttributeValue, name: string): number {
+/**
+ * Reads one count from LangChain's token details, where the name may have a service tier prefix, as in
+ * `priority_cache_read`.
+ */
+function readTokenDetail(details: AttributeValue, name: string): number {
   if (isMap(details)) return parseNonNegativeNumber(details.get(name)) ?? 0;
   return typeof details === 'string' ? Number(new RegExp(`${name}['"]: ?(\\d{1,15})`).exec(details)?.[1] ?? 0) : 0;
 }
@@ -172,7 +176,7 @@ function parseNonNegativeNumber(value: AttributeValue | undefined): number | nul
   return typeof count === 'number' && Number.isFinite(count) && count >= 0 ? count : null;
 }
 
-/** Returns the value under one of `keys` in the first event with this name that has one. */
+/** Returns the first value under one of `keys` in the span's events with this name, or null. */
 function findEventAttribute({ events }: GenAiSpan, name: string, keys: readonly string[]): AttributeValue {
   for (const event of events) {
     const value = event.name === name ? findFirstValue(new Map(event.attributes), keys) : null;
@@ -209,10 +213,10 @@ function unwrapKwargs(args: AttributeValue): AttributeValue {
 }
 
 /** An agent that reports no messages may still report the user's prompt. */
-const readUserPrompt = (attributes: ValueMap): Message[] =>
+const readUserPrompt = (attributes: ValueMap): ChatMessage[] =>
   parseMessages(attributes.get('user_prompt') ?? null, 'user') ?? [];
 
-function readInputMessages({ events }: GenAiSpan, attributes: ValueMap): Message[] {
+function readInputMessages({ events }: GenAiSpan, attributes: ValueMap): ChatMessage[] {
   const instructions = parseMessages(attributes.get('gen_ai.system_instructions') ?? null, 'user') ?? [];
   const input =
     parseMessages(findFirstValue(attributes, ['gen_ai.input.messages', 'ai.prompt.messages']), 'user') ??
@@ -226,7 +230,7 @@ function readInputMessages({ events }: GenAiSpan, attributes: ValueMap): Message
   return [...instructions.map(({ parts }) => ({ role: 'system', parts })), ...input];
 }
 
-function readOutputMessages({ events }: GenAiSpan, attributes: ValueMap): Message[] {
+function readOutputMessages({ events }: GenAiSpan, attributes: ValueMap): ChatMessage[] {
   return (
     parseMessages(attributes.get('gen_ai.output.messages') ?? null, 'assistant') ??
     parseIndexedMessages(attributes, 'gen_ai.completion', 'assistant') ??
@@ -240,7 +244,7 @@ function readOutputMessages({ events }: GenAiSpan, attributes: ValueMap): Messag
 }
 
 /** Up to version 6, the AI SDK uses a separate attribute for each part of the response. */
-function readAiSdkResponse(attributes: ValueMap): Message[] | null {
+function readAiSdkResponse(attributes: ValueMap): ChatMessage[] | null {
   const reasoningContent = attributes.get('ai.response.reasoning') ?? '';
   const text = findFirstValue(attributes, ['ai.response.text', 'ai.response.object']);
   const calls = attributes.get('ai.response.toolCalls') ?? null;

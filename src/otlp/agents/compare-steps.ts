@@ -11,19 +11,19 @@ export interface ComparedSteps {
   readonly divergence: readonly [TurnStep | null, TurnStep | null];
   /** The first tool call in the common prefix whose arguments differ. Null if there is none. */
   readonly differingArgs: readonly [TurnStep, TurnStep] | null;
-  /** The lines of the system instructions that only the first run had, and those that only the second had. */
+  /** The lines of the system instructions that occur only in the first run, and those that occur only in the second. */
   readonly instructionDiff: readonly [readonly string[], readonly string[]];
 }
 
 /** Returns null if either run has no steps. */
-export function compareSteps(first: readonly TurnStep[], second: readonly TurnStep[]): ComparedSteps | null {
-  if (first.length === 0 || second.length === 0) return null;
-  const [firstActions, secondActions] = [selectActions(first), selectActions(second)];
-  const end = firstActions.findIndex((step, index) => !isSameAction(step, secondActions[index]));
-  const commonPrefix = firstActions.slice(0, end === -1 ? firstActions.length : end);
+export function compareSteps(firstRun: readonly TurnStep[], secondRun: readonly TurnStep[]): ComparedSteps | null {
+  if (firstRun.length === 0 || secondRun.length === 0) return null;
+  const [firstActions, secondActions] = [selectActions(firstRun), selectActions(secondRun)];
+  const divergenceIndex = firstActions.findIndex((step, index) => !isSameAction(step, secondActions[index]));
+  const commonPrefix = firstActions.slice(0, divergenceIndex === -1 ? firstActions.length : divergenceIndex);
   const changedIndex = commonPrefix.findIndex((step, index) => step.tool?.args !== secondActions[index]?.tool?.args);
   const [a, b] = [commonPrefix[changedIndex], secondActions[changedIndex]];
-  const [firstInstructions, secondInstructions] = [readInstructionLines(first), readInstructionLines(second)];
+  const [firstInstructions, secondInstructions] = [readInstructionLines(firstRun), readInstructionLines(secondRun)];
   return {
     commonPrefix,
     divergence: [firstActions[commonPrefix.length] ?? null, secondActions[commonPrefix.length] ?? null],
@@ -59,7 +59,7 @@ function readInstructionLines(steps: readonly TurnStep[]): string[] {
   return parts.flatMap((part) => (part.kind === 'text' ? part.text.split('\n') : []));
 }
 
-function subtractLines(lines: readonly string[], others: readonly string[]): string[] {
-  const excluded = new Set(others.map((line) => line.trim()));
-  return lines.filter((line) => line.trim() !== '' && !excluded.has(line.trim()));
+function subtractLines(lines: readonly string[], excludedLines: readonly string[]): string[] {
+  const excludedLineSet = new Set(excludedLines.map((line) => line.trim()));
+  return lines.filter((line) => line.trim() !== '' && !excludedLineSet.has(line.trim()));
 }

@@ -6,9 +6,9 @@
 import { statusCode } from '../constants.ts';
 import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { walkTree } from '../span-tree.ts';
-import { type GenAiCall, type GenAiSpan, readCall, type Tokens, type ToolUse } from './call.ts';
+import { type GenAiCall, type GenAiSpan, readGenAiCall, type TokenCounts, type ToolUse } from './call.ts';
 import { type Evaluation, readEvaluations } from './evaluations.ts';
-import type { Message, MessagePart } from './messages.ts';
+import type { ChatMessage, MessagePart } from './messages.ts';
 import { findModelCalls, type ReportingSpan, sumTokens } from './model-calls.ts';
 
 export type TracedSpan = GenAiSpan &
@@ -18,16 +18,16 @@ export type TracedSpan = GenAiSpan &
   >;
 
 /** A model call or a tool call. Internal steps of frameworks are omitted. The API returns these fields as JSON. */
-export interface Step {
+export interface ConversationStep {
   readonly spanId: string;
   /** The path from the outermost agent to the acting one. Empty if the SDK names no agent. */
   readonly agents: readonly string[];
   readonly model: string | null;
   /**
-   * The messages added since the previous call, and the response. A tool result is moved to the tool's step, if there
-   * is one.
+   * The messages added since the previous model call, followed by the response. A tool result is moved to the tool's
+   * step, if there is one.
    */
-  readonly said: readonly Message[];
+  readonly said: readonly ChatMessage[];
   /** The number of omitted messages from earlier turns. */
   readonly earlier: number;
   /**
@@ -38,24 +38,24 @@ export interface Step {
   /** Null for a model call. */
   readonly tool: ToolUse | null;
   /** The tokens of this step alone. */
-  readonly tokens: Tokens;
+  readonly tokens: TokenCounts;
   /** The ID of the deepest failed span under this tool call. */
   readonly failedBelow: string | null;
-  /** Evaluations of the response. Those on an agent's span apply to its last response. */
+  /** Evaluations of the response. An evaluation on an agent's span applies to that agent's last response. */
   readonly evaluations: readonly Evaluation[];
 }
 
 export interface TraceSteps {
-  readonly steps: readonly Step[];
+  readonly steps: readonly ConversationStep[];
   /** The total for the trace. Tokens that several spans report count once. */
-  readonly tokens: Tokens;
+  readonly tokens: TokenCounts;
   /** The first conversation ID on any span. Null if there is none. */
   readonly conversation: string | null;
   /** True if an SDK dropped attributes, so messages may be missing. */
   readonly isPartial: boolean;
 }
 
-type MutableStep = { -readonly [Key in keyof Step]: Step[Key] };
+type MutableStep = { -readonly [Key in keyof ConversationStep]: ConversationStep[Key] };
 
 /** A span as seen during the depth-first traversal. */
 interface VisitedSpan extends ReportingSpan {
@@ -66,7 +66,7 @@ interface VisitedSpan extends ReportingSpan {
 }
 
 /** The state that a span inherits from its ancestors. */
-interface SpanContext {
+interface AncestorContext {
   readonly agents: readonly string[];
   readonly conversation: string;
   /** The nearest enclosing model or tool call. Null if there is none, or if an agent span is nearer. */
@@ -75,33 +75,39 @@ interface SpanContext {
   readonly tool: { readonly step: MutableStep; failedDepth: number } | null;
 }
 
-const rootContext: SpanContext = { agents: [], conversation: '', enclosingStep: null, tool: null };
-/** For deeply recursive agents, the path keeps only the outermost ones and the acting one. */
+const rootContext: AncestorContext = { agents: [], conversation: '', enclosingStep: null, tool: null };
+/**
+ * Maximum length of an agent path. For deeply recursive agents, the path keeps only the outermost agents and the acting
+ * one.
+ */
 const maxAgentDepth = 16;
-/** Maximum number of concurrent histories per agent, such as a separate one for generating titles. */
+/**
+ * Maximum number of concurrent message histories per agent. For example, an agent may keep a separate history for
+ * generating titles.
+ */
 const maxThreads = 4;
 
 /**
  * The input and output messages of a call. Only hashes are kept, because each of many agents can have a history of
  * several MB.
  */
-interface Thread {
+interface MessageThread {
   readonly hashes: readonly number[];
   /** The number of leading messages that were input. */
   readonly inputCount: number;
 }
 
 /** Stateful reader for the traces of one conversation, which must be passed oldest first. */
-export class Conversation {
+export class ConversationReader {
   /**
    * Keyed by conversation, agent path and enclosing tool call, because a sub-agent starts a new history on each
    * invocation.
    */
-  readonly #threads = new Map<string, Thread[]>();
+  readonly #threads = new Map<string, MessageThread[]>();
 
   /** Yields after each span. */
   *readSteps(spans: readonly TracedSpan[]): Generator<void, TraceSteps, void> {
-    const contexts: SpanContext[] = [];
+    const contexts: AncestorContext[] = [];
     const visitedSpans: VisitedSpan[] = [];
     const toolCalls = new ToolCallTracker();
     const steps: MutableStep[] = [];
@@ -109,7 +115,7 @@ export class Conversation {
     let conversation: string | null = null;
     for (const { span, depth } of walkTree(spans, ({ startTimeUnixNano }) => startTimeUnixNano)) {
       const parent = depth === 0 ? rootContext : (contexts[depth - 1] ?? rootContext);
-      const call = readCall(span);
+      const call = readGenAiCall(span);
       const step = call === null ? null : this.#createStep(span, call, parent, toolCalls);
       contexts[depth] = call === null ? parent : createChildContext(parent, span, call, step);
       if (step !== null) steps.push(step);
@@ -148,7 +154,12 @@ export class Conversation {
     return { steps, tokens: sumTokens(modelCalls), conversation, isPartial };
   }
 
-  #createStep(span: TracedSpan, call: GenAiCall, parent: SpanContext, toolCalls: ToolCallTracker): MutableStep | null {
+  #createStep(
+    span: TracedSpan,
+    call: GenAiCall,
+    parent: AncestorContext,
+    toolCalls: ToolCallTracker,
+  ): MutableStep | null {
     const { enclosingStep } = parent;
     const step: MutableStep = {
       spanId: span.spanId,
@@ -183,7 +194,10 @@ export class Conversation {
   }
 
   /** Returns the input messages that are new since the previous call in the same thread. */
-  #diffHistory({ input, output }: GenAiCall, threadKey: string): Pick<Step, 'said' | 'earlier' | 'rewritten'> {
+  #diffHistory(
+    { input, output }: GenAiCall,
+    threadKey: string,
+  ): Pick<ConversationStep, 'said' | 'earlier' | 'rewritten'> {
     if (input.length === 0) return { said: [], earlier: 0, rewritten: null };
     const hashes = input.map(hashMessage);
     const threads = this.#threads.get(threadKey) ?? [];
@@ -213,17 +227,21 @@ export class Conversation {
   }
 }
 
-function getAgentPath({ agents }: SpanContext, { name }: TracedSpan, { kind, agent }: GenAiCall): readonly string[] {
+function getAgentPath(
+  { agents }: AncestorContext,
+  { name }: TracedSpan,
+  { kind, agent }: GenAiCall,
+): readonly string[] {
   if (kind === 'agent') return [...agents.slice(0, maxAgentDepth - 1), agent ?? name];
   return agents.length === 0 && agent !== null ? [agent] : agents;
 }
 
 function createChildContext(
-  parent: SpanContext,
+  parent: AncestorContext,
   span: TracedSpan,
   call: GenAiCall,
   step: MutableStep | null,
-): SpanContext {
+): AncestorContext {
   const context = { ...parent, conversation: call.conversation ?? parent.conversation };
   if (call.kind === 'agent') return { ...context, agents: getAgentPath(parent, span, call), enclosingStep: null };
   if (step === null) return context;
@@ -240,7 +258,9 @@ const mergeToolUse = (existing: ToolUse, other: ToolUse): ToolUse => ({
 /**
  * Returns the system instructions and the messages from the last user prompt on. All others belong to earlier turns.
  */
-export function extractLastTurn(input: readonly Message[]): Pick<Step, 'said' | 'earlier' | 'rewritten'> {
+export function extractLastTurn(
+  input: readonly ChatMessage[],
+): Pick<ConversationStep, 'said' | 'earlier' | 'rewritten'> {
   const promptIndex = input.findLastIndex(
     ({ role, parts }) => role === 'user' && parts.some(({ kind }) => kind === 'text'),
   );
@@ -255,14 +275,14 @@ export function extractLastTurn(input: readonly Message[]): Pick<Step, 'said' | 
 
 /**
  * Matches the tool calls that a model requested to the steps that ran them. Some senders omit the call ID, in which
- * case the tool name and order decide.
+ * case calls are matched by tool name and order.
  */
 class ToolCallTracker {
   /** The IDs of requested calls that have not run yet, by tool name. */
   readonly #pendingIds = new Map<string, Set<string>>();
   readonly #stepsById = new Map<string, MutableStep>();
 
-  recordRequests(response: readonly Message[]): void {
+  recordRequests(response: readonly ChatMessage[]): void {
     for (const part of response.flatMap(({ parts }) => parts)) {
       if (part.kind !== 'call' || part.id === null) continue;
       const ids = this.#pendingIds.get(part.name) ?? new Set();
@@ -281,7 +301,7 @@ class ToolCallTracker {
   }
 
   /** Moves each tool result to the step that ran the tool, and returns the remaining messages. */
-  extractResults(messages: readonly Message[]): Message[] {
+  extractResults(messages: readonly ChatMessage[]): ChatMessage[] {
     return messages.flatMap((message) => {
       const parts = message.parts.filter((part) => !this.#attachResult(part));
       return parts.length === 0 && message.parts.length > 0 ? [] : [{ ...message, parts }];
@@ -319,7 +339,7 @@ function commonPrefixLength(previous: readonly number[], current: readonly numbe
 }
 
 /** Ignores reasoning and call IDs, because senders omit them when they resend earlier responses. */
-const hashMessage = ({ role, parts }: Message): number =>
+const hashMessage = ({ role, parts }: ChatMessage): number =>
   hashString(
     JSON.stringify([role, parts.filter(({ kind }) => kind !== 'thinking').map(getComparedValues)], canonicalReplacer),
   );
@@ -341,11 +361,11 @@ function getComparedValues(part: MessagePart): readonly AttributeValue[] {
   return part.kind === 'file' ? [part.source] : part.kind === 'other' ? [part.value] : [part.text];
 }
 
-const comparedBytes = 64;
+const maxComparedBytes = 64;
 
 function canonicalReplacer(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
-  if (value instanceof Uint8Array) return [value.length, ...value.subarray(0, comparedBytes)];
+  if (value instanceof Uint8Array) return [value.length, ...value.subarray(0, maxComparedBytes)];
   return value instanceof Map
     ? [...(value as ReadonlyMap<string, AttributeValue>)].toSorted(([a], [b]) => (a < b ? -1 : 1))
     : value;

@@ -23,7 +23,10 @@ export function parseEmbeddedJson(value: AttributeValue): AttributeValue {
   }
 }
 
-/** Matches every number in full, because a pattern that can fail midway would be retried at each digit. */
+/**
+ * Matches every string or number in full. A pattern that matched only long integers would fail midway, and be retried
+ * at each digit.
+ */
 const stringOrNumberPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/gs;
 const quoteLongInteger = (token: string): string =>
   /^-?\d{16,100}$/.test(token) ? JSON.stringify(bigIntMarker + token) : token;
@@ -47,15 +50,18 @@ export type ValueMap = ReadonlyMap<string, AttributeValue>;
 export const isMap = (value: AttributeValue | undefined): value is ValueMap => value instanceof Map;
 export const isList = (value: AttributeValue | undefined): value is readonly AttributeValue[] => Array.isArray(value);
 
-/** Returns the first non-empty value under one of `names`, or null. */
-export function findFirstValue(map: ValueMap, names: readonly string[]): AttributeValue {
-  for (const name of names) {
+/** Returns the first non-empty value under one of `keys`, or null. */
+export function findFirstValue(map: ValueMap, keys: readonly string[]): AttributeValue {
+  for (const name of keys) {
     const value = map.get(name);
     if (value !== undefined && value !== null && value !== '') return value;
   }
   return null;
 }
 
-/** Converts numbers too, because IDs can be numeric. Returns null for a map, a list, bytes or an absent value. */
+/**
+ * Converts a scalar to a string, including a number, because IDs can be numeric. Returns null for a map, a list, bytes
+ * or an absent value.
+ */
 export const scalarToString = (value: AttributeValue | undefined): string | null =>
   value === undefined || value === null || typeof value === 'object' ? null : String(value);

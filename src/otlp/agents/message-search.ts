@@ -3,7 +3,7 @@
  * messages since the last user prompt are searched. A text therefore matches only in the turn that introduced it.
  */
 import type { AttributeValue } from '../read-trace.ts';
-import { type GenAiSpan, readCall } from './call.ts';
+import { type GenAiSpan, readGenAiCall } from './call.ts';
 import { extractLastTurn } from './conversation.ts';
 import { isList, isMap } from './json-value.ts';
 import type { MessagePart } from './messages.ts';
@@ -12,9 +12,9 @@ import type { MessagePart } from './messages.ts';
 export const speakers = ['user', 'assistant', 'tool'] as const;
 export type Speaker = (typeof speakers)[number];
 
-/** A null `speakerFilter` matches any speaker. */
+/** Whether the call's messages contain `text`. A null `speakerFilter` matches any speaker. */
 export function containsMessageText(span: GenAiSpan, text: string, speakerFilter: Speaker | null): boolean {
-  const call = readCall(span);
+  const call = readGenAiCall(span);
   if (call === null) return false;
   const contains = (value: AttributeValue): boolean => {
     if (typeof value === 'string') return value.includes(text);

@@ -6,7 +6,7 @@
 import type { AttributeValue } from '../read-trace.ts';
 import { findFirstValue, isList, isMap, scalarToString, parseEmbeddedJson, type ValueMap } from './json-value.ts';
 
-export interface Message<Value = AttributeValue> {
+export interface ChatMessage<Value = AttributeValue> {
   /** `system`, `user`, `assistant`, `tool`, or any other role that the sender uses. */
   readonly role: string;
   readonly parts: readonly MessagePart<Value>[];
@@ -30,7 +30,7 @@ const roleAliases: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Parses the messages in an attribute value. Returns null if there are none. */
-export function parseMessages(raw: AttributeValue, defaultRole: 'user' | 'assistant'): Message[] | null {
+export function parseMessages(raw: AttributeValue, defaultRole: 'user' | 'assistant'): ChatMessage[] | null {
   const value = parseEmbeddedJson(raw);
   if (isMap(value)) {
     const inner = findFirstValue(value, ['messages', 'generations']);
@@ -49,7 +49,7 @@ const isMessage = (value: AttributeValue): boolean =>
   (['role', 'message', 'kwargs', 'tool_calls'].some((key) => value.has(key)) ||
     roleAliases.has(scalarToString(value.get('type')) ?? ''));
 
-function parseMessage(raw: ValueMap, defaultRole: string): Message {
+function parseMessage(raw: ValueMap, defaultRole: string): ChatMessage {
   const inner = [raw.get('message'), raw.get('kwargs')].find(isMap);
   if (inner !== undefined) return parseMessage(inner, defaultRole);
   const rawRole = scalarToString(findFirstValue(raw, ['role', 'type'])) ?? defaultRole;
@@ -155,15 +155,15 @@ export function parseIndexedMessages(
   attributes: ValueMap,
   prefix: string,
   defaultRole: 'user' | 'assistant',
-): Message[] | null {
-  const root: Branch = new Map();
+): ChatMessage[] | null {
+  const root: KeyTreeNode = new Map();
   for (const [key, value] of attributes) {
     if (!key.startsWith(`${prefix}.`)) continue;
     const path = key.slice(prefix.length + 1).split('.');
     let node = root;
     for (const segment of path.slice(0, -1).slice(0, maxPathSegments)) {
       const existing = node.get(segment);
-      const next: Branch = existing instanceof Map ? existing : new Map();
+      const next: KeyTreeNode = existing instanceof Map ? existing : new Map();
       if (next !== existing) node.set(segment, next);
       node = next;
     }
@@ -171,10 +171,10 @@ export function parseIndexedMessages(
   }
   return root.size === 0 ? null : parseMessages(convertIndexedMaps(root), defaultRole);
 }
-/** No key of a real message has more segments. */
+/** Bounds the nesting depth. No attribute key of a real message has more segments. */
 const maxPathSegments = 20;
 
-type Branch = Map<string, AttributeValue>;
+type KeyTreeNode = Map<string, AttributeValue>;
 
 /** Recursively converts maps whose keys are all numbers into lists. */
 function convertIndexedMaps(value: AttributeValue): AttributeValue {

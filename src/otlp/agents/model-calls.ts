@@ -1,13 +1,13 @@
 /**
- * Counts each model call of a trace once, whichever layers report it. The trace view, the conversation view and the
- * usage report all use this computation. The same tokens can be reported twice in three ways:
+ * Counts each model call of a trace once, even if several instrumentation layers report it. The trace view, the
+ * conversation view and the usage report all use this computation. The same tokens can be reported twice in three ways:
  *
- * - A framework and the client library below it both have a span for the call. The two are merged.
+ * - A framework and the client library below it both have a span for the call. The two spans are merged.
  * - Two instrumentations report the call side by side. The spans overlap in time, and have the same response ID or
  *   token counts.
  * - An agent or a chain reports the total of the calls below it. Only the excess over those calls is counted.
  */
-import type { BilledTokens, CallMetadata, Tokens } from './call.ts';
+import type { BilledTokens, CallMetadata, TokenCounts } from './call.ts';
 
 export interface ReportingSpan {
   readonly name: string;
@@ -50,9 +50,9 @@ const noTokens: BilledTokens = { read: 0, cached: 0, cacheWritten: 0, written: 0
 /** Bounds the search for a duplicate among calls with equal token counts or IDs. */
 const maxCandidates = 64;
 
-export const hasTokens = ({ read, written }: Tokens): boolean => read + written > 0;
+export const hasTokens = ({ read, written }: TokenCounts): boolean => read + written > 0;
 
-export const sumTokens = (calls: readonly Pick<BilledCall, 'tokens'>[]): Tokens => {
+export const sumTokens = (calls: readonly Pick<BilledCall, 'tokens'>[]): TokenCounts => {
   const { read, cached, written } = calls.reduce((sum, { tokens }) => addTokens(sum, tokens), noTokens);
   return { read, cached, written };
 };
@@ -117,7 +117,7 @@ function accountForSpan<Span extends ReportingSpan>(
 const hasRunningTotal = ({ kind, provider }: CallMetadata): boolean =>
   kind === 'agent' && provider === 'strands-agents';
 
-/** `other.tokens` must contain only the tokens that `call` lacks. */
+/** Merges `other` into `call`. `other.tokens` must contain only the tokens that `call` lacks. */
 function mergeCalls<Span>(call: MutableCall<Span>, other: Omit<ModelCall<Span>, 'isTotal'>): void {
   call.tokens = clampCachedTokens(addTokens(call.tokens, other.tokens));
   call.model ??= other.model;
@@ -125,7 +125,7 @@ function mergeCalls<Span>(call: MutableCall<Span>, other: Omit<ModelCall<Span>, 
   call.serviceTier ??= other.serviceTier;
   call.responseId ??= other.responseId;
   call.cost ??= other.cost;
-  // Invalid data can nest a call thousands of times.
+  // Limit the list, because invalid data can nest a call thousands of times.
   if (call.spans.length < maxCandidates) call.spans = [...call.spans, ...other.spans];
 }
 
@@ -147,16 +147,16 @@ function mergeDuplicates<Span extends ReportingSpan>(
   });
 }
 
-export const overlaps = (a: Pick<ReportingSpan, 'startNs' | 'endNs'>, b: typeof a): boolean =>
+export const overlapsInTime = (a: Pick<ReportingSpan, 'startNs' | 'endNs'>, b: typeof a): boolean =>
   a.startNs < b.endNs && b.startNs < a.endNs;
 
 /**
- * A cache or a mock can repeat a response ID, so the times must agree too. Parallel calls by one library have the same
- * span name.
+ * A cache or a mock can repeat a response ID, so the spans must also overlap in time. Spans with the same name are
+ * parallel calls by one library, not duplicates.
  */
 function isSameCall(a: ModelCall<ReportingSpan>, b: ModelCall<ReportingSpan>): boolean {
   const [[spanA], [spanB]] = [a.spans, b.spans];
-  if (a.spans.some(({ name }) => name === spanB.name) || !overlaps(spanA, spanB)) return false;
+  if (a.spans.some(({ name }) => name === spanB.name) || !overlapsInTime(spanA, spanB)) return false;
   if (a.responseId !== null && b.responseId !== null) return a.responseId === b.responseId;
   const encloses = (outer: ReportingSpan, inner: ReportingSpan): boolean =>
     outer.startNs <= inner.startNs && inner.endNs <= outer.endNs;
@@ -176,7 +176,10 @@ const createSubtree = <Span>(): Subtree<Span> => ({
   hasSeveralModels: false,
 });
 
-/** Adds `other` to `tree`. Subtrees arrive in reverse order, so the first direct call seen is the last one made. */
+/**
+ * Adds `other` to `tree`. Subtrees are merged in reverse order, so the first direct call seen is the last one that was
+ * made.
+ */
 function mergeSubtrees<Span>(tree: Subtree<Span>, other: Subtree<Span>): Subtree<Span> {
   tree.tokens = addTokens(tree.tokens, other.tokens);
   tree.directTokens = addTokens(tree.directTokens, other.directTokens);

@@ -7,8 +7,8 @@ import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure } from '../span-outcome.ts';
 import { formatValueAsJson } from '../format-value.ts';
 import type { ToolUse } from './call.ts';
-import type { Step, TracedSpan, TraceSteps } from './conversation.ts';
-import type { Message, MessagePart } from './messages.ts';
+import type { ConversationStep, TracedSpan, TraceSteps } from './conversation.ts';
+import type { ChatMessage, MessagePart } from './messages.ts';
 
 /** Null if there is no value. */
 type SerializedValue = string | null;
@@ -27,12 +27,12 @@ export interface TurnsResponse {
   readonly truncated: boolean;
 }
 
-export interface TurnStep extends Omit<Step, 'said' | 'tool' | 'failedBelow'> {
+export interface TurnStep extends Omit<ConversationStep, 'said' | 'tool' | 'failedBelow'> {
   readonly startNs: string;
   readonly durationNs: string;
   /** The failure message. Null if the span succeeded. */
   readonly error: string | null;
-  readonly said: readonly Message<SerializedValue>[];
+  readonly said: readonly ChatMessage<SerializedValue>[];
   readonly tool: ToolUse<SerializedValue> | null;
   readonly failedBelow: FailedCall | null;
 }
@@ -48,7 +48,10 @@ export interface FailedCall {
 export type TurnSpan = TracedSpan & { readonly resource: Pick<DecodedSpan['resource'], 'serviceName'> };
 
 /** `spans` are the spans from which `steps` were read. Converts lazily, because each step can be large. */
-export function* toTurnSteps(spans: readonly TurnSpan[], steps: readonly Step[]): Generator<TurnStep, void, void> {
+export function* toTurnSteps(
+  spans: readonly TurnSpan[],
+  steps: readonly ConversationStep[],
+): Generator<TurnStep, void, void> {
   const spansById = new Map(spans.map((span) => [span.spanId, span]));
   for (const step of steps) {
     const span = spansById.get(step.spanId);
@@ -57,7 +60,7 @@ export function* toTurnSteps(spans: readonly TurnSpan[], steps: readonly Step[])
 }
 
 function toTurnStep(
-  { said: messages, tool, ...step }: Step,
+  { said: messages, tool, ...step }: ConversationStep,
   span: TurnSpan,
   failedSpan: TurnSpan | undefined,
 ): TurnStep {
@@ -72,7 +75,7 @@ function toTurnStep(
   };
 }
 
-export const serializeMessages = (messages: readonly Message[]): Message<SerializedValue>[] =>
+export const serializeMessages = (messages: readonly ChatMessage[]): ChatMessage<SerializedValue>[] =>
   messages.map(({ role, parts }) => ({ role, parts: parts.map(serializePart) }));
 
 const toFailedCall = (span: TurnSpan): FailedCall => ({

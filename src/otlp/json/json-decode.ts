@@ -134,7 +134,7 @@ class JsonExportDecoder {
     let hasNullDouble = false;
     /** Keyed by field number. */
     let diagnostics: Map<number, Diagnostic> | null = null;
-    for (let hasMore = reader.open(ascii.closeBrace); hasMore; hasMore = reader.next(ascii.closeBrace)) {
+    for (let hasMore = reader.enterContainer(ascii.closeBrace); hasMore; hasMore = reader.next(ascii.closeBrace)) {
       const field = this.#readKey(message, previousField);
       if (field === null) {
         if (envelopeSchemas.has(message.schema)) ignoredKey ??= this.#formatIgnoredKey();
@@ -199,15 +199,15 @@ class JsonExportDecoder {
   #decodeList(field: JsonField, depth: number): void {
     const reader = this.#reader;
     if (reader.peek() !== ascii.openBracket) return this.#rejectValue('must be an array');
-    let mostSevere: Diagnostic | null = null;
+    let worstDiagnostic: Diagnostic | null = null;
     let index = 0;
     for (
-      let hasMore = reader.open(ascii.closeBracket);
+      let hasMore = reader.enterContainer(ascii.closeBracket);
       hasMore;
       hasMore = reader.next(ascii.closeBracket), index += 1
     ) {
-      // No later key can replace an invalid list element, so the remaining elements are skipped.
-      if (mostSevere?.isError) {
+      // An invalid element makes the whole list invalid, so the remaining elements are skipped.
+      if (worstDiagnostic?.isError) {
         reader.skipValue();
         continue;
       }
@@ -215,10 +215,10 @@ class JsonExportDecoder {
       else this.#decodeString(field, true);
       if (this.#diagnostic === null) continue;
       this.#diagnostic.path.push(index);
-      mostSevere = pickMoreSevere(mostSevere, this.#diagnostic);
+      worstDiagnostic = pickMoreSevere(worstDiagnostic, this.#diagnostic);
       this.#diagnostic = null;
     }
-    this.#diagnostic = mostSevere;
+    this.#diagnostic = worstDiagnostic;
   }
 
   #decodeNested(tag: number, message: JsonMessage, depth: number): void {
@@ -268,8 +268,8 @@ class JsonExportDecoder {
   }
 
   /**
-   * Coerces other types, because the JavaScript SDK passes on whatever the application gave as a name or message, such
-   * as a number or an Error.
+   * Coerces other types to strings, because the JavaScript SDK sends any value that the application supplied as a name
+   * or message, such as a number or an Error.
    */
   #decodeString({ tag }: JsonField, keepDefault: boolean): void {
     const reader = this.#reader;
@@ -383,8 +383,8 @@ class JsonExportDecoder {
   }
 
   /**
-   * The JavaScript exporter writes every whole number as an integer. One that overflows int64 was a double, and is
-   * stored as one.
+   * The JavaScript exporter writes every whole number as an integer. A value that overflows int64 was originally a
+   * double, so it is stored as a double.
    */
   #decodeInt64({ tag }: JsonField, keepDefault: boolean): void {
     const byte = this.#reader.peek();

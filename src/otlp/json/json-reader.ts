@@ -103,7 +103,7 @@ export class JsonReader {
   }
 
   /** Enters the object or array at the cursor, which ends with `closeByte`. Returns false if it is empty. */
-  open(closeByte: number): boolean {
+  enterContainer(closeByte: number): boolean {
     this.#offset += 1;
     if (this.peek() !== closeByte) return true;
     this.#offset += 1;
@@ -145,7 +145,8 @@ export class JsonReader {
   }
 
   /**
-   * Reads a key into `text`. An escaped key that must be longer than `maxBytes` is read as '', which matches no field.
+   * Reads a key into `text`. An escaped key that is certain to exceed `maxBytes` after unescaping is read as '', which
+   * matches no field.
    */
   readKey(maxBytes: number): void {
     if (this.peek() !== ascii.quote) throw this.#createSyntaxError('a key in double quotes');
@@ -265,10 +266,10 @@ export class JsonReader {
     else this.#unescape(start, end);
   }
 
-  /** Validates the rest of a string, starting at `from`, and returns the offset of its closing quote. */
-  #findClosingQuote(from: number): number {
+  /** Validates the rest of a string, starting at `startOffset`, and returns the offset of its closing quote. */
+  #findClosingQuote(startOffset: number): number {
     const bytes = this.#bytes;
-    for (let offset = from; offset < bytes.length;) {
+    for (let offset = startOffset; offset < bytes.length;) {
       const byte = bytes[offset] as number;
       if (byte === ascii.quote) return offset;
       if (byte === ascii.backslash) offset += this.#measureEscape(offset);

@@ -31,7 +31,10 @@ const maxValueBytes = 256;
 const maxNameBytes = 128;
 /** Enough for `running 2 tools` and `POST /chat`, but not for a prompt. */
 const maxSpanNameWords = 3;
-/** Scripts without spaces have no word count. This is eight CJK characters. */
+/**
+ * Words cannot be counted in scripts without spaces, so non-ASCII names have a size limit instead: eight CJK
+ * characters.
+ */
 const maxNonAsciiSpanNameBytes = 24;
 /** For `gen_ai.response.finish_reasons`, which has one element per choice. */
 const maxArrayElements = 16;
@@ -116,7 +119,8 @@ export function isAllowedAttribute(
 }
 
 /**
- * Only strings qualify. An array of numbers is an embedding or a list of token IDs, from which text can be recovered.
+ * Only arrays of strings are kept. An array of numbers is an embedding or a list of token IDs, from which text can be
+ * recovered.
  */
 function isAllowedArray(kind: AllowedStringKind, array: Uint8Array): boolean {
   const elements = readFields(array);
@@ -124,8 +128,8 @@ function isAllowedArray(kind: AllowedStringKind, array: Uint8Array): boolean {
     elements.length <= maxArrayElements &&
     elements.every((element) => {
       if (element.tag !== elementTag) return false;
-      const [field, ...others] = readFields(element.value);
-      return field?.tag === textTag && others.length === 0 && isAllowedString(kind, field.value);
+      const [field, ...otherFields] = readFields(element.value);
+      return field?.tag === textTag && otherFields.length === 0 && isAllowedString(kind, field.value);
     })
   );
 }

@@ -5,7 +5,7 @@
  * singular field occurs twice, every occurrence counts, because all of them would be stored.
  */
 import { AttributeNames } from '../attribute-names.ts';
-import { decodeLatin1, readFields, readValues } from '../encoded-fields.ts';
+import { decodeLatin1, readFields, readFieldValues } from '../encoded-fields.ts';
 import { ambiguousContentNames, genAiNames, genAiScopePattern, genAiSpanTypes, notGenAiNames } from './genai-names.ts';
 import {
   arrayTag,
@@ -27,7 +27,7 @@ import { makeTag, WireReader, wireTypes } from '../wire.ts';
 
 /** Ordered, so that the verdict on a span is the maximum of the verdicts on its parts. */
 export const verdicts = { ordinary: 0, hasAmbiguousContent: 1, genAi: 2 } as const;
-export type Verdict = (typeof verdicts)[keyof typeof verdicts];
+export type GenAiVerdict = (typeof verdicts)[keyof typeof verdicts];
 
 const scopeNameTag = makeTag(1, wireTypes.bytes);
 const eventNameTag = makeTag(2, wireTypes.bytes);
@@ -54,7 +54,7 @@ export const isGenAiName = (bytes: Uint8Array, offset = 0, length = bytes.length
 
 /** `scopeBytes` holds the fields of a ScopeSpans message. */
 export function isGenAiScope(scopeBytes: Uint8Array): boolean {
-  return readValues(scopeBytes, envelopeTag).some((scope) =>
+  return readFieldValues(scopeBytes, envelopeTag).some((scope) =>
     readFields(scope).some(({ tag, value }) =>
       tag === scopeNameTag
         ? isGenAiScopeName(decodeLatin1(value))
@@ -64,14 +64,18 @@ export function isGenAiScope(scopeBytes: Uint8Array): boolean {
 }
 
 /** Classifies the span in bytes[start, end), regardless of its scope. This runs on every span. */
-export const classifySpan = (bytes: Uint8Array, start: number, end: number): Verdict =>
+export const classifySpan = (bytes: Uint8Array, start: number, end: number): GenAiVerdict =>
   classifyMessage(new WireReader(bytes, start, end), nameTag, attributesTag);
 
 /** Classifies a span, an event or a link. The reader's position is unspecified afterward. */
-function classifyMessage(reader: WireReader, messageNameTag: number | null, messageAttributesTag: number): Verdict {
+function classifyMessage(
+  reader: WireReader,
+  messageNameTag: number | null,
+  messageAttributesTag: number,
+): GenAiVerdict {
   const { bytes, end } = reader;
   const isSpan = messageAttributesTag === attributesTag;
-  let verdict: Verdict = verdicts.ordinary;
+  let verdict: GenAiVerdict = verdicts.ordinary;
   while (reader.offset < end && verdict !== verdicts.genAi) {
     const tag = reader.readTag();
     if ((tag & 7) !== wireTypes.bytes) {
@@ -107,7 +111,7 @@ function hasGenAiName(bytes: Uint8Array, start: number, end: number): boolean {
 }
 
 /** Classifies the KeyValue in bytes[start, end), including the entries of maps in its value. */
-export function classifyAttribute(bytes: Uint8Array, start: number, end: number): Verdict {
+export function classifyAttribute(bytes: Uint8Array, start: number, end: number): GenAiVerdict {
   if (isPlainKeyValue(bytes, start, end)) {
     if (!relevantNameSet.has(bytes, start + 2, bytes[start + 1])) return verdicts.ordinary;
     if (isGenAiName(bytes, start + 2, bytes[start + 1])) return verdicts.genAi;
@@ -129,13 +133,13 @@ function isIrrelevantScalar(reader: WireReader): boolean {
 }
 
 /** `path` names the map that holds the entry, so a map `gen_ai` with the entry `prompt` counts as `gen_ai.prompt`. */
-function classifyEntry(entry: Uint8Array, path: Uint8Array): Verdict {
-  const values = readValues(entry, valueTag);
-  let verdict: Verdict = verdicts.ordinary;
+function classifyEntry(entry: Uint8Array, path: Uint8Array): GenAiVerdict {
+  const values = readFieldValues(entry, valueTag);
+  let verdict: GenAiVerdict = verdicts.ordinary;
   let innerPath = path;
   // A set, so that repeating both the key and the value does not take quadratic time.
   const tests = new Set<(value: string) => boolean>();
-  for (const key of readValues(entry, keyTag)) {
+  for (const key of readFieldValues(entry, keyTag)) {
     const fullName = path.length === 0 ? key : Buffer.concat([path, dot, key]);
     if (isGenAiName(key) || isGenAiName(fullName)) return verdicts.genAi;
     if (ambiguousNameSet.has(key)) verdict = verdicts.hasAmbiguousContent;
@@ -145,19 +149,19 @@ function classifyEntry(entry: Uint8Array, path: Uint8Array): Verdict {
     innerPath = fullName.subarray(0, relevantNameSet.maxNameBytes + 1);
   }
   for (const test of tests)
-    if (values.some((value) => readValues(value, textTag).map(decodeLatin1).some(test))) return verdicts.genAi;
+    if (values.some((value) => readFieldValues(value, textTag).map(decodeLatin1).some(test))) return verdicts.genAi;
   for (const value of values) verdict = maxVerdict(verdict, classifyValue(value, innerPath));
   return verdict;
 }
 
-function classifyValue(anyValue: Uint8Array, path: Uint8Array): Verdict {
-  let verdict: Verdict = verdicts.ordinary;
+function classifyValue(anyValue: Uint8Array, path: Uint8Array): GenAiVerdict {
+  let verdict: GenAiVerdict = verdicts.ordinary;
   for (const { tag, value } of readFields(anyValue)) {
     if (tag !== arrayTag && tag !== mapTag) continue;
-    for (const element of readValues(value, elementTag))
+    for (const element of readFieldValues(value, elementTag))
       verdict = maxVerdict(verdict, tag === mapTag ? classifyEntry(element, path) : classifyValue(element, path));
   }
   return verdict;
 }
 
-const maxVerdict = (a: Verdict, b: Verdict): Verdict => (a > b ? a : b);
+const maxVerdict = (a: GenAiVerdict, b: GenAiVerdict): GenAiVerdict => (a > b ? a : b);

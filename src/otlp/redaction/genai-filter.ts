@@ -29,14 +29,14 @@ type FieldRules = readonly (FieldRule | undefined)[];
 const redactedName = Buffer.from('redacted');
 const maxIdBytes = 16;
 
-const keep: StringRule = () => undefined;
-const remove: StringRule = () => null;
+const keepString: StringRule = () => undefined;
+const removeString: StringRule = () => null;
 
 /** Rules for string fields. Any other string field, such as `Status.message`, is removed. */
 const stringRules: Readonly<Record<string, StringRule>> = {
-  'ScopeSpans.schemaUrl': keep,
-  'InstrumentationScope.name': keep,
-  'InstrumentationScope.version': keep,
+  'ScopeSpans.schemaUrl': keepString,
+  'InstrumentationScope.name': keepString,
+  'InstrumentationScope.version': keepString,
   'Span.name': (name) => (isAllowedSpanName(name) ? undefined : redactedName),
   'Span.traceState': keepSamplingThreshold,
   'Event.name': (name) => (isAllowedEventName(name) ? undefined : redactedName),
@@ -68,7 +68,8 @@ export class GenAiFilter {
   }
 
   /**
-   * A resource describes the process and is shared with its other spans, so the allowlist does not apply to all of it.
+   * A resource describes the process and is shared with non-GenAI spans, so the allowlist applies only to its
+   * attributes with GenAI names.
    */
   filterResource(resourceBytes: Uint8Array): Uint8Array | null {
     return this.#filterMessage(resourceRules, resourceBytes, false);
@@ -111,7 +112,7 @@ export class GenAiFilter {
       case 'text':
         return isGenAi ? rule.replace(message.subarray(start, end)) : undefined;
       case 'id':
-        // Only the IDs of the span itself are validated on ingest.
+        // Ingest validates only the span's own IDs, so an oversized parent or link ID could carry content.
         return isGenAi && end - start > maxIdBytes ? null : undefined;
       default:
         return undefined;
@@ -125,7 +126,7 @@ function compileRules(schema: MessageSchema): FieldRules {
     if (message === keyValue) rules[number] = { kind: 'attribute' };
     else if (message !== null) rules[number] = { kind: 'message', fields: compileRules(message) };
     else if (type === 'string' || type === 'bytes')
-      rules[number] = { kind: 'text', replace: stringRules[`${schema.name}.${name}`] ?? remove };
+      rules[number] = { kind: 'text', replace: stringRules[`${schema.name}.${name}`] ?? removeString };
     else rules[number] = { kind: type === 'id' ? 'id' : 'number' };
   }
   return rules;

@@ -89,7 +89,7 @@ export const genAiScopePattern = new RegExp(
   'i',
 );
 
-/** Names that the application chooses. They may contain spaces. */
+/** Attributes whose values are names that the application chooses. These values may contain spaces. */
 export const labelNames: readonly string[] = [
   ...genAiKeys.agent,
   ...genAiKeys.model,
@@ -103,10 +103,13 @@ export const labelNames: readonly string[] = [
   ...['gen_ai.evaluation.name', 'gen_ai.evaluation.score.label'],
 ];
 
-/** OpenInference numbers its evaluations. */
+/** OpenInference puts an index into the attribute names of each evaluation. */
 export const evaluationLabelPattern = /^evaluations\.\d+\.evaluation\.(?:name|label|score)$/;
 
-/** Enumerations and machine-generated identifiers. A value that contains whitespace is not one of them. */
+/**
+ * Attributes whose values are enumerations or machine-generated identifiers. A value that contains whitespace is
+ * removed.
+ */
 export const identifierNames: readonly string[] = [
   ...callKindKeys.map(([key]) => key),
   ...['gen_ai.response.id', 'gen_ai.response.finish_reasons', 'gen_ai.output.type', 'gen_ai.tool.type'],
@@ -139,7 +142,7 @@ export const identifierNames: readonly string[] = [
   ...['otel.scope.name', 'otel.scope.version', 'otel.library.name', 'otel.library.version', 'otel.status_code'],
 ];
 
-/** Numbers that are also kept as strings of digits, which is the only form that Zipkin has. */
+/** Numeric attributes that are also kept if they are strings of digits, because Zipkin has only string values. */
 export const numericNames: readonly string[] = [
   ...genAiKeys.read,
   ...genAiKeys.cached,

@@ -23,8 +23,8 @@ export interface RedactionRules {
 }
 
 /**
- * Returns the attributes that `prompts` does not remove. Those in `hash` are hashed afterward, so their text is not
- * stored either.
+ * Returns the attributes that `--redact-prompts` does not remove. The attributes in `hash` are hashed afterward, so
+ * their text is still not stored.
  */
 export const getExemptNames = ({ hash, keep = [] }: RedactionRules): AttributeNames =>
   new AttributeNames([...keep, ...hash]);
@@ -32,7 +32,7 @@ export const getExemptNames = ({ hash, keep = [] }: RedactionRules): AttributeNa
 const hashDigits = 16;
 
 /** Returns the hex digits that `--redact-hash` stores in place of a value. */
-export const hashValue = (hashKey: Uint8Array, text: Uint8Array): string =>
+export const computeRedactionHash = (hashKey: Uint8Array, text: Uint8Array): string =>
   Buffer.from(hmacSha256(hashKey, text)).toString('hex').slice(0, hashDigits);
 
 /**

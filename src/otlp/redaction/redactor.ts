@@ -9,10 +9,10 @@
 import { KiB } from '../../common/units.ts';
 import { AttributeNames } from '../attribute-names.ts';
 import { mayContainCardNumber, maskCardNumbers } from './card-numbers.ts';
-import { readFields, readValues } from '../encoded-fields.ts';
+import { readFields, readFieldValues } from '../encoded-fields.ts';
 import { isGenAiScope } from './genai-detection.ts';
 import { GenAiFilter } from './genai-filter.ts';
-import { hashValue, type RedactionRules } from './redaction-rules.ts';
+import { computeRedactionHash, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
 import { SpanFields } from '../span-fields.ts';
 import type { SpanTable } from '../span-table.ts';
@@ -32,7 +32,7 @@ export interface ExportWithSpans {
 type Replacement = Uint8Array | null | undefined;
 
 /** A byte range. `path` is the name of the attribute whose value contains it, and is empty outside attribute values. */
-interface Range {
+interface FieldRange {
   readonly start: number;
   readonly end: number;
   readonly path: Uint8Array;
@@ -45,7 +45,7 @@ interface FieldInfo {
 }
 
 const yieldIntervalBytes = 16 * KiB;
-/** Hashes are cached, because the same few users and customers recur. */
+/** Maximum number of cached hashes. Caching pays off because the same few user and customer IDs recur. */
 const maxCachedHashes = 10_000;
 /** Longer values are not cached. */
 const maxCachedValueBytes = 256;
@@ -94,11 +94,11 @@ export class Redactor {
       // All scopes of a resource share the same bytes object, so each resource is redacted once.
       const resource =
         resources.get(resourceBytes) ??
-        this.#redactWhole(resourceSpans, genAiFilter?.filterResource(resourceBytes) ?? resourceBytes);
+        this.#redactBuffer(resourceSpans, genAiFilter?.filterResource(resourceBytes) ?? resourceBytes);
       resources.set(resourceBytes, resource);
       const isGenAi = genAiFilter !== null && isGenAiScope(scopeBytes);
       isGenAiByScope.push(isGenAi);
-      const scope = this.#redactWhole(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
+      const scope = this.#redactBuffer(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
       scopes.push({ resourceBytes: resource, scopeBytes: scope });
       bytesSinceYield += resourceBytes.length + scopeBytes.length;
       if (bytesSinceYield < yieldIntervalBytes) continue;
@@ -119,7 +119,7 @@ export class Redactor {
       const redactedSpan =
         filteredSpan === null
           ? this.#redactMessage(spanSchema, request, { start, end, path: noBytes })
-          : this.#redactWhole(spanSchema, filteredSpan);
+          : this.#redactBuffer(spanSchema, filteredSpan);
       if (redactedSpan !== null) changedSpans.set(row, redactedSpan);
       totalBytes += redactedSpan?.length ?? end - start;
     }
@@ -137,7 +137,7 @@ export class Redactor {
     }: { readonly changed: ReadonlyMap<number, Uint8Array>; readonly bytes: number },
   ): ExportWithSpans {
     const { spanCount, spans } = walked;
-    const packed = new Uint8Array(totalBytes);
+    const packedSpans = new Uint8Array(totalBytes);
     const createColumn = (): Uint32Array => new Uint32Array(spanCount);
     const relocatedSpans: SpanTable = {
       ...spans,
@@ -150,28 +150,28 @@ export class Redactor {
     for (let row = 0; row < spanCount; row += 1) {
       const start = spans.start[row] as number;
       const redactedSpan = changedSpans.get(row);
-      const end = putBytes(packed, offset, redactedSpan ?? request.subarray(start, spans.end[row]));
+      const end = putBytes(packedSpans, offset, redactedSpan ?? request.subarray(start, spans.end[row]));
       relocatedSpans.start[row] = offset;
       relocatedSpans.end[row] = end;
       if (redactedSpan === undefined) {
         relocatedSpans.traceIdOffset[row] = (spans.traceIdOffset[row] as number) - start + offset;
         relocatedSpans.spanIdOffset[row] = (spans.spanIdOffset[row] as number) - start + offset;
       } else {
-        this.#fields.read(packed, offset, end);
+        this.#fields.read(packedSpans, offset, end);
         relocatedSpans.traceIdOffset[row] = this.#fields.traceIdOffset;
         relocatedSpans.spanIdOffset[row] = this.#fields.spanIdOffset;
       }
       offset = end;
     }
-    return { request: packed, walked: { ...walked, spans: relocatedSpans } };
+    return { request: packedSpans, walked: { ...walked, spans: relocatedSpans } };
   }
 
-  #redactWhole(schema: MessageSchema, bytes: Uint8Array): Uint8Array {
+  #redactBuffer(schema: MessageSchema, bytes: Uint8Array): Uint8Array {
     return this.#redactMessage(schema, bytes, { start: 0, end: bytes.length, path: noBytes }) ?? bytes;
   }
 
   /** Returns the redacted message, or null if nothing changes. */
-  #redactMessage(schema: MessageSchema, bytes: Uint8Array, { start, end, path }: Range): Uint8Array | null {
+  #redactMessage(schema: MessageSchema, bytes: Uint8Array, { start, end, path }: FieldRange): Uint8Array | null {
     const mayHaveCards = this.#shouldMaskCards && mayContainCardNumber(bytes, start, end);
     if (!mayHaveCards && this.#namesToRemove.isEmpty && this.#namesToHash.isEmpty) return null;
     const fieldTable = this.#getFieldTable(schema);
@@ -210,7 +210,7 @@ export class Redactor {
   }
 
   /** `path` names the enclosing attribute, if this is an entry of a map value. */
-  #redactAttribute(bytes: Uint8Array, { start, end, path }: Range, mayHaveCards: boolean): Replacement {
+  #redactAttribute(bytes: Uint8Array, { start, end, path }: FieldRange, mayHaveCards: boolean): Replacement {
     const isPlain = isPlainKeyValue(bytes, start, end);
     // Fast path: most attributes match no rule.
     if (
@@ -254,7 +254,7 @@ export class Redactor {
     for (const { tag, value: bytes } of readFields(value)) {
       const field = tag >>> 3;
       if (field === valueFields.array) {
-        const elements = readValues(bytes, makeTag(elementField, wireTypes.bytes));
+        const elements = readFieldValues(bytes, makeTag(elementField, wireTypes.bytes));
         hashedValue = encodeBytesField(
           field,
           Buffer.concat(elements.map((element) => encodeBytesField(elementField, this.#hashAnyValue(element)))),
@@ -269,7 +269,7 @@ export class Redactor {
     const cacheKey = Buffer.from(text).toString('latin1');
     const cached = this.#hashCache.get(cacheKey);
     if (cached !== undefined) return cached;
-    const hash = Buffer.from(hashValue(this.#hashKey, text));
+    const hash = Buffer.from(computeRedactionHash(this.#hashKey, text));
     if (text.length > maxCachedValueBytes) return hash;
     if (this.#hashCache.size >= maxCachedHashes) this.#hashCache.clear();
     this.#hashCache.set(cacheKey, hash);
@@ -289,7 +289,7 @@ export class Redactor {
 
 /** Returns the value of the last occurrence of a field, or empty bytes if it is absent. */
 const findLastValue = (message: Uint8Array, field: number): Uint8Array =>
-  readValues(message, makeTag(field, wireTypes.bytes)).at(-1) ?? noBytes;
+  readFieldValues(message, makeTag(field, wireTypes.bytes)).at(-1) ?? noBytes;
 
 /** Converts a value to a string, so that 42 and "42" have the same hash. A map is hashed in its encoded form. */
 function toHashInput(field: number, bytes: Uint8Array): Uint8Array {

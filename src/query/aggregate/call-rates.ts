@@ -9,7 +9,7 @@ import {
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
-import { hasAddress } from '../../otlp/address-keys.ts';
+import { canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
@@ -127,7 +127,7 @@ export const addressGrouping: Grouping = {
   by: 'address',
   service: null,
   getSeries: ({ service, kind, to }) =>
-    kind === serverKind || hasAddress(kind)
+    kind === serverKind || canHavePeerAddress(kind)
       ? { name: service, kind: formatKind(kind), to, isCall: true }
       : { name: service, kind: 'internal', to: '', isCall: false },
 };

@@ -5,7 +5,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { overlaps, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
+import { overlapsInTime, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { SpanDeduplicator } from '../aggregate/resent-spans.ts';
 import { TraceSpanFeeder } from '../aggregate/span-histogram.ts';
@@ -157,7 +157,7 @@ export class ModelCallCounter {
   #isDuplicate({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<SpanSlice>): boolean {
     if (responseId === null) return false;
     const previousSpan = this.#spansByResponseId.get(responseId);
-    if (previousSpan !== undefined && previousSpan.name !== name && overlaps(previousSpan, { startNs, endNs }))
+    if (previousSpan !== undefined && previousSpan.name !== name && overlapsInTime(previousSpan, { startNs, endNs }))
       return true;
     if (this.#spansByResponseId.size < limits.countedSpansToldApart)
       this.#spansByResponseId.set(responseId, { name, startNs, endNs });

@@ -3,7 +3,7 @@
  * Traces without agent calls are recognized by their attributes and skipped without being decoded.
  */
 import type { TurnOverview } from '../../common/api-types.ts';
-import { type CallMetadata, readCall } from '../../otlp/agents/call.ts';
+import { type CallMetadata, readGenAiCall } from '../../otlp/agents/call.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
@@ -116,7 +116,7 @@ function* extractPrompts(
 ): Generator<void, Pick<TurnOverview, 'asked' | 'first'>, void> {
   const smallCalls = agentCalls.filter(({ slice: { start, end } }) => end - start <= maxPromptSpanBytes);
   for (const { slice } of smallCalls.filter(({ metadata }) => metadata.kind !== 'tool').slice(0, maxPromptSpans)) {
-    const messages = (readCall(decodeStoredSpan(slice))?.input ?? [])
+    const messages = (readGenAiCall(decodeStoredSpan(slice))?.input ?? [])
       .filter(({ role }) => role === 'user')
       .map(({ parts }) => parts.flatMap((part) => (part.kind === 'text' ? part.text : [])).join('\n'))
       .filter((text) => text.trim() !== '');

@@ -2,10 +2,10 @@
  * Implements each kind of leaf condition in one place: how it is formatted, how it prunes blocks by their summaries,
  * and how it matches a stored span. format-query.ts, pruning.ts and span-matcher.ts handle the boolean operators.
  */
-import { addressKeys, hasAddress } from '../../otlp/address-keys.ts';
+import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { containsMessageText } from '../../otlp/agents/message-search.ts';
-import { readScope, readSpan } from '../../otlp/read-trace.ts';
+import { decodeResourceAndScope, readSpan } from '../../otlp/read-trace.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
 import { type AttributeRanges, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
@@ -62,7 +62,7 @@ export interface ResidualPredicate {
 
 const noBytes = new Uint8Array(0);
 /** GenAI messages are in the span itself, so decoding them needs no real scope. */
-const emptyScope = readScope({ resourceBytes: noBytes, scopeBytes: noBytes });
+const emptyScope = decodeResourceAndScope({ resourceBytes: noBytes, scopeBytes: noBytes });
 
 export const conditionKinds: {
   readonly [Kind in LeafCondition['kind']]: (condition: LeafCondition & { readonly kind: Kind }) => ConditionHandler;
@@ -112,7 +112,7 @@ export const conditionKinds: {
   to: ({ test }) => ({
     format: () => `to:${formatStringTest(test)}`,
     compileForSummary: compileLabelTest(test, addressKeys, ({ kind, to = null, isOverflow }) =>
-      hasAddress(kind) ? (isOverflow === true ? null : to) : '',
+      canHavePeerAddress(kind) ? (isOverflow === true ? null : to) : '',
     ),
     compileForSpan: () => {
       const predicate = compileStringTest(test);

@@ -1,9 +1,9 @@
 /** Decodes stored spans completely, for TraceQL conditions that have no native equivalent and for responses. */
-import { readScope, readSpan, type DecodedSpan } from '../../otlp/read-trace.ts';
+import { decodeResourceAndScope, readSpan, type DecodedSpan } from '../../otlp/read-trace.ts';
 import { WireReader } from '../../otlp/wire.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 
-const decodedScopes = new WeakMap<BlockScope, ReturnType<typeof readScope>>();
+const decodedScopes = new WeakMap<BlockScope, ReturnType<typeof decodeResourceAndScope>>();
 
 /** The protobuf message is bytes[start, end). */
 export interface EncodedSpan {
@@ -22,9 +22,9 @@ export function decodeStoredSpan({ scope, bytes, start, end }: EncodedSpan): Dec
   return lastDecoded.span;
 }
 
-function decodeScopeCached(scope: BlockScope): ReturnType<typeof readScope> {
+function decodeScopeCached(scope: BlockScope): ReturnType<typeof decodeResourceAndScope> {
   let decoded = decodedScopes.get(scope);
-  if (decoded === undefined) decodedScopes.set(scope, (decoded = readScope(scope)));
+  if (decoded === undefined) decodedScopes.set(scope, (decoded = decodeResourceAndScope(scope)));
   return decoded;
 }
 

@@ -2,7 +2,7 @@
  * Translates TraceQL into native conditions (language/query.ts), so that the index can prune blocks. Invariant: a span
  * that meets an expression also meets its translation.
  */
-import { type AttributeValue, readAttribute } from '../../otlp/read-trace.ts';
+import { type AttributeValue, decodeAttributeValue } from '../../otlp/read-trace.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { hasBytesAt } from '../filter/string-predicates.ts';
@@ -284,7 +284,7 @@ function readSpanAttribute(
     // The key has an unusual encoding, so fall back to a full decode.
     if (bytes[start] !== keyTag || length >= 0x80) return findAttributeValue(decodeStoredSpan(span).attributes, name);
     if (length === key.length && hasBytesAt(key, bytes, start + 2))
-      return readAttribute(bytes, start, attributes.end[index] as number);
+      return decodeAttributeValue(bytes, start, attributes.end[index] as number);
   }
   return spanAttributeCount === null || key.length >= 0x80
     ? findAttributeValue(decodeStoredSpan(span).attributes, name)

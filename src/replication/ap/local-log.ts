@@ -22,10 +22,10 @@ import { CorruptEntryError, CorruptionError } from '../../store/storage-errors.t
 import type { RecentExportTracker } from '../../store/index/recent-exports.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import { TraceIndexer } from '../../store/index/trace-indexer.ts';
-import { BlockLog, type Pin } from '../../store/log/block-log.ts';
+import { BlockLog, type LogPin } from '../../store/log/block-log.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import { decodeEntry, findHashError, hashPayload, getPosition, sealEntry } from '../../store/log/entry.ts';
-import { entriesEnd, entryKey, parseEntryKey } from '../../store/log/log-keys.ts';
+import { entriesEndKey, entryKey, parseEntryKey } from '../../store/log/log-keys.ts';
 import { TrimmedEntryDeleter } from '../maintenance/trimmed-entry-deleter.ts';
 
 /** The directory names of the local log and its index, within the data directory. */
@@ -144,7 +144,7 @@ export class LocalLog {
 
   /** Whether the files of the local log contain no data from the blocks up to `blockIndex`. */
   isPurgedThrough(blockIndex: LogIndex): boolean {
-    return this.#log.compactor.hasDeletedTo(blockIndex) && this.#index.hasDeletedThrough(blockIndex);
+    return this.#log.compactor.hasDeletedThrough(blockIndex) && this.#index.hasDeletedThrough(blockIndex);
   }
 
   /**
@@ -186,12 +186,12 @@ export class LocalLog {
       .finally(() => {
         this.#flushing = null;
         // An entry may have been staged while the last write was finishing.
-        if (this.#log.hasStaged && !this.#stopped) this.#flush();
+        if (this.#log.hasStagedWrites && !this.#stopped) this.#flush();
       });
   }
 
   async #writeStaged(): Promise<void> {
-    while (this.#log.hasStaged && !this.#stopped) {
+    while (this.#log.hasStagedWrites && !this.#stopped) {
       const { position } = await this.#log.flush();
       while (this.#pendingWrites[0] !== undefined && this.#pendingWrites[0].entry.index <= position.index) {
         const { entry, onSynced } = this.#pendingWrites[0];
@@ -219,7 +219,7 @@ export class LocalLog {
   }
 
   /** Keeps the entries readable. See `BlockLog.pin`. */
-  pin(): Pin {
+  pin(): LogPin {
     return this.#log.pin();
   }
 
@@ -266,7 +266,7 @@ export class LocalLog {
 
   /** Called a few times per second. */
   poll(): void {
-    if (this.#log.compactor.hasTrimmed) this.#deleter.wake();
+    if (this.#log.compactor.hasTrimmedEntries) this.#deleter.wake();
     void this.#index.maybeFlush();
   }
 
@@ -298,7 +298,7 @@ function rethrowWithRecoveryHint(error: unknown): never {
  */
 export async function openLocalBlockLog(kvStore: KeyValueStore): Promise<BlockLog> {
   const tail = await findNewestIntactEntry(kvStore);
-  return BlockLog.open({ keyValue: kvStore, durableTail: tail && { tail, commit: tail.index } });
+  return BlockLog.open({ kvStore, durableTail: tail && { tail, commit: tail.index } });
 }
 
 /**
@@ -306,7 +306,7 @@ export async function openLocalBlockLog(kvStore: KeyValueStore): Promise<BlockLo
  * the log.
  */
 async function findNewestIntactEntry(kvStore: KeyValueStore): Promise<LogPosition | null> {
-  const keys = await kvStore.keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: maxScannedEntries });
+  const keys = await kvStore.keys({ gte: entryKey(0), lt: entriesEndKey, reverse: true, limit: maxScannedEntries });
   for (const key of keys) {
     const index = parseEntryKey(key);
     const record = index === null ? undefined : await kvStore.get(key).catch(() => undefined);

@@ -14,7 +14,7 @@ import type { Replica } from '../replica/replica.ts';
 import { toLocalBlockOrigin, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
+import { type LogMetadataTracker, isApMode } from '../../store/log/log-metadata.ts';
 import { noUnreplicatedSpans, type UnreplicatedSpans } from '../transport/transport.ts';
 import { LocalLogReplicator } from './local-log-replicator.ts';
 import { LocalLog } from './local-log.ts';
@@ -124,12 +124,12 @@ export class LocalWriteService implements LogConsumer {
 
   /** The mode in which this node acknowledges. It comes from the hard state, so it survives a crash (rule H6). */
   get mode(): Mode {
-    return isAp(this.#options.hardState.state ?? { modeEpoch: 0 }) ? 'ap' : 'cp';
+    return isApMode(this.#options.hardState.state ?? { modeEpoch: 0 }) ? 'ap' : 'cp';
   }
 
   /** The mode according to the applied log. */
   get appliedMode(): Mode {
-    return isAp(this.#options.metadata.current) ? 'ap' : 'cp';
+    return isApMode(this.#options.metadata.current) ? 'ap' : 'cp';
   }
 
   /**
@@ -140,7 +140,7 @@ export class LocalWriteService implements LogConsumer {
   get canAckLocally(): boolean {
     const { metadata, hardState, platform, self } = this.#options;
     const { modeEpoch } = metadata.current;
-    if (this.#replicator === null || this.#isShuttingDown || this.#stopped || !isAp({ modeEpoch })) return false;
+    if (this.#replicator === null || this.#isShuttingDown || this.#stopped || !isApMode({ modeEpoch })) return false;
     if (hardState.state?.modeEpoch !== modeEpoch || platform.clock.monotonicMs() < this.#pausedUntilMs) return false;
     const status = this.#replica?.status;
     if (status === undefined || status.lostTail !== null) return false;
@@ -287,7 +287,7 @@ export class LocalWriteService implements LogConsumer {
     if (isPaused && replica.status.leader === null) this.pauseLocalAcks();
     this.#trimLocalLog(localLog, replicator, replica);
     // An idle Raft log does not write the hard state, but a pending trim has to wait for such a write.
-    const { own: recordedEnd = null } = this.#options.hardState.requested ?? {};
+    const { own: recordedEnd = null } = this.#options.hardState.requestedState ?? {};
     if (this.#pendingTrim !== null || localLog.end.index > (recordedEnd?.index ?? 0)) replica.saveHardState();
   }
 

@@ -120,7 +120,7 @@ export class ExpiryCoordinator {
   poll(): void {
     const { log, index, retention } = this.#options;
     // Entries become deletable when the log is trimmed, or when a reader that had pinned trimmed entries finishes.
-    if (log.compactor.hasTrimmed) this.#deleter.wake();
+    if (log.compactor.hasTrimmedEntries) this.#deleter.wake();
     const isLeader = this.#replica?.status.role === 'leader';
     const expiredMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
     this.#clockGuard.update(this.#now, isLeader ? { expiredMs } : null);

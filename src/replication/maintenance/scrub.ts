@@ -24,7 +24,7 @@ import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 export interface ScrubberOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly log: Pick<BlockLog, 'base'>;
-  readonly logReader: Pick<LogReader, 'readStored'>;
+  readonly logReader: Pick<LogReader, 'readStoredEntry'>;
   /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
   readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
   readonly logger: Logger;
@@ -120,7 +120,7 @@ export class Scrubber {
   async #checkEntry(index: LogIndex): Promise<number> {
     const { logReader, log, logger } = this.#options;
     try {
-      const entry = await logReader.readStored(index);
+      const entry = await logReader.readStoredEntry(index);
       if (entry === null || this.#stopped) return 0;
       this.#entryCount += 1;
       this.#bytes += entry.payload.length;

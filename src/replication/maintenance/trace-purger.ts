@@ -32,10 +32,15 @@ export interface TracePurgerOptions {
   readonly log: Pick<BlockLog, 'base'> & {
     readonly compactor: Pick<
       LogCompactor,
-      'hasDeletedTo' | 'hasReplaced' | 'compactReplaced' | 'compactRange' | 'readPurgeRecord' | 'writePurgeRecord'
+      | 'hasDeletedThrough'
+      | 'hasReplacedEntries'
+      | 'compactReplacedEntries'
+      | 'compactRange'
+      | 'readPurgeRecord'
+      | 'writePurgeRecord'
     >;
   };
-  readonly logReader: Pick<LogReader, 'readStored' | 'rewrite'>;
+  readonly logReader: Pick<LogReader, 'readStoredEntry' | 'rewrite'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDroppedWindows'>;
   readonly tombstones: TombstoneSet;
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
@@ -96,7 +101,7 @@ export class TracePurger {
 
   get state(): PurgeState {
     const { log, unpurgedBlocks } = this.#options;
-    return unpurgedBlocks.isEmpty && !log.compactor.hasReplaced ? this.#state : unpurgedState;
+    return unpurgedBlocks.isEmpty && !log.compactor.hasReplacedEntries ? this.#state : unpurgedState;
   }
 
   /** Called several times per second. */
@@ -162,11 +167,11 @@ export class TracePurger {
     const [failure] = failedBlocks.values();
     if (failure !== undefined) throw failure;
     // Truncated entries can also contain deleted traces.
-    await log.compactor.compactReplaced();
+    await log.compactor.compactReplacedEntries();
     const pendingRemoval = this.#pendingRemoval;
     if (
       !isIndexComplete ||
-      !log.compactor.hasDeletedTo(pendingRemoval.baseIndex) ||
+      !log.compactor.hasDeletedThrough(pendingRemoval.baseIndex) ||
       !localLog.isPurgedThrough(pendingRemoval.localLogEndIndex)
     )
       return;
@@ -222,7 +227,7 @@ export class TracePurger {
 
   async #rewrite(block: LogIndex): Promise<void> {
     const { logReader, tombstones, platform } = this.#options;
-    const entry = await logReader.readStored(block);
+    const entry = await logReader.readStoredEntry(block);
     if (entry === null) throw new Error(`entry ${block} is not on the disk yet`);
     const { newestIndex } = tombstones;
     const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));

@@ -14,7 +14,7 @@ import type { LogCompactor } from '../../store/log/log-compactor.ts';
 export interface TrimmedEntryDeleterOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly compactor: Pick<LogCompactor, 'deleteTrimmed'>;
+  readonly compactor: Pick<LogCompactor, 'deleteTrimmedEntries'>;
   /** Whether disk space is low. */
   readonly isLowOnSpace: () => boolean;
   /** Stops the node after a failed write (rule A5). */
@@ -58,7 +58,7 @@ export class TrimmedEntryDeleter {
     while (this.#hasPendingWork && !this.#stopped) {
       this.#hasPendingWork = false;
       const startMs = clock.monotonicMs();
-      const deletedCount = await compactor.deleteTrimmed();
+      const deletedCount = await compactor.deleteTrimmedEntries();
       if (deletedCount === 0) continue;
       this.#hasPendingWork = true;
       if (this.#stopped || isLowOnSpace()) continue;

@@ -7,7 +7,7 @@ import { minFormatLevelForApMode } from '../../raft/format-level.ts';
 import type { Mode } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
+import { type LogMetadataTracker, isApMode } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { ModeChange, ModeChangeResult } from '../transport/transport.ts';
 import type { LeaderRequestRouter } from './leader-requests.ts';
@@ -67,7 +67,7 @@ export class ModeSwitch {
     const { replica, metadata, logger } = this.#options;
     if (replica.status.role !== 'leader') return noLeaderResult;
     const { modeEpoch: epoch } = metadata.current;
-    const currentMode: Mode = isAp(metadata.current) ? 'ap' : 'cp';
+    const currentMode: Mode = isApMode(metadata.current) ? 'ap' : 'cp';
     if (expectedEpoch !== null && expectedEpoch !== epoch)
       return {
         outcome: 'refused',

@@ -17,7 +17,7 @@ import type { LogReader } from '../../store/log/log-reader.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 
 export interface AppendSenderOptions {
-  readonly log: Pick<BlockLog, 'getCached'>;
+  readonly log: Pick<BlockLog, 'getCachedEntries'>;
   readonly logReader: Pick<LogReader, 'tryReadRange' | 'getRepairError'>;
   readonly logger: Logger;
   readonly core: Pick<Raft, 'role' | 'term' | 'reportUnreachable'>;
@@ -50,7 +50,7 @@ export class AppendSender {
 
   #getCached(range: AppendRange): readonly Entry[] | null {
     if (range.lastIndex === range.previousIndex) return [];
-    return this.#options.log.getCached(asIndex(range.previousIndex + 1), range.lastIndex);
+    return this.#options.log.getCachedEntries(asIndex(range.previousIndex + 1), range.lastIndex);
   }
 
   /**

@@ -94,7 +94,8 @@ export class Applier {
     const first = asIndex(this.#applied + 1);
     const last = asIndex(Math.min(this.#core.commit, this.#applied + limits.appendEntriesMax));
     try {
-      const entries = log.getCached(first, last) ?? (await logReader.readRange(first, last, limits.appendBytesMax));
+      const entries =
+        log.getCachedEntries(first, last) ?? (await logReader.readRange(first, last, limits.appendBytesMax));
       if (this.#deps.isStopped()) return;
       for (const entry of entries) this.#applyEntry(entry);
     } catch (error) {
@@ -108,7 +109,7 @@ export class Applier {
    * records that mode (rule H6 in docs/protocol.md).
    */
   #persistMode(): void {
-    if (this.#deps.metadata.current.modeEpoch > (this.#deps.hardState.requested?.modeEpoch ?? 0))
+    if (this.#deps.metadata.current.modeEpoch > (this.#deps.hardState.requestedState?.modeEpoch ?? 0))
       this.#deps.saveHardState();
   }
 
@@ -117,8 +118,8 @@ export class Applier {
    * nodes may have committed the tombstone before it is durable on this one.
    */
   persistTombstoneCommit(): void {
-    const { requested } = this.#deps.hardState;
-    if (this.#lastTombstoneIndex > (requested?.commit ?? 0) && this.#core.durable >= this.#lastTombstoneIndex)
+    const { requestedState } = this.#deps.hardState;
+    if (this.#lastTombstoneIndex > (requestedState?.commit ?? 0) && this.#core.durable >= this.#lastTombstoneIndex)
       this.#deps.saveHardState();
   }
 

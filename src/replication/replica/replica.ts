@@ -141,7 +141,7 @@ export class Replica {
     await replica.#writeHardState();
     // A faulty disk can lose the base record of a trim that the consumers have already applied. That trim entry would
     // never be replayed, so apply it again here (rule F1).
-    const trim = options.log.opened.trims.findLast(({ index }) => index <= applied);
+    const trim = options.log.recoveryResult.trims.findLast(({ index }) => index <= applied);
     if (trim !== undefined) replica.#core.trimTo(decodeTrim(trim.payload));
     replica.#scheduleTick();
     replica.#wake();
@@ -361,7 +361,7 @@ export class Replica {
     for (const write of ready.writes) this.#options.log.stage(write);
     if (ready.writes.length > 0) this.writeLatency.recordQueued();
     // Check even without new writes, because one may have been staged while the last flush was finishing.
-    if (this.#options.log.hasStaged)
+    if (this.#options.log.hasStagedWrites)
       this.#flushing ??= this.#flush()
         .catch(this.#fatal)
         .finally(() => {
@@ -372,7 +372,7 @@ export class Replica {
 
   /** Writes the log in batches, each followed by a hard state that records the new durable tail. */
   async #flush(): Promise<void> {
-    while (this.#options.log.hasStaged && !this.#stopped) {
+    while (this.#options.log.hasStagedWrites && !this.#stopped) {
       // Record the format level before writing entries of that level. Startup reads the hard state first, so an old
       // binary exits before it encounters entries that it cannot read (rule B4).
       if (!this.#isFormatLevelRecorded) {
@@ -419,7 +419,7 @@ export class Replica {
     const committedConfiguration = this.#core.configurationAsOf(commit);
     // Write the configuration even if the base contains it, because the base may not be durable yet. Never write an
     // older configuration than that of a write in progress.
-    const recordedConfiguration = hardState.requested?.configuration ?? null;
+    const recordedConfiguration = hardState.requestedState?.configuration ?? null;
     const isNewer =
       committedConfiguration.index <= commit && committedConfiguration.index > (recordedConfiguration?.index ?? 0);
     return hardState.write({

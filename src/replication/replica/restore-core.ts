@@ -11,7 +11,7 @@ import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
 import { computeEntryHash, hashPayload } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
-import type { OpenedLog } from '../../store/log/log-recovery.ts';
+import type { LogRecoveryResult } from '../../store/log/log-recovery.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
 /** `applied` is the last entry that all consumers have applied. */
@@ -31,8 +31,8 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
       base,
       last: log.last,
       runs: options.termRuns,
-      configurations: restoreConfigurations(base, state, log.opened),
-      formatLevel: restoreFormatLevel(base, state, log.opened),
+      configurations: restoreConfigurations(base, state, log.recoveryResult),
+      formatLevel: restoreFormatLevel(base, state, log.recoveryResult),
       commit: hasTail ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
     },
     lostTail: hasTail ? null : state.promised,
@@ -65,7 +65,11 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
  * Returns the configurations that may be in effect: the newest one known to be committed, and all later ones in the
  * log.
  */
-function restoreConfigurations(base: BaseRecord, state: HardState, openedLog: OpenedLog): IndexedConfiguration[] {
+function restoreConfigurations(
+  base: BaseRecord,
+  state: HardState,
+  openedLog: LogRecoveryResult,
+): IndexedConfiguration[] {
   const { configuration, configurationIndex } = base;
   const recorded = state.configuration;
   const committed =
@@ -79,7 +83,11 @@ function restoreConfigurations(base: BaseRecord, state: HardState, openedLog: Op
 }
 
 /** Returns the format level that is known to be committed, and the entries that may have raised it since. */
-function restoreFormatLevel(base: BaseRecord, state: HardState, { formatLevelEntries }: OpenedLog): StoredFormatLevel {
+function restoreFormatLevel(
+  base: BaseRecord,
+  state: HardState,
+  { formatLevelEntries }: LogRecoveryResult,
+): StoredFormatLevel {
   return {
     level: Math.max(base.formatLevel, state.formatLevel),
     written: Math.max(base.formatLevel, state.formatLevelWritten),

@@ -152,7 +152,7 @@ export class DeletionService {
     const { replica, metadata } = this.#node.requireGroup();
     await replica.linearize();
     const { erased: newestTombstone } = metadata.current;
-    return newestTombstone === undefined ? [] : this.#node.context.tombstoneJournal.loadUpTo(newestTombstone);
+    return newestTombstone === undefined ? [] : this.#node.context.tombstoneJournal.loadThrough(newestTombstone);
   }
 
   /**
@@ -210,7 +210,7 @@ export class DeletionService {
     const { tombstoneJournal } = this.#node.context;
     const { erased: newestTombstone } = metadata.current;
     if (newestTombstone !== undefined && !tombstoneJournal.hasLoaded(newestTombstone)) {
-      void tombstoneJournal.loadUpTo(newestTombstone).catch(() => undefined);
+      void tombstoneJournal.loadThrough(newestTombstone).catch(() => undefined);
       return null;
     }
     return tombstoneJournal.entries.filter((part) => part.deletion === deletionNumber).map(({ traceIds }) => traceIds);
@@ -225,7 +225,7 @@ export class DeletionService {
     const archive = getArchiveState(group.metadata.current, log.clusterId);
     if (archive === null) return [];
     if (archiveJournal.hasLoaded(archive)) return archiveJournal.holds;
-    void archiveJournal.loadUpTo(archive).catch(() => undefined);
+    void archiveJournal.loadThrough(archive).catch(() => undefined);
     return null;
   }
 

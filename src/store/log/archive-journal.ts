@@ -8,7 +8,7 @@ import { type JournalChain, readJournalChain } from './journal-chain.ts';
 
 export type JournalEntry = ArchiveRecord & { readonly index: LogIndex };
 
-/** The heads of the file chain and the holds chain. */
+/** The heads of the journal's two hash chains: `previous` for files, and `holds` for legal holds. */
 export type JournalLinks = Pick<ArchiveRecord, 'previous' | 'holds'>;
 
 const noEntry: EntryRef = { index: emptyLog.index, hash: emptyLog.hash };
@@ -22,8 +22,8 @@ export class ArchiveJournal {
   #holdsEntries: readonly HoldsEntry[] = [];
   #holds: readonly Hold[] = [];
   #links: JournalLinks = { previous: noEntry };
-  #newest: ArchiveState['newest'] | null = null;
-  #loading: Promise<void> | null = null;
+  #newestRef: ArchiveState['newest'] | null = null;
+  #activeLoad: Promise<void> | null = null;
 
   constructor(options: JournalEntryFetcherOptions) {
     this.#log = options.log;
@@ -48,17 +48,17 @@ export class ArchiveJournal {
   }
 
   hasLoaded({ newest }: ArchiveState): boolean {
-    return this.#newest?.index === newest.index;
+    return this.#newestRef?.index === newest.index;
   }
 
   /**
-   * Returns the entries up to at least `target`. Rejects with `unavailable` if an entry is missing locally and no
-   * connected node has it.
+   * Loads and returns the entries through at least `target`. Rejects with `unavailable` if an entry is missing locally
+   * and no connected node has it.
    */
-  async loadUpTo(target: ArchiveState): Promise<readonly JournalEntry[]> {
-    while (!this.hasLoaded(target) && (this.#newest?.index ?? 0) < target.newest.index) {
-      this.#loading ??= this.#load(target).finally(() => (this.#loading = null));
-      await this.#loading;
+  async loadThrough(target: ArchiveState): Promise<readonly JournalEntry[]> {
+    while (!this.hasLoaded(target) && (this.#newestRef?.index ?? 0) < target.newest.index) {
+      this.#activeLoad ??= this.#load(target).finally(() => (this.#activeLoad = null));
+      await this.#activeLoad;
     }
     return this.#entries;
   }
@@ -75,29 +75,29 @@ export class ArchiveJournal {
     if (holdsEntries !== this.#holdsEntries) this.#holds = replayHolds(holdsEntries);
     this.#holdsEntries = holdsEntries;
     this.#links = { previous, ...(holdsHead === undefined ? {} : { holds: holdsHead }) };
-    this.#newest = newest;
+    this.#newestRef = newest;
   }
 
   async #readRecord(ref: EntryRef): Promise<JournalEntry> {
-    return { ...decodeArchiveRecord((await this.#fetcher.find(ref)).payload), index: ref.index };
+    return { ...decodeArchiveRecord((await this.#fetcher.fetch(ref)).payload), index: ref.index };
   }
 
   /**
-   * Returns a chain from its start up to `last`. A snapshot of the holds starts a new chain, as does a journal that
-   * could not be inherited.
+   * Returns a hash chain from its start through `last`. A new chain starts at each snapshot of the holds, and when a
+   * previous cluster's journal could not be inherited.
    */
   async #readChain<Link extends JournalEntry>(
     last: EntryRef | undefined,
-    loaded: readonly Link[],
+    loadedLinks: readonly Link[],
     getPrevious: (entry: Link) => EntryRef | undefined,
   ): Promise<readonly Link[]> {
     const { links, stoppedAt } = await walkHashChain(last, {
       read: (ref) => this.#readRecord(ref) as Promise<Link>,
       getPrevious,
-      isKnown: ({ index }) => index === loaded.at(-1)?.index,
+      isKnown: ({ index }) => index === loadedLinks.at(-1)?.index,
     });
     if (stoppedAt === null) return links;
-    return links.length === 0 ? loaded : [...loaded, ...links];
+    return links.length === 0 ? loadedLinks : [...loadedLinks, ...links];
   }
 
   /** Deletes the copies of `holds` entries that the newest snapshot has superseded. */
@@ -105,7 +105,7 @@ export class ArchiveJournal {
     const [previousSnapshot] = this.#holdsEntries;
     if (snapshot === undefined || snapshot.index === previousSnapshot?.index) return;
     const retainedIndexes = new Set(entries.map(({ index }) => index));
-    // Copies that precede the journal belong to a previous cluster, and `findAbandoned` needs them.
+    // Copies that precede the journal belong to a previous cluster, and `findAbandonedJournal` needs them.
     await this.#log.journal.deleteArchiveRange(
       previousSnapshot?.index ?? entries[0]?.index ?? emptyLog.index,
       snapshot.index,
@@ -116,30 +116,35 @@ export class ArchiveJournal {
   /** Returns the exact payload bytes of `entries`. */
   async readPayloads(): Promise<readonly Uint8Array[]> {
     const { links } = await walkHashChain(this.#links.previous, {
-      read: (ref) => this.#fetcher.find(ref),
+      read: (ref) => this.#fetcher.fetch(ref),
       getPrevious: ({ payload }) => decodeArchiveRecord(payload).previous,
     });
     return links.map(({ payload }) => payload);
   }
 
-  /** Returns the stored entries up to `target`, including `holds` entries. Rejects like `loadUpTo`. */
+  /**
+   * Returns the stored entries through `target`, including `holds` entries. Rejects with `unavailable` if an entry
+   * cannot be fetched.
+   */
   async readChain(target: ArchiveState): Promise<JournalChain> {
-    await this.loadUpTo(target);
+    await this.loadThrough(target);
     // Loading a newer snapshot of the holds deletes the older copies, so start from the newest loaded entry.
-    return readJournalChain(await this.#fetcher.find(this.#newest ?? target.newest), (ref) => this.#fetcher.find(ref));
+    return readJournalChain(await this.#fetcher.fetch(this.#newestRef ?? target.newest), (ref) =>
+      this.#fetcher.fetch(ref),
+    );
   }
 
   /**
    * Returns a previous cluster's journal that is still on this disk but that the current journal does not continue, as
    * after a recovery by Quorate 0.6.0 or older. Returns null if there is none.
    */
-  async findAbandoned(): Promise<JournalChain | null> {
-    const [first] = this.#entries;
-    if (first?.what !== 'begin' || this.#entries.some(({ what }) => what === 'taken-over')) return null;
-    const index = await this.#log.journal.findNewestArchiveIndex(first.index);
-    const newest = index === null ? null : await this.#log.journal.read(index);
-    if (newest === null || decodeArchiveRecord(newest.payload).epoch === first.epoch) return null;
-    return readJournalChain(newest, (ref) => this.#log.journal.read(ref.index));
+  async findAbandonedJournal(): Promise<JournalChain | null> {
+    const [firstEntry] = this.#entries;
+    if (firstEntry?.what !== 'begin' || this.#entries.some(({ what }) => what === 'taken-over')) return null;
+    const index = await this.#log.journal.findNewestArchiveIndex(firstEntry.index);
+    const newestEntry = index === null ? null : await this.#log.journal.read(index);
+    if (newestEntry === null || decodeArchiveRecord(newestEntry.payload).epoch === firstEntry.epoch) return null;
+    return readJournalChain(newestEntry, (ref) => this.#log.journal.read(ref.index));
   }
 
   /** Handles an entry from a peer. */

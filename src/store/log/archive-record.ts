@@ -21,7 +21,7 @@ import {
   boolean,
 } from '../shape.ts';
 
-/** One Parquet file and its filter. */
+/** One Parquet file, and the filter file that lets a trace lookup skip it. */
 export interface ArchivedFile {
   /**
    * For example `keep=30d/date=2026-12-17/687f40c2-000000051870`, which ends with the cluster epoch and `first`. The
@@ -29,8 +29,8 @@ export interface ArchivedFile {
    */
   readonly name: string;
   /**
-   * The file contains spans from the entries [first, last]: all of them, or those that match one --archive-keep rule.
-   * Both indexes are 0 for a file adopted from another cluster's log.
+   * The file contains spans from the entries [first, last]: either all of their spans, or those that match one
+   * --archive-keep rule. Both indexes are 0 for a file adopted from another cluster's log.
    */
   readonly first: LogIndex;
   readonly last: LogIndex;
@@ -47,13 +47,13 @@ export interface ArchivedFile {
   readonly sha256: string;
   readonly filterSha256: string;
   /**
-   * The file is purged of all traces deleted up to this entry; 0 if there were no deletions when it was written. A
-   * later `clean` record can extend this guarantee.
+   * The file is purged of all traces deleted through this log index; 0 if there were no deletions when the file was
+   * written. A later `clean` record can extend this guarantee.
    */
   readonly cleanTo: LogIndex;
   /**
-   * The Merkle tree over the file's traces (src/archive/proofs/). The leaves are stored at the end of the filter, and
-   * deleted traces keep their leaves. Absent if the file has no proofs.
+   * The Merkle tree over the file's traces (src/archive/proofs/). The leaves are stored at the end of the filter file,
+   * and deleted traces keep their leaves. Absent if the file has no proofs.
    */
   readonly tree?: MerkleTreeHead;
 }
@@ -94,6 +94,7 @@ export interface KeepRule {
  * make the same decisions.
  */
 export interface ArchiveSettings {
+  /** The archiving interval. */
   readonly everyMs: number;
   /** If empty, all traces are kept indefinitely. */
   readonly keep: readonly KeepRule[];
@@ -142,7 +143,7 @@ const commonFields = {
   previous: entryRef,
   /** The previous `holds` entry. Absent if there is none, or if this entry is a snapshot of all holds. */
   holds: optional(entryRef),
-  /** The log is archived up to this index. */
+  /** The log is archived through this index. */
   to: logIndex,
   /** The settings for files that start after this entry. */
   settings,
@@ -152,13 +153,14 @@ const commonFields = {
 const archiveRecord = variants(
   'what',
   {
-    /** From this entry on, no entry expires before it is archived. */
+    /** Archiving starts. From this entry on, no entry expires before it is archived. */
     begin: {},
     /** The spans of the entries [first, to] are in `files`, which is empty if those entries have no spans. */
     files: { first: logIndex, files: list(archivedFile) },
     /**
-     * The files in `names` were rewritten as `files`, without deleted traces. Every file up to this entry is now purged
-     * of the deletions up to `cleanTo`, including files that contained none of the traces.
+     * Records a purge: the files in `names` were rewritten as `files`, without the deleted traces. Every file listed so
+     * far is now purged of the deletions through the log index `cleanTo`, including files that contained none of the
+     * traces.
      */
     clean: { names: list(string), files: list(archivedFile), cleanTo: logIndex, atMs: wholeNumber },
     /**
@@ -167,8 +169,9 @@ const archiveRecord = variants(
      */
     expire: { names: list(string), held: list(archivedFile) },
     /**
-     * Changes to the legal holds. `holdsBack` is true if log entries must be archived before they expire. It repeats
-     * the previous value, because a hold can be released after archiving has stopped.
+     * Changes to the legal holds. `holdsBack` is unrelated to legal holds: it is true if log entries must be archived
+     * before they expire. The record repeats its previous value, because a hold can be released after archiving has
+     * stopped.
      */
     holds: {
       added: list(storedHold),

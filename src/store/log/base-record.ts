@@ -1,8 +1,9 @@
 /**
  * The record that precedes the first entry: the cluster ID, the position at which the log starts, and the configuration
- * at that position (rule E1 in docs/protocol.md). Bootstrap writes it with the empty position, and every trim replaces
- * it. Its configuration is never newer than its position: pairing the current members with an old index would take a
- * follower back through old configurations. The field `facts` holds the log metadata.
+ * at that position (rule E1 in docs/protocol.md). Bootstrap writes the record with the empty position, and every trim
+ * replaces it. Its configuration is never newer than its position: if the current members were paired with an old
+ * index, a follower that replayed the log would revert to older configurations. The field `facts` holds the log
+ * metadata.
  */
 import type { LogBase } from '../../raft/types.ts';
 import { supportedFormatLevels } from '../../raft/format-level.ts';

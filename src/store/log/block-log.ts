@@ -2,13 +2,13 @@
  * The Raft log, stored in the key-value store `log`. It is the only authoritative copy of the data on a node.
  * Invariants:
  *
- *   base.index <= last.index,  written <= last.index,  durable base <= base
+ *   base.index <= last.index,  writtenIndex <= last.index,  durableBase <= base.index
  *
  * - `last` is the end of the log that the Raft core has accepted, and `durable` is the end on disk. Staged writes make
- *   up the difference. The disk matches the accepted log up to `written`.
- * - A new base is staged like any other write, whether it trims the log or replaces it. Entries at or below the base
- *   are treated as gone as soon as it is staged. `LogCompactor` deletes them once the base is durable and no reader
- *   needs them (rules E1 and D3 in docs/protocol.md).
+ *   up the difference. The disk matches the accepted log through `writtenIndex`.
+ * - The base is the position that precedes the first entry. A new base is staged like any other write, whether it trims
+ *   the log or replaces it. Entries at or below the base are treated as gone as soon as it is staged. `LogCompactor`
+ *   deletes them once the base is durable and no reader needs them (rules E1 and D3 in docs/protocol.md).
  * - A write error is permanent: every later call fails, and nothing is retried (rule A5).
  * - A missing or corrupt entry inside the log causes a `CorruptEntryError`, never an empty result. `repair` restores
  *   the entry.
@@ -37,19 +37,19 @@ import { CorruptEntryError, CorruptionError } from '../storage-errors.ts';
 import { encodeEntry, findHashError, getPosition, verifyEntry } from './entry.ts';
 import { EntryCache } from './entry-cache.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { baseKey, entriesEnd, entryKey } from './log-keys.ts';
-import { deleteEntriesAbove, type OpenedLog, recoverLog } from './log-recovery.ts';
+import { baseKey, entriesEndKey, entryKey } from './log-keys.ts';
+import { deleteEntriesAbove, type LogRecoveryResult, recoverLog } from './log-recovery.ts';
 import { isBaseWrite, StagedWrites } from './staged-writes.ts';
 import type { DurableTail } from './verified-tail.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
 import { findTermRuns } from './term-runs.ts';
 import { JournalStore } from './journal-store.ts';
-import { assertChained, encodeBatch, createBatchReplacedMarkers } from './log-batch.ts';
+import { assertBatchExtendsChain, encodeBatch, createBatchReplacedMarkers } from './log-batch.ts';
 import { LogCompactor } from './log-compactor.ts';
 import { decodeStoredEntry, LogStorage } from './log-storage.ts';
 
 /** Keeps the entries above `base` readable, even if the log is trimmed while the pin is held (rule D3). */
-export interface Pin {
+export interface LogPin {
   readonly base: LogIndex;
   /** Idempotent. */
   release(): void;
@@ -58,7 +58,9 @@ export interface Pin {
 export interface FlushResult {
   /** The last entry on disk after the flush. */
   readonly position: LogPosition;
-  /** The newest write that is at least partly on disk, including its truncation. */
+  /**
+   * The sequence number of the newest write that is at least partly on disk. Any truncation in that write is durable.
+   */
   readonly sequence: number;
 }
 
@@ -68,7 +70,7 @@ export class NotInLogError extends Error {
 }
 
 interface BlockLogOptions {
-  readonly keyValue: KeyValueStore;
+  readonly kvStore: KeyValueStore;
   /**
    * The tail and commit index from the hard state. If given, corrupt committed entries become holes (see
    * `VerifiedTail`).
@@ -81,10 +83,10 @@ interface BlockLogOptions {
   readonly maxBatchBytes?: number;
 }
 
-const emptyOpenedLog: OpenedLog = {
+const emptyRecoveryResult: LogRecoveryResult = {
   verifiedEnd: emptyLog,
   timeMs: 0,
-  dropped: 0,
+  droppedCount: 0,
   reason: null,
   holes: [],
   configurations: [],
@@ -98,18 +100,18 @@ export class BlockLog {
   readonly #storage: LogStorage;
   readonly #options: Required<BlockLogOptions>;
   #base: BaseRecord | null = null;
-  #opened = emptyOpenedLog;
+  #recoveryResult = emptyRecoveryResult;
   #cache = new EntryCache(emptyLog.index, 0);
-  #last: LogPosition = emptyLog;
+  #lastPosition: LogPosition = emptyLog;
   #lastTimeMs = 0;
-  #durable: LogPosition = emptyLog;
+  #durablePosition: LogPosition = emptyLog;
   /** The entries on disk match the accepted log up to this index. */
-  #written: LogIndex = emptyLog.index;
-  readonly #staged = new StagedWrites();
+  #writtenIndex: LogIndex = emptyLog.index;
+  readonly #stagedWrites = new StagedWrites();
   #isFlushing = false;
   /** The position in the base record on disk. */
   #durableBase: LogPosition = emptyLog;
-  readonly #pins = new Set<Pin>();
+  readonly #pins = new Set<LogPin>();
   /** The index that `repair` is currently writing. */
   #repairingIndex: LogIndex | null = null;
   /** Resolves when the repair write in flight, if any, has finished. */
@@ -118,7 +120,7 @@ export class BlockLog {
   #truncationCount = 0;
 
   private constructor(options: BlockLogOptions) {
-    this.#storage = new LogStorage(options.keyValue);
+    this.#storage = new LogStorage(options.kvStore);
     this.journal = new JournalStore(this.#storage);
     this.compactor = new LogCompactor({
       storage: this.#storage,
@@ -136,10 +138,10 @@ export class BlockLog {
   }
 
   /**
-   * Opens the log and deletes any entries after its verified end, which `opened` reports. Everything read here is
-   * durable, because LevelDB syncs what it replays. `base` is null if the log was never bootstrapped, or if its base
-   * record is corrupt or missing; in that case `opened.reason` is set and no entry is modified. Throws
-   * `UnsupportedFormatError` if a newer version wrote the log.
+   * Opens the log and deletes any entries after its verified end; `recoveryResult` reports the outcome. Everything read
+   * here is durable, because LevelDB syncs the data that it replays. `base` is null if the log was never bootstrapped,
+   * or if its base record is corrupt or missing; in the latter case `recoveryResult.reason` is set and no entry is
+   * modified. Throws `UnsupportedFormatError` if a newer version wrote the log.
    */
   static async open(options: BlockLogOptions): Promise<BlockLog> {
     const log = new BlockLog(options);
@@ -148,11 +150,11 @@ export class BlockLog {
   }
 
   async #open(): Promise<void> {
-    const record = await this.#storage.keyValue.get(baseKey);
+    const record = await this.#storage.kvStore.get(baseKey);
     if (record === undefined) {
-      const [orphanKey] = await this.#storage.keyValue.keys({ gte: entryKey(0), lt: entriesEnd, limit: 1 });
-      this.#opened = {
-        ...emptyOpenedLog,
+      const [orphanKey] = await this.#storage.kvStore.keys({ gte: entryKey(0), lt: entriesEndKey, limit: 1 });
+      this.#recoveryResult = {
+        ...emptyRecoveryResult,
         reason: orphanKey === undefined ? null : 'the base record of the log is missing',
       };
       return;
@@ -161,41 +163,44 @@ export class BlockLog {
       this.#base = decodeBaseRecord(record, this.#options.newestFormat);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      this.#opened = { ...emptyOpenedLog, reason: error.message };
+      this.#recoveryResult = { ...emptyRecoveryResult, reason: error.message };
       return;
     }
-    this.#opened = await recoverLog(this.#storage.keyValue, { ...this.#options, base: this.#base });
-    this.#last = this.#opened.verifiedEnd;
-    this.#durable = this.#last;
-    this.#written = this.#last.index;
+    this.#recoveryResult = await recoverLog(this.#storage.kvStore, { ...this.#options, base: this.#base });
+    this.#lastPosition = this.#recoveryResult.verifiedEnd;
+    this.#durablePosition = this.#lastPosition;
+    this.#writtenIndex = this.#lastPosition.index;
     this.#durableBase = this.#base.position;
-    this.#lastTimeMs = this.#opened.timeMs;
-    this.#cache = new EntryCache(this.#last.index, this.#options.maxCacheBytes);
+    this.#lastTimeMs = this.#recoveryResult.timeMs;
+    this.#cache = new EntryCache(this.#lastPosition.index, this.#options.maxCacheBytes);
   }
 
   /**
-   * Writes and syncs the base record of a new cluster (rule B1). Entries that outlived a lost base record are verified
-   * and kept, so the caller must have checked in the hard state that the directory does not belong to another cluster.
+   * Writes and syncs the base record of a new cluster (rule B1). If the disk still has entries whose base record was
+   * lost, they are verified and kept. The caller must therefore have checked in the hard state that the directory does
+   * not belong to another cluster.
    */
-  async bootstrap(initial: Pick<BaseRecord, 'clusterId' | 'configuration' | 'formatLevel' | 'facts'>): Promise<void> {
+  async bootstrap(
+    initialFields: Pick<BaseRecord, 'clusterId' | 'configuration' | 'formatLevel' | 'facts'>,
+  ): Promise<void> {
     this.#storage.assertUsable();
     invariant(this.#base === null, 'a log is founded once');
-    const base: BaseRecord = { ...initial, position: emptyLog, timeMs: 0, configurationIndex: emptyLog.index };
+    const base: BaseRecord = { ...initialFields, position: emptyLog, timeMs: 0, configurationIndex: emptyLog.index };
     await this.#storage.write([{ type: 'put', key: baseKey, value: encodeBaseRecord(base) }]);
     await this.#open();
   }
 
   /**
    * Installs and syncs a base from a peer, before the log is used. This recovers from a corrupt entry that the peer has
-   * already trimmed. The base replaces the whole log if the log ends before it or has a different entry at its index.
-   * An older base is ignored.
+   * already trimmed. The base replaces the whole log if the log ends before the base, or has a different entry at the
+   * base index. An older base is ignored.
    */
   async adoptBase(base: LogBase): Promise<void> {
     this.#storage.assertUsable();
     const { index, hash } = base.position;
     if (index <= this.#requireBase().position.index) return;
-    invariant(!this.#isFlushing && this.#staged.isEmpty, 'a base is adopted before the log is used');
-    const localHash = index > this.#last.index ? 'none' : await this.#storage.readEntryHash(index);
+    invariant(!this.#isFlushing && this.#stagedWrites.isEmpty, 'a base is adopted before the log is used');
+    const localHash = index > this.#lastPosition.index ? 'none' : await this.#storage.readEntryHash(index);
     this.stage({ sequence: 1, base, replacesLog: localHash !== null && localHash !== hash });
     await this.flush();
     await this.#open();
@@ -205,14 +210,17 @@ export class BlockLog {
   async deleteFrom(index: LogIndex): Promise<void> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
-    invariant(!this.#isFlushing && this.#durable.index === this.#last.index, 'a log is cut before it is used');
-    await deleteEntriesAbove(this.#storage.keyValue, index - 1);
+    invariant(
+      !this.#isFlushing && this.#durablePosition.index === this.#lastPosition.index,
+      'a log is cut before it is used',
+    );
+    await deleteEntriesAbove(this.#storage.kvStore, index - 1);
     await this.#open();
   }
 
   /** The result of verifying the log when it was last opened. */
-  get opened(): OpenedLog {
-    return this.#opened;
+  get recoveryResult(): LogRecoveryResult {
+    return this.#recoveryResult;
   }
   get base(): BaseRecord | null {
     return this.#base;
@@ -225,7 +233,7 @@ export class BlockLog {
   }
   /** The last entry, including staged entries. */
   get last(): LogPosition {
-    return this.#last;
+    return this.#lastPosition;
   }
   /** The leader's timestamp in the last entry. */
   get lastTimeMs(): number {
@@ -237,14 +245,14 @@ export class BlockLog {
   }
   /** The last entry on disk. */
   get durable(): LogPosition {
-    return this.#durable;
+    return this.#durablePosition;
   }
-  get hasStaged(): boolean {
-    return !this.#staged.isEmpty;
+  get hasStagedWrites(): boolean {
+    return !this.#stagedWrites.isEmpty;
   }
   /** The total size of the entries that await `flush`. */
   get stagedBytes(): number {
-    return this.#staged.bytes;
+    return this.#stagedWrites.bytes;
   }
 
   /** Stages a write from the Raft core. Its entries are readable immediately, and `flush` makes them durable. */
@@ -252,38 +260,38 @@ export class BlockLog {
     this.#storage.assertUsable();
     if (isBaseWrite(write)) this.#stageBase(write);
     else this.#stageEntries(write);
-    this.#staged.push(write);
-    this.#cache.evict(this.#written);
+    this.#stagedWrites.push(write);
+    this.#cache.evict(this.#writtenIndex);
   }
 
   #stageBase({ base, replacesLog }: BaseWrite): void {
-    const previous = this.#requireBase();
+    const previousBase = this.#requireBase();
     const { position, timeMs } = base;
-    invariant(position.index > previous.position.index, 'a base never goes back');
-    this.#base = { clusterId: previous.clusterId, ...base };
+    invariant(position.index > previousBase.position.index, 'a base never goes back');
+    this.#base = { clusterId: previousBase.clusterId, ...base };
     if (!replacesLog) {
-      invariant(position.index <= this.#last.index, `the log ends before the base at ${position.index}`);
+      invariant(position.index <= this.#lastPosition.index, `the log ends before the base at ${position.index}`);
       return;
     }
     this.#truncationCount += 1;
     this.#cache = new EntryCache(position.index, this.#options.maxCacheBytes);
-    this.#written = position.index;
-    this.#last = position;
+    this.#writtenIndex = position.index;
+    this.#lastPosition = position;
     this.#lastTimeMs = timeMs;
   }
 
   #stageEntries({ truncateFrom, entries }: AppendWrite): void {
     const base = this.#requireBase();
-    const [first] = entries;
-    invariant(first !== undefined, 'a write has entries');
+    const [firstEntry] = entries;
+    invariant(firstEntry !== undefined, 'a write has entries');
     if (truncateFrom !== null) {
       invariant(
-        truncateFrom > base.position.index && truncateFrom <= this.#last.index,
+        truncateFrom > base.position.index && truncateFrom <= this.#lastPosition.index,
         `${truncateFrom} is not in the log`,
       );
-      invariant(first.index === truncateFrom, 'a truncation comes with the entry that conflicts');
+      invariant(firstEntry.index === truncateFrom, 'a truncation comes with the entry that conflicts');
       invariant(truncateFrom > (this.#repairingIndex ?? 0), 'an entry under repair is committed and never truncated');
-      this.#truncate(truncateFrom, first);
+      this.#truncate(truncateFrom, firstEntry);
     }
     for (const entry of entries) this.#appendEntry(entry);
   }
@@ -294,9 +302,9 @@ export class BlockLog {
       previousIndex === this.#base?.position.index ? this.#base.position : this.#cache.get(previousIndex);
     this.#truncationCount += 1;
     this.#cache.truncate(fromIndex);
-    this.#written = asIndex(Math.min(this.#written, previousIndex));
+    this.#writtenIndex = asIndex(Math.min(this.#writtenIndex, previousIndex));
     // If the previous entry is not cached, `flush` verifies its hash on disk before writing anything.
-    this.#last = previousPosition ?? {
+    this.#lastPosition = previousPosition ?? {
       index: previousIndex,
       term: conflictingEntry.term,
       hash: conflictingEntry.previousHash,
@@ -304,43 +312,50 @@ export class BlockLog {
   }
 
   #appendEntry(entry: Entry): void {
-    invariant(entry.index === this.#last.index + 1, `entry ${entry.index} does not follow entry ${this.#last.index}`);
     invariant(
-      entry.previousHash === this.#last.hash,
-      `entry ${entry.index} does not chain to entry ${this.#last.index}`,
+      entry.index === this.#lastPosition.index + 1,
+      `entry ${entry.index} does not follow entry ${this.#lastPosition.index}`,
     );
-    invariant(entry.term >= this.#last.term, `the term of entry ${entry.index} is below the one before`);
+    invariant(
+      entry.previousHash === this.#lastPosition.hash,
+      `entry ${entry.index} does not chain to entry ${this.#lastPosition.index}`,
+    );
+    invariant(entry.term >= this.#lastPosition.term, `the term of entry ${entry.index} is below the one before`);
     this.#cache.push(entry);
-    this.#last = getPosition(entry);
+    this.#lastPosition = getPosition(entry);
     this.#lastTimeMs = entry.timeMs;
   }
 
   /**
    * Writes and syncs one batch of staged writes, and resolves with the new durable position. Calls must not overlap.
-   * More writes can be staged during a flush, so call again while `hasStaged` is true.
+   * More writes can be staged during a flush, so call again while `hasStagedWrites` is true.
    */
   async flush(): Promise<FlushResult> {
     this.#storage.assertUsable();
     invariant(!this.#isFlushing, 'one log write is in flight at a time (rule C7)');
-    invariant(!this.#staged.isEmpty, 'there is nothing to flush');
+    invariant(!this.#stagedWrites.isEmpty, 'there is nothing to flush');
     this.#isFlushing = true;
     try {
-      const batch = this.#staged.takeBatch(this.#durable, this.#options.maxBatchBytes);
-      await assertChained(batch, { storage: this.#storage, base: this.#durableBase, last: this.#durable });
+      const batch = this.#stagedWrites.dequeueBatch(this.#durablePosition, this.#options.maxBatchBytes);
+      await assertBatchExtendsChain(batch, {
+        storage: this.#storage,
+        base: this.#durableBase,
+        last: this.#durablePosition,
+      });
       // Wait for a repair in flight, which could otherwise write an entry at or below the new base.
       if (batch.base !== null) await this.#pendingRepairWrite;
-      const operations = encodeBatch(batch, this.#durable.index, this.#requireBase().clusterId);
-      const replacedMarkers = createBatchReplacedMarkers(batch, this.#durable.index);
+      const operations = encodeBatch(batch, this.#durablePosition.index, this.#requireBase().clusterId);
+      const replacedMarkers = createBatchReplacedMarkers(batch, this.#durablePosition.index);
       await this.#storage.write([...operations, ...replacedMarkers]);
-      if (replacedMarkers.length > 0) this.compactor.markReplaced();
-      this.#durable = batch.position;
+      if (replacedMarkers.length > 0) this.compactor.markEntriesReplaced();
+      this.#durablePosition = batch.position;
       if (batch.base !== null) this.#durableBase = batch.base.position;
       // The accepted log may have been truncated below the batch's position during the write.
-      this.#written = this.#staged.getMatchingPrefix(batch.position.index);
-      this.#cache.evict(this.#written);
+      this.#writtenIndex = this.#stagedWrites.getLastUnchangedIndex(batch.position.index);
+      this.#cache.evict(this.#writtenIndex);
       return { position: batch.position, sequence: batch.sequence };
     } catch (error) {
-      this.#storage.fail(error instanceof Error ? error : new Error(String(error)));
+      this.#storage.markUnusable(error instanceof Error ? error : new Error(String(error)));
       throw error;
     } finally {
       this.#isFlushing = false;
@@ -353,7 +368,7 @@ export class BlockLog {
   }
 
   /** Returns the entries [first, last] if all of them are in memory, and null otherwise. */
-  getCached(first: LogIndex, last: LogIndex): Entry[] | null {
+  getCachedEntries(first: LogIndex, last: LogIndex): Entry[] | null {
     const entries: Entry[] = [];
     for (let index = first; index <= last; index = asIndex(index + 1)) {
       const entry = this.#cache.get(index);
@@ -380,7 +395,7 @@ export class BlockLog {
       this.#storage.assertUsable();
       this.#assertInLog(first);
       const truncationCount = this.#truncationCount;
-      const entries = await this.#tryReadRange(first, Math.min(last, this.#last.index), maxBytes);
+      const entries = await this.#tryReadRange(first, Math.min(last, this.#lastPosition.index), maxBytes);
       if (truncationCount === this.#truncationCount) return entries;
     }
   }
@@ -398,11 +413,11 @@ export class BlockLog {
         this.#cache.get(asIndex(index)) ?? (await this.#readFromDisk(asIndex(index)).catch(handleCorruption));
       if (entry === 'damaged') break;
       if (truncationCount !== this.#truncationCount || entry === null) return entries;
-      const previous = entries.at(-1);
-      if (previous !== undefined) {
+      const previousEntry = entries.at(-1);
+      if (previousEntry !== undefined) {
         if (bytes + entry.payload.length > maxBytes) break;
-        if (entry.previousHash !== previous.hash) {
-          throw new CorruptEntryError(previous.index, `entry ${index} does not follow it`);
+        if (entry.previousHash !== previousEntry.hash) {
+          throw new CorruptEntryError(previousEntry.index, `entry ${index} does not follow it`);
         }
       }
       entries.push(entry);
@@ -422,10 +437,10 @@ export class BlockLog {
    * Reads an entry from disk, bypassing the cache, and verifies its hashes. Returns null if the entry is not written
    * yet. Rejects with `NotInLogError` or `CorruptEntryError`.
    */
-  async readStored(index: LogIndex): Promise<Entry | null> {
+  async readStoredEntry(index: LogIndex): Promise<Entry | null> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
-    if (index > this.#written) return null;
+    if (index > this.#writtenIndex) return null;
     const entry = await this.#readFromDisk(index);
     const reason = entry === null ? null : findHashError(entry);
     if (reason !== null) throw new CorruptEntryError(index, reason);
@@ -433,24 +448,26 @@ export class BlockLog {
   }
 
   /**
-   * Returns the hash that the entry at `index` must have according to its successor, and the successor's term. For the
-   * last entry, returns its own hash and term as they were verified or written. Rejects with `NotInLogError`, or with
+   * Returns the hash that the entry at `index` must have according to its successor, and the successor's term. The last
+   * entry has no successor, so its hash and term are taken from memory. Rejects with `NotInLogError`, or with
    * `CorruptEntryError` if the successor is corrupt.
    */
   async getExpectedHash(index: LogIndex): Promise<{ readonly hash: EntryHash; readonly sourceTerm: Term }> {
     this.#assertInLog(index);
-    if (index === this.#last.index) return { hash: this.#last.hash, sourceTerm: this.#last.term };
-    const next = await this.read(asIndex(index + 1));
-    return { hash: next.previousHash, sourceTerm: next.term };
+    if (index === this.#lastPosition.index)
+      return { hash: this.#lastPosition.hash, sourceTerm: this.#lastPosition.term };
+    const nextEntry = await this.read(asIndex(index + 1));
+    return { hash: nextEntry.previousHash, sourceTerm: nextEntry.term };
   }
 
   /**
    * Overwrites and syncs a committed entry, either to restore it after corruption (rule A4) or to purge deleted traces
-   * from it. Calls must not overlap. A committed entry cannot be truncated, and a concurrent `flush` writes other keys.
+   * from it. Calls must not overlap. No other locking is needed, because a committed entry cannot be truncated, and a
+   * concurrent `flush` writes other keys.
    *
    * Resolves with false if the entry is at or below the base, where no reader needs it (rule E1). Rejects with
    * `InvariantError`, before writing anything, unless the index is in the durable log and the hash matches the one in
-   * the next entry. With `needsCompaction`, the old bytes are marked for `LogCompactor.compactReplaced`.
+   * the next entry. With `needsCompaction`, the old bytes are marked for `LogCompactor.compactReplacedEntries`.
    */
   async repair(
     entry: Entry,
@@ -461,7 +478,7 @@ export class BlockLog {
     invariant(this.#repairingIndex === null, 'one entry is repaired at a time');
     const isTrimmed = (): boolean => index <= this.#requireBase().position.index;
     if (isTrimmed()) return false;
-    invariant(index <= this.#written, `entry ${index} is not in the durable log`);
+    invariant(index <= this.#writtenIndex, `entry ${index} is not in the durable log`);
     this.#repairingIndex = index;
     try {
       verifyEntry(entry);
@@ -479,7 +496,7 @@ export class BlockLog {
       ]);
       this.#pendingRepairWrite = pendingWrite.catch(() => undefined);
       await pendingWrite;
-      if (needsCompaction) this.compactor.markReplaced();
+      if (needsCompaction) this.compactor.markEntriesReplaced();
       this.#cache.replace(entry);
       return true;
     } finally {
@@ -499,7 +516,7 @@ export class BlockLog {
    */
   async positionAt(index: LogIndex): Promise<LogPosition | null> {
     const base = this.#base;
-    if (base === null || index < base.position.index || index > this.#last.index) return null;
+    if (base === null || index < base.position.index || index > this.#lastPosition.index) return null;
     if (index === base.position.index) return base.position;
     try {
       return getPosition(await this.read(index));
@@ -516,36 +533,36 @@ export class BlockLog {
   async readTermRuns(): Promise<TermRun[]> {
     const base = this.#requireBase();
     const termAt = async (index: number): Promise<Term> => (await this.read(asIndex(index))).term;
-    const runs = await findTermRuns(base.position.index + 1, this.#last.index, termAt);
+    const runs = await findTermRuns(base.position.index + 1, this.#lastPosition.index, termAt);
     // Check the boundaries backward from the verified end. If a run does not chain to the previous one, the previous
     // run ends with a stale entry.
     for (const { first } of runs.slice(1).toReversed()) {
-      const previous = await this.read(asIndex(first - 1));
-      if ((await this.read(first)).previousHash === previous.hash) continue;
-      await this.deleteStaleEntry(previous.index);
-      throw new CorruptEntryError(previous.index, `entry ${first} does not follow it`);
+      const previousEntry = await this.read(asIndex(first - 1));
+      if ((await this.read(first)).previousHash === previousEntry.hash) continue;
+      await this.deleteStaleEntry(previousEntry.index);
+      throw new CorruptEntryError(previousEntry.index, `entry ${first} does not follow it`);
     }
     return runs;
   }
 
   /**
-   * Deletes a stale entry and syncs. A stale entry is intact, but was overwritten earlier and then resurrected by
-   * corruption. Afterward the correct entry is missing and can be repaired. Safe only if no truncation can reach the
-   * index: for committed entries, or before the node starts.
+   * Deletes a stale entry and syncs. A stale entry is an overwritten entry that reappeared, intact, because the disk
+   * lost the newer write. Afterward, the correct entry is missing and can be repaired. This is safe only if no
+   * truncation can reach the index: for committed entries, or before the node starts.
    */
   async deleteStaleEntry(index: LogIndex): Promise<void> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
     await this.#storage.write([{ type: 'del', key: entryKey(index) }, createReplacedMarker(index, index)]);
-    this.compactor.markReplaced();
+    this.compactor.markEntriesReplaced();
   }
 
   /** Closes the store. No other call may be in progress. */
   async close(): Promise<void> {
-    this.#storage.fail(
+    this.#storage.markUnusable(
       new QuorateError('not-ready', 'the log is closed because this node is stopping: use another node'),
     );
-    await this.#storage.keyValue.close();
+    await this.#storage.kvStore.close();
   }
 
   #requireBase(): BaseRecord {
@@ -557,16 +574,16 @@ export class BlockLog {
    * Keeps the entries above the current base readable until the pin is released. If the whole log is replaced, only the
    * entries already on disk remain, and reading any other rejects with `CorruptEntryError`.
    */
-  pin(): Pin {
-    const pin: Pin = { base: this.#requireBase().position.index, release: () => void this.#pins.delete(pin) };
+  pin(): LogPin {
+    const pin: LogPin = { base: this.#requireBase().position.index, release: () => void this.#pins.delete(pin) };
     this.#pins.add(pin);
     return pin;
   }
 
   #assertInLog(index: LogIndex): void {
     const base = this.#requireBase().position.index;
-    if (index > base && index <= this.#last.index) return;
+    if (index > base && index <= this.#lastPosition.index) return;
     if (index <= base && [...this.#pins].some((pin) => index > pin.base)) return;
-    throw new NotInLogError(`entry ${index} is not in the log, which holds ${base + 1} to ${this.#last.index}`);
+    throw new NotInLogError(`entry ${index} is not in the log, which holds ${base + 1} to ${this.#lastPosition.index}`);
   }
 }

@@ -23,7 +23,7 @@ export const configuration: Reader<Configuration> = shape({
   addresses: dictionary(nodeId, string),
 } satisfies ReadersOf<Configuration>);
 
-export const configurationAt: Reader<IndexedConfiguration> = shape({ index: logIndex, configuration });
+export const indexedConfiguration: Reader<IndexedConfiguration> = shape({ index: logIndex, configuration });
 
 /**
  * The cluster and replica that `quorate recover` started from. It is stored in the configuration entry that the
@@ -36,8 +36,12 @@ const recoveryOrigin = shape({ clusterId: string, replica: storedReplica });
 const provenance = shape({ previous: logIndex, recovery: withDefault(recoveryOrigin, null) });
 
 /** Encodes the payload of a configuration entry. */
-export function encodeConfiguration(members: Configuration, previous: LogIndex, recovery?: RecoveryOrigin): Uint8Array {
-  return Buffer.from(JSON.stringify({ ...members, previous, ...(recovery && { recovery }) }), 'utf8');
+export function encodeConfiguration(
+  members: Configuration,
+  previousIndex: LogIndex,
+  recovery?: RecoveryOrigin,
+): Uint8Array {
+  return Buffer.from(JSON.stringify({ ...members, previous: previousIndex, ...(recovery && { recovery }) }), 'utf8');
 }
 
 /** Throws `CorruptionError` if the payload is malformed. */

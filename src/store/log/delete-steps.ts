@@ -17,36 +17,40 @@
 import { limits } from '../../common/limits.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { entriesEnd, entryKey } from './log-keys.ts';
+import { entriesEndKey, entryKey } from './log-keys.ts';
 
 const keysPerRead = 32;
 
 /**
- * Returns the keys to delete next: about `limits.trimStepBytes` of the oldest entries up to `end`, or none if all are
- * deleted. Rejects with `DiskError`, without changing anything, if those entries or their neighbors are unreadable.
+ * Returns the keys to delete next: about `limits.trimStepBytes` of the oldest entries through `lastIndex`. Returns an
+ * empty list if all of them are already deleted. Rejects with `DiskError`, without changing anything, if those entries
+ * or their neighbors are unreadable.
  */
-export async function findNextKeysToDelete(keyValue: KeyValueStore, end: LogIndex): Promise<readonly Uint8Array[]> {
+export async function findNextKeysToDelete(
+  kvStore: KeyValueStore,
+  lastIndex: LogIndex,
+): Promise<readonly Uint8Array[]> {
   const limit = limits.trimStepEntriesMax;
-  const candidates = await keyValue.keys({ gte: entryKey(0), lt: entryKey(end + 1), limit });
-  const keys = candidates.slice(0, await estimateStepEntries(keyValue, candidates));
+  const candidates = await kvStore.keys({ gte: entryKey(0), lt: entryKey(lastIndex + 1), limit });
+  const keys = candidates.slice(0, await estimateStepEntries(kvStore, candidates));
   const lastKey = keys.at(-1);
   if (lastKey === undefined) return [];
-  const followingKeys = await keyValue.keys({ gte: successorKey(lastKey), lt: entriesEnd, limit: keys.length });
+  const followingKeys = await kvStore.keys({ gte: successorKey(lastKey), lt: entriesEndKey, limit: keys.length });
   const keysToVerify = [...keys, ...followingKeys];
   for (let i = 0; i < keysToVerify.length; i += keysPerRead)
-    await keyValue.getMany(keysToVerify.slice(i, i + keysPerRead));
+    await kvStore.getMany(keysToVerify.slice(i, i + keysPerRead));
   return keys;
 }
 
 /** Deletes the keys and compacts their range. After a rejection, the store is unusable (rule A5). */
-export async function deleteAndCompact(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<void> {
+export async function deleteAndCompact(kvStore: KeyValueStore, keys: readonly Uint8Array[]): Promise<void> {
   const lastKey = keys.at(-1);
   if (lastKey === undefined) return;
-  await keyValue.batch(
+  await kvStore.batch(
     keys.map((key) => ({ type: 'del', key })),
     { sync: false },
   );
-  await keyValue.compact({ gte: entryKey(0), lt: successorKey(lastKey) });
+  await kvStore.compact({ gte: entryKey(0), lt: successorKey(lastKey) });
 }
 
 /**
@@ -54,20 +58,20 @@ export async function deleteAndCompact(keyValue: KeyValueStore, keys: readonly U
  * if those entries or their neighbors are unreadable.
  */
 export async function verifyRangeReadable(
-  keyValue: KeyValueStore,
+  kvStore: KeyValueStore,
   first: LogIndex | number,
   last: LogIndex | number,
 ): Promise<{ gte: Uint8Array; lt: Uint8Array }> {
   const [gte, lt] = [entryKey(first), entryKey(last + 1)];
-  await keyValue.getMany(await keyValue.keys({ gte: entryKey(0), lt: gte, reverse: true, limit: keysPerRead }));
+  await kvStore.getMany(await kvStore.keys({ gte: entryKey(0), lt: gte, reverse: true, limit: keysPerRead }));
   let lastKey: Uint8Array | undefined = gte;
   for (
     let startKey = gte;
     lastKey !== undefined && Buffer.compare(lastKey, lt) < 0;
     startKey = successorKey(lastKey ?? lt)
   ) {
-    const keys = await keyValue.keys({ gte: startKey, lt: entriesEnd, limit: keysPerRead });
-    await keyValue.getMany(keys);
+    const keys = await kvStore.keys({ gte: startKey, lt: entriesEndKey, limit: keysPerRead });
+    await kvStore.getMany(keys);
     lastKey = keys.at(-1);
   }
   return { gte, lt };
@@ -77,9 +81,9 @@ export async function verifyRangeReadable(
 const successorKey = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0);
 
 /** Estimates how many of the entries fit into one step, using the largest of three samples. */
-async function estimateStepEntries(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
+async function estimateStepEntries(kvStore: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
   const samples = [keys[0], keys[keys.length >> 1], keys.at(-1)].filter((key) => key !== undefined);
-  const records = await keyValue.getMany(samples);
+  const records = await kvStore.getMany(samples);
   const largestBytes = Math.max(1, ...records.map((record) => record?.length ?? 0));
   return Math.max(1, Math.floor(limits.trimStepBytes / largestBytes));
 }

@@ -25,14 +25,14 @@ export interface DeletionList {
   readonly parts: readonly ListedPart[];
 }
 
-/** A part of a deletion, with the index of its entry in the cluster that created the list. */
+/** One part (`erase` entry) of a deletion, with its log index in the cluster that created the list. */
 type ListedPart = TombstoneRecord & { readonly index: LogIndex };
 
 interface Header extends Omit<DeletionList, 'parts'> {
   readonly format: number;
   /** The log indexes of the parts. */
   readonly indexes: readonly LogIndex[];
-  /** Only in a backup: the listed traces have been purged from its files. */
+  /** Set only in a backup: true if the listed traces have been purged from the backup's files. */
   readonly isClean: boolean;
 }
 
@@ -85,28 +85,28 @@ const getPartKey = ({ atMs, traceIds }: TombstoneRecord): string => `${atMs} ${h
  * vice versa.
  */
 export function mergeDeletionLists(lists: readonly DeletionList[]): DeletionList | null {
-  const seen = new Set<string>();
+  const seenKeys = new Set<string>();
   const parts: ListedPart[] = [];
   for (const deletion of lists.flatMap((deletionList) => groupCompleteDeletions(deletionList.parts))) {
     const key = deletion.map(getPartKey).join(' ');
-    if (seen.has(key)) continue;
-    seen.add(key);
+    if (seenKeys.has(key)) continue;
+    seenKeys.add(key);
     const deletionNumber = Math.max((parts.at(-1)?.deletion ?? 0) + 1, deletion[0]?.deletion ?? 0);
     parts.push(...deletion.map((part) => ({ ...part, deletion: deletionNumber })));
   }
-  const [newest] = lists.toSorted((a, b) => b.atMs - a.atMs);
-  return newest === undefined ? null : { ...newest, parts };
+  const [newestList] = lists.toSorted((a, b) => b.atMs - a.atMs);
+  return newestList === undefined ? null : { ...newestList, parts };
 }
 
 /**
  * Adds the deletions in `entries` that the list lacks. A backup writes its log files before the list, so the list is
  * stale after an interruption.
  */
-export function addMissingDeletions(existing: DeletionList, entries: readonly ListedPart[]): DeletionList {
-  const existingKeys = new Set(existing.parts.map(getPartKey));
+export function addMissingDeletions(existingList: DeletionList, entries: readonly ListedPart[]): DeletionList {
+  const existingKeys = new Set(existingList.parts.map(getPartKey));
   // Compare individual parts, because the first parts of a deletion may have expired.
   const missingDeletions = groupCompleteDeletions(entries).filter(
     (deletion) => !deletion.every((part) => existingKeys.has(getPartKey(part))),
   );
-  return mergeDeletionLists([existing, { ...existing, parts: missingDeletions.flat() }]) ?? existing;
+  return mergeDeletionLists([existingList, { ...existingList, parts: missingDeletions.flat() }]) ?? existingList;
 }

@@ -1,10 +1,10 @@
 /**
  * An in-memory cache of the newest entries. It always holds a contiguous suffix of the log, and all earlier entries are
- * on disk. With `written` as the last index that is on disk:
+ * on disk. With `writtenIndex` as the last index that is on disk:
  *
- *   firstIndex <= written + 1,  entries [firstIndex, last] are cached
+ *   firstIndex <= writtenIndex + 1,  entries [firstIndex, lastIndex] are cached
  *
- * Entries above `written` are never evicted, because the cache has the only readable copy.
+ * Entries above `writtenIndex` are never evicted, because the cache has the only readable copy.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { entryPrefixBytes } from './entry.ts';
@@ -16,9 +16,9 @@ export class EntryCache {
   #firstIndex: number;
   #totalBytes = 0;
 
-  /** Creates an empty cache for a log that ends at `last`. */
-  constructor(last: LogIndex, maxBytes: number) {
-    this.#firstIndex = last + 1;
+  /** Creates an empty cache for a log that ends at `lastIndex`. */
+  constructor(lastIndex: LogIndex, maxBytes: number) {
+    this.#firstIndex = lastIndex + 1;
     this.#maxBytes = maxBytes;
   }
 
@@ -48,16 +48,20 @@ export class EntryCache {
     this.#totalBytes += getEntryBytes(entry) - getEntryBytes(cached);
   }
 
-  /** Drops the entries with an index of `from` or higher. */
-  truncate(from: LogIndex): void {
-    for (let index = this.#firstIndex + this.#entries.size - 1; index >= from && index >= this.#firstIndex; index -= 1)
+  /** Drops the entries with an index of `fromIndex` or higher. */
+  truncate(fromIndex: LogIndex): void {
+    for (
+      let index = this.#firstIndex + this.#entries.size - 1;
+      index >= fromIndex && index >= this.#firstIndex;
+      index -= 1
+    )
       this.#drop(index);
-    this.#firstIndex = Math.min(this.#firstIndex, from);
+    this.#firstIndex = Math.min(this.#firstIndex, fromIndex);
   }
 
-  /** Evicts the oldest entries, but none above `written`, until the cache is within its limit. */
-  evict(written: LogIndex): void {
-    while (this.#totalBytes > this.#maxBytes && this.#firstIndex <= written && this.#entries.size > 0) {
+  /** Evicts the oldest entries, but none above `writtenIndex`, until the cache is within its limit. */
+  evict(writtenIndex: LogIndex): void {
+    while (this.#totalBytes > this.#maxBytes && this.#firstIndex <= writtenIndex && this.#entries.size > 0) {
       this.#drop(this.#firstIndex);
       this.#firstIndex += 1;
     }

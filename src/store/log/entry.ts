@@ -99,9 +99,11 @@ export function findHashError(entry: Entry): string | null {
   return null;
 }
 
-/** Returns the entry with a new payload, from which the traces deleted up to the entry `cleanTo` have been purged. */
-export function withPurgedPayload(entry: Entry, payload: Uint8Array, cleanTo: LogIndex): Entry {
-  return { ...entry, payload, rewritten: { payloadHash: hashPayload(payload), cleanTo } };
+/**
+ * Returns the entry with a new payload, which is purged of all traces deleted through the log index `purgedThrough`.
+ */
+export function withPurgedPayload(entry: Entry, payload: Uint8Array, purgedThrough: LogIndex): Entry {
+  return { ...entry, payload, rewritten: { payloadHash: hashPayload(payload), cleanTo: purgedThrough } };
 }
 
 /** Throws `CorruptionError` unless both hashes of the entry match. */
@@ -138,7 +140,8 @@ function readPayloadLength(prefix: Uint8Array): { readonly payloadBytes: number;
 }
 
 /**
- * The records of received entries. Keeping them costs no memory, because an entry's payload is a view of its record.
+ * The encoded records of entries received from peers. Keeping a record costs no extra memory, because the entry's
+ * payload is a view of it.
  */
 const receivedRecords = new WeakMap<Entry, Uint8Array>();
 /** A FIFO cache of recently encoded records. */
@@ -155,9 +158,9 @@ export function getEntryRecord(entry: Entry): Uint8Array {
   const record = encodeEntry(entry);
   encodedRecords.set(entry, record);
   encodedBytes += record.length;
-  for (const [oldest, { length }] of encodedRecords) {
+  for (const [oldestEntry, { length }] of encodedRecords) {
     if (encodedBytes <= limits.recordsBytesMax) break;
-    encodedRecords.delete(oldest);
+    encodedRecords.delete(oldestEntry);
     encodedBytes -= length;
   }
   return record;
@@ -195,8 +198,8 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
   const term = getUint64(view, headerOffset + 8);
   const index = getUint64(view, headerOffset + 16);
   const timeMs = getUint64(view, headerOffset + 24);
-  const cleanTo = isRewritten ? getUint64(view, markOffset + digestSizeBytes) : 0;
-  if (![term, index, timeMs, cleanTo].every(Number.isSafeInteger)) {
+  const purgedThrough = isRewritten ? getUint64(view, markOffset + digestSizeBytes) : 0;
+  if (![term, index, timeMs, purgedThrough].every(Number.isSafeInteger)) {
     throw new CorruptionError(location, 'its header holds a number out of range');
   }
   if (expectedIndex !== undefined && index !== expectedIndex)
@@ -214,7 +217,7 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
     hash: asHash(sha256Hex(header)),
   };
   return isRewritten
-    ? { ...entry, rewritten: { payloadHash: readHash(markOffset), cleanTo: asIndex(cleanTo) } }
+    ? { ...entry, rewritten: { payloadHash: readHash(markOffset), cleanTo: asIndex(purgedThrough) } }
     : entry;
 }
 

@@ -23,7 +23,7 @@ import {
   string,
   wholeNumber,
 } from '../shape.ts';
-import { configurationAt } from './configuration-record.ts';
+import { indexedConfiguration } from './configuration-record.ts';
 import { createWriteError } from './write-failure.ts';
 
 export type HardState = Read<typeof hardState>;
@@ -35,8 +35,8 @@ const hardState = shape({
   term,
   vote: nullable(storedReplica),
   /**
-   * The durable tail: the last log position that this replica has confirmed, and against which it compares candidates
-   * (rule A2).
+   * The durable tail: the last log position that this replica has confirmed as durable. When voting, the replica
+   * compares a candidate's log with this position (rule A2).
    */
   promised: storedPosition,
   /** min(commit index, durable last index). */
@@ -46,7 +46,7 @@ const hardState = shape({
   /** The end of the local log, or an entry shortly before it. Null if there is no local log (rule H12). */
   own: withDefault(nullable(storedPosition), null),
   /** The newest configuration at or below `commit`. Null while the log's base has that configuration (rule G4). */
-  configuration: withDefault(nullable(configurationAt), null),
+  configuration: withDefault(nullable(indexedConfiguration), null),
   // The 0.2.0-dev build omitted `configuration` and the next two fields until its cluster was bootstrapped.
   /** The highest format level of the cluster that is known to be committed (rule B4). */
   formatLevel: withDefault(wholeNumber, 1),
@@ -73,17 +73,17 @@ export const hardStateSlots = { slotBytes: 4096, slotCount: 4 } as const;
 const copyCount = 2;
 const formatVersion = 1;
 /**
- * The 0.2.0-dev build wrote format 2 and treats the current format 1 as corruption, which would make it discard its
- * hard state. Its directories therefore continue with format 3, which has the fields of format 1 and a number that
- * 0.2.0-dev rejects. The next new format must be 4.
+ * The 0.2.0-dev build wrote format 2. It treats the current format 1 as corruption, and would discard the hard state
+ * after a downgrade. Directories from that build therefore continue with format 3, which has the same fields as format
+ * 1, but which 0.2.0-dev rejects as too new. The next new format must be 4.
  */
-const formatAfterEarlyBuild = 3;
+const earlyBuildUpgradeFormat = 3;
 const lengthBytes = 4;
 
-export interface Generation {
+export interface HardStateGeneration {
   readonly counter: number;
   readonly state: HardState;
-  readonly format: typeof formatVersion | typeof formatAfterEarlyBuild;
+  readonly format: typeof formatVersion | typeof earlyBuildUpgradeFormat;
 }
 
 export class HardStateFile {
@@ -92,26 +92,26 @@ export class HardStateFile {
   readonly problem: HardStateProblem;
   /** The write counter that the file had when it was opened (rule A3). */
   readonly initialCounter: number;
-  readonly #format: Generation['format'];
+  readonly #format: HardStateGeneration['format'];
   #counter: number;
   #state: HardState | null;
   /** The newest state passed to `write`. */
-  #requested: HardState | null;
-  #writing: Promise<void> | null = null;
+  #requestedState: HardState | null;
+  #activeWrite: Promise<void> | null = null;
   /** The write queued behind the one in flight. */
   #queuedWrite: Promise<void> | null = null;
   #failure: Error | null = null;
   /** Holds both copies of the generation being written. One buffer is enough, because only one write is in flight. */
   readonly #buffer = new Uint8Array(copyCount * hardStateSlots.slotBytes);
 
-  private constructor(slots: SlotFile, newest: Generation | null, problem: HardStateProblem) {
+  private constructor(slots: SlotFile, newest: HardStateGeneration | null, problem: HardStateProblem) {
     this.#slots = slots;
     this.problem = problem;
     this.initialCounter = newest?.counter ?? 0;
     this.#format = newest?.format ?? formatVersion;
     this.#counter = this.initialCounter;
     this.#state = newest?.state ?? null;
-    this.#requested = this.#state;
+    this.#requestedState = this.#state;
   }
 
   /**
@@ -125,9 +125,9 @@ export class HardStateFile {
       slots.slotBytes === slotBytes && slots.slotCount === slotCount,
       'the hard-state file has four slots of 4096 bytes',
     );
-    const stored = readHardState(await slots.read(), maxFormatLevel);
-    const file = new HardStateFile(slots, stored.newest, stored.problem);
-    if (stored.newest !== null) await file.write(stored.newest.state);
+    const storedState = readHardState(await slots.read(), maxFormatLevel);
+    const file = new HardStateFile(slots, storedState.newest, storedState.problem);
+    if (storedState.newest !== null) await file.write(storedState.newest.state);
     return file;
   }
 
@@ -136,8 +136,8 @@ export class HardStateFile {
     return this.#state;
   }
   /** The newest state passed to `write`, which may not be durable yet. */
-  get requested(): HardState | null {
-    return this.#requested;
+  get requestedState(): HardState | null {
+    return this.#requestedState;
   }
   /** The total number of writes, including those of earlier runs. */
   get counter(): number {
@@ -150,38 +150,42 @@ export class HardStateFile {
    */
   write(state: HardState): Promise<void> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
-    assertNoRegression(this.#requested, state);
-    this.#requested = state;
+    assertNoRegression(this.#requestedState, state);
+    this.#requestedState = state;
     if (this.#queuedWrite !== null) return this.#queuedWrite;
-    if (this.#writing === null) return this.#startWrite();
-    this.#queuedWrite = this.#writing.then(() => this.#startWrite());
+    if (this.#activeWrite === null) return this.#startWrite();
+    this.#queuedWrite = this.#activeWrite.then(() => this.#startWrite());
     return this.#queuedWrite;
   }
 
   /**
-   * Gives the directory a new cluster ID and incarnation, for `quorate recover`. A voter must never revoke its term,
-   * vote or tail, so other nodes must not mistake the directory for the voter that it was. No other write may be in
-   * flight.
+   * Gives the directory a new cluster ID and incarnation, for `quorate recover`. This resets the term, vote and tail,
+   * which a voter must never do, so the new identity keeps other nodes from mistaking the directory for the old voter.
+   * No other write may be in flight.
    */
   reinitialize(state: HardState): Promise<void> {
-    const previous = this.#requested;
-    invariant(this.#writing === null && this.#queuedWrite === null, 'a hard state is founded again before it is used');
+    const previousState = this.#requestedState;
     invariant(
-      previous === null || (previous.incarnation !== state.incarnation && previous.clusterId !== state.clusterId),
+      this.#activeWrite === null && this.#queuedWrite === null,
+      'a hard state is founded again before it is used',
+    );
+    invariant(
+      previousState === null ||
+        (previousState.incarnation !== state.incarnation && previousState.clusterId !== state.clusterId),
       'another life has another incarnation and another cluster',
     );
-    this.#requested = null;
+    this.#requestedState = null;
     return this.write(state);
   }
 
   #startWrite(): Promise<void> {
     this.#queuedWrite = null;
-    this.#writing = this.#writeRequested();
-    return this.#writing;
+    this.#activeWrite = this.#writeRequestedState();
+    return this.#activeWrite;
   }
 
-  async #writeRequested(): Promise<void> {
-    const state = this.#requested;
+  async #writeRequestedState(): Promise<void> {
+    const state = this.#requestedState;
     invariant(state !== null, 'a write has a state');
     const counter = this.#counter + 1;
     this.#encode({ counter, state, format: this.#format });
@@ -193,10 +197,10 @@ export class HardStateFile {
     }
     this.#counter = counter;
     this.#state = state;
-    this.#writing = null;
+    this.#activeWrite = null;
   }
 
-  #encode(generation: Generation): void {
+  #encode(generation: HardStateGeneration): void {
     const { slotBytes } = hardStateSlots;
     encodeSlot(generation, this.#buffer.subarray(0, slotBytes));
     for (let copy = 1; copy < copyCount; copy += 1) this.#buffer.copyWithin(copy * slotBytes, 0, slotBytes);
@@ -204,7 +208,7 @@ export class HardStateFile {
 
   async close(): Promise<void> {
     this.#failure ??= new Error('the hard-state file is closed');
-    await (this.#queuedWrite ?? this.#writing)?.catch(() => undefined);
+    await (this.#queuedWrite ?? this.#activeWrite)?.catch(() => undefined);
     await this.#slots.close();
   }
 }
@@ -216,35 +220,42 @@ export class HardStateFile {
 export function readHardState(
   slots: readonly Uint8Array[],
   maxFormatLevel = supportedFormatLevels.newest,
-): { newest: Generation | null; problem: HardStateProblem } {
+): { newest: HardStateGeneration | null; problem: HardStateProblem } {
   return assessSlots(slots.map((slot, position) => readSlot(slot, position, maxFormatLevel)));
 }
 
 /** Asserts that the incarnation, cluster, term and vote never regress (Raft thesis, figure 3.1). */
-function assertNoRegression(previous: HardState | null, next: HardState): void {
-  if (previous === null) return;
-  invariant(next.incarnation === previous.incarnation, 'hard state belongs to one incarnation');
-  invariant(previous.clusterId === null || next.clusterId === previous.clusterId, 'hard state belongs to one cluster');
-  invariant(next.term >= previous.term, `term ${next.term} would take back term ${previous.term}`);
+function assertNoRegression(previousState: HardState | null, nextState: HardState): void {
+  if (previousState === null) return;
+  invariant(nextState.incarnation === previousState.incarnation, 'hard state belongs to one incarnation');
   invariant(
-    next.term > previous.term || previous.vote === null || next.vote === previous.vote,
-    `a second vote in term ${next.term}`,
+    previousState.clusterId === null || nextState.clusterId === previousState.clusterId,
+    'hard state belongs to one cluster',
+  );
+  invariant(nextState.term >= previousState.term, `term ${nextState.term} would take back term ${previousState.term}`);
+  invariant(
+    nextState.term > previousState.term || previousState.vote === null || nextState.vote === previousState.vote,
+    `a second vote in term ${nextState.term}`,
   );
   invariant(
-    (next.configuration?.index ?? 0) >= (previous.configuration?.index ?? 0),
+    (nextState.configuration?.index ?? 0) >= (previousState.configuration?.index ?? 0),
     'the committed configuration never goes back',
   );
   invariant(
-    next.formatLevel >= previous.formatLevel && next.formatLevelWritten >= previous.formatLevelWritten,
+    nextState.formatLevel >= previousState.formatLevel &&
+      nextState.formatLevelWritten >= previousState.formatLevelWritten,
     'a format level never goes back',
   );
-  invariant(next.modeEpoch >= previous.modeEpoch, `mode epoch ${next.modeEpoch} would take back ${previous.modeEpoch}`);
+  invariant(
+    nextState.modeEpoch >= previousState.modeEpoch,
+    `mode epoch ${nextState.modeEpoch} would take back ${previousState.modeEpoch}`,
+  );
 }
 
 /** Slot layout: record length u32 | JSON record | zero padding. */
-function encodeSlot({ counter, state, format }: Generation, slot: Uint8Array): void {
+function encodeSlot({ counter, state, format }: HardStateGeneration, slot: Uint8Array): void {
   invariant(state.formatLevel <= state.formatLevelWritten, 'what is in force was written');
-  // An older binary that cannot read this state uses the field to report which release is required.
+  // An older binary that cannot read this state uses the `release` field to report which release is required.
   const release = firstReleaseByFormatLevel[state.formatLevelWritten];
   // Quorate 0.2 reads level 1 and requires the field `sealed`, which has no meaning.
   const legacyFields = state.formatLevelWritten < 2 ? { sealed: false } : {};
@@ -255,7 +266,7 @@ function encodeSlot({ counter, state, format }: Generation, slot: Uint8Array): v
   slot.fill(0, lengthBytes + record.length);
 }
 
-type Slot = Generation | 'empty' | 'damaged';
+type Slot = HardStateGeneration | 'empty' | 'damaged';
 
 function readSlot(slot: Uint8Array, position: number, maxFormatLevel: number): Slot {
   if (slot.every((byte) => byte === 0)) return 'empty';
@@ -271,11 +282,11 @@ function readSlot(slot: Uint8Array, position: number, maxFormatLevel: number): S
   }
 }
 
-function decodeGeneration(record: Uint8Array, location: string, maxFormatLevel: number): Generation {
+function decodeGeneration(record: Uint8Array, location: string, maxFormatLevel: number): HardStateGeneration {
   const fields = decodeJsonRecord(record, location);
   const { format, formatLevelWritten } = fields;
   const release = typeof fields['release'] === 'string' ? fields['release'] : undefined;
-  if (typeof format === 'number' && format > formatAfterEarlyBuild) {
+  if (typeof format === 'number' && format > earlyBuildUpgradeFormat) {
     throw new UnsupportedFormatError(location, `hard-state format ${format}`, release);
   }
   if (typeof formatLevelWritten === 'number' && formatLevelWritten > maxFormatLevel) {
@@ -284,13 +295,13 @@ function decodeGeneration(record: Uint8Array, location: string, maxFormatLevel: 
   return {
     ...validateFields(counterField, fields, location),
     state: validateFields(hardState, fields, location),
-    format: format === formatVersion ? formatVersion : formatAfterEarlyBuild,
+    format: format === formatVersion ? formatVersion : earlyBuildUpgradeFormat,
   };
 }
 
-function assessSlots(slots: readonly Slot[]): { newest: Generation | null; problem: HardStateProblem } {
-  const intactSlots = slots.filter((slot): slot is Generation => typeof slot === 'object');
-  const newest = intactSlots.reduce<Generation | null>(
+function assessSlots(slots: readonly Slot[]): { newest: HardStateGeneration | null; problem: HardStateProblem } {
+  const intactSlots = slots.filter((slot): slot is HardStateGeneration => typeof slot === 'object');
+  const newest = intactSlots.reduce<HardStateGeneration | null>(
     (newestSoFar, slot) => (slot.counter > (newestSoFar?.counter ?? 0) ? slot : newestSoFar),
     null,
   );
@@ -298,17 +309,19 @@ function assessSlots(slots: readonly Slot[]): { newest: Generation | null; probl
   const countCopies = (counter: number): number => intactSlots.filter((slot) => slot.counter === counter).length;
   const previousCounter = newest.counter - 1;
   if (previousCounter > 0 && countCopies(previousCounter) === 0) return { newest, problem: 'generation lost' };
-  const isIntact = (counter: number): boolean => countCopies(counter) === copyCount || isInterrupted(slots, counter);
+  const isIntact = (counter: number): boolean =>
+    countCopies(counter) === copyCount || wasWriteInterrupted(slots, counter);
   const areBothIntact = isIntact(newest.counter) && (previousCounter === 0 || isIntact(previousCounter));
   return { newest, problem: areBothIntact ? 'none' : 'copy damaged' };
 }
 
 /**
- * The kernel checks for SIGKILL between the pages of a write, so the second slot may still have its previous contents.
+ * Whether a kill interrupted the write of this generation between its two copies. The kernel checks for SIGKILL between
+ * the pages of a write, so the second slot may still have its previous contents.
  */
-function isInterrupted(slots: readonly Slot[], counter: number): boolean {
-  const [first, second] = slots.slice(copyCount * (counter % 2));
-  if (typeof first !== 'object' || first.counter !== counter) return false;
+function wasWriteInterrupted(slots: readonly Slot[], counter: number): boolean {
+  const [firstCopy, secondCopy] = slots.slice(copyCount * (counter % 2));
+  if (typeof firstCopy !== 'object' || firstCopy.counter !== counter) return false;
   // Generations 1 and 2 are written to empty slots.
-  return typeof second === 'object' ? second.counter < counter : second === 'empty' && counter <= 2;
+  return typeof secondCopy === 'object' ? secondCopy.counter < counter : secondCopy === 'empty' && counter <= 2;
 }

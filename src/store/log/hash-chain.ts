@@ -19,13 +19,13 @@ export interface ChainWalk<Link> {
   readonly stoppedAt: EntryRef | null;
 }
 
-/** Reads the chain backward from `newest`. */
+/** Reads the chain backward from `head`, its newest entry. */
 export async function walkHashChain<Link>(
-  newest: EntryRef | undefined,
+  head: EntryRef | undefined,
   { read, getPrevious, isKnown }: HashChain<Link>,
 ): Promise<ChainWalk<Link>> {
   const links: Link[] = [];
-  for (let ref = newest; ref !== undefined && ref.index > emptyLog.index;) {
+  for (let ref = head; ref !== undefined && ref.index > emptyLog.index;) {
     const link = isKnown?.(ref) === true ? null : await read(ref);
     if (link === null) return { links: links.toReversed(), stoppedAt: ref };
     links.push(link);

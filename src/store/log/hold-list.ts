@@ -24,9 +24,9 @@ export function replayHolds(changes: readonly HoldChange[]): readonly Hold[] {
   return [...activeHolds.values()];
 }
 
-/** Returns the holds in `candidates` that are not in `existing`, without duplicates. */
-export function findMissingHolds(existing: readonly Hold[], candidates: readonly Hold[]): readonly Hold[] {
-  const keys = new Set(existing.map(formatHoldKey));
+/** Returns the holds in `candidates` that are not in `existingHolds`, without duplicates. */
+export function findMissingHolds(existingHolds: readonly Hold[], candidates: readonly Hold[]): readonly Hold[] {
+  const keys = new Set(existingHolds.map(formatHoldKey));
   return replayHolds([{ added: candidates.filter((hold) => !keys.has(formatHoldKey(hold))), ended: [] }]);
 }
 

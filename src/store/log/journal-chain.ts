@@ -24,20 +24,20 @@ export interface JournalChain {
 }
 
 /** Returns a copy of the entry, or null. The caller verifies its hash. */
-export type FindEntry = (ref: EntryRef) => Promise<Entry | null>;
+export type EntryFinder = (ref: EntryRef) => Promise<Entry | null>;
 
-export async function readJournalChain(newest: Entry, find: FindEntry): Promise<JournalChain> {
-  const read = async (ref: EntryRef): Promise<Entry | null> => {
-    const entry = ref.hash === newest.hash ? newest : await find(ref);
+export async function readJournalChain(newest: Entry, findEntry: EntryFinder): Promise<JournalChain> {
+  const readVerifiedEntry = async (ref: EntryRef): Promise<Entry | null> => {
+    const entry = ref.hash === newest.hash ? newest : await findEntry(ref);
     return entry?.hash === ref.hash && findHashError(entry) === null ? entry : null;
   };
   const record = decodeArchiveRecord(newest.payload);
   const fileChain = await walkHashChain(record.what === 'holds' ? record.previous : newest, {
-    read,
+    read: readVerifiedEntry,
     getPrevious: ({ payload }) => decodeArchiveRecord(payload).previous,
   });
   const holdsChain = await walkHashChain(record.what === 'holds' ? newest : record.holds, {
-    read,
+    read: readVerifiedEntry,
     getPrevious: ({ payload }) => decodeArchiveRecord(payload).holds,
   });
   const changes = holdsChain.links
@@ -59,17 +59,17 @@ export const encodeJournal = (chain: JournalChain | null): Uint8Array =>
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote an entry. */
 export function decodeJournal(bytes: Uint8Array, location: string): readonly Entry[] {
   const entries: Entry[] = [];
-  for (let remaining = bytes; remaining.length > 0;) {
-    const length = remaining.length < entryPrefixBytes ? Infinity : readEntryLength(remaining);
-    if (length > remaining.length) throw new CorruptionError(location, 'it is truncated');
+  for (let remainingBytes = bytes; remainingBytes.length > 0;) {
+    const length = remainingBytes.length < entryPrefixBytes ? Infinity : readEntryLength(remainingBytes);
+    if (length > remainingBytes.length) throw new CorruptionError(location, 'it is truncated');
     try {
-      const entry = decodeEntry(remaining.subarray(0, length));
+      const entry = decodeEntry(remainingBytes.subarray(0, length));
       verifyEntry(entry);
       entries.push(entry);
     } catch (error) {
       throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
     }
-    remaining = remaining.subarray(length);
+    remainingBytes = remainingBytes.subarray(length);
   }
   return entries;
 }

@@ -22,7 +22,7 @@ export class JournalEntryFetcher {
   readonly #kind: JournalKind;
   readonly #options: JournalEntryFetcherOptions;
   /** Outstanding requests to peers. */
-  readonly #pending = new Map<LogIndex, { readonly hash: string; readonly resolve: (entry: Entry) => void }>();
+  readonly #pendingRequests = new Map<LogIndex, { readonly hash: string; readonly resolve: (entry: Entry) => void }>();
 
   constructor(kind: JournalKind, options: JournalEntryFetcherOptions) {
     this.#kind = kind;
@@ -30,14 +30,14 @@ export class JournalEntryFetcher {
   }
 
   /** Rejects with `unavailable` if no connected node has the entry. */
-  async find(ref: EntryRef): Promise<Entry> {
+  async fetch(ref: EntryRef): Promise<Entry> {
     const { log } = this.#options;
     const { index, hash } = ref;
     const journalCopy = await log.journal.read(index, this.#kind);
     if (journalCopy?.hash === hash && findHashError(journalCopy) === null) return journalCopy;
     // The journal copy is corrupt or missing, or the log was restored from a backup. The log itself still has the entry
     // unless it was trimmed.
-    const logCopy = log.getCached(index, index)?.[0] ?? (await log.readStored(index).catch(() => null));
+    const logCopy = log.getCachedEntries(index, index)?.[0] ?? (await log.readStoredEntry(index).catch(() => null));
     const entry = logCopy?.hash === hash && findHashError(logCopy) === null ? logCopy : await this.#fetchFromPeers(ref);
     await log.journal.put(entry);
     return entry;
@@ -64,17 +64,17 @@ export class JournalEntryFetcher {
       }
       const finish = (entry: Entry | null): void => {
         cancel();
-        this.#pending.delete(ref.index);
+        this.#pendingRequests.delete(ref.index);
         resolve(entry);
       };
       const cancel = clock.after(limits.repairRetryMs, () => finish(null));
-      this.#pending.set(ref.index, { hash: ref.hash, resolve: finish });
+      this.#pendingRequests.set(ref.index, { hash: ref.hash, resolve: finish });
     });
   }
 
   /** Handles an entry from a peer. Unrequested entries are ignored. */
   receive(entry: Entry): void {
-    const request = this.#pending.get(entry.index);
+    const request = this.#pendingRequests.get(entry.index);
     if (request?.hash === entry.hash && findHashError(entry) === null) request.resolve(entry);
   }
 }

@@ -16,18 +16,18 @@ export class JournalStore {
 
   /** Returns the copy of the entry at `index`, or null if this disk has no intact one. */
   read(index: LogIndex, kind: JournalKind = 'archive'): Promise<Entry | null> {
-    return this.#storage.readIntact(journalKey(index, kind), (record) => decodeEntry(record, index));
+    return this.#storage.readIntactRecord(journalKey(index, kind), (record) => decodeEntry(record, index));
   }
 
   /**
-   * Returns the indexes of all `erase` entries up to `last` that were ever on this disk, in ascending order. Some may
-   * have been truncated.
+   * Returns the indexes of all `erase` entries through `lastIndex` that were ever on this disk, in ascending order.
+   * Some of these entries may have been truncated since.
    */
-  async listTombstoneIndexes(last: LogIndex): Promise<LogIndex[]> {
+  async listTombstoneIndexes(lastIndex: LogIndex): Promise<LogIndex[]> {
     this.#storage.assertUsable();
-    const keys = await this.#storage.keyValue.keys({
+    const keys = await this.#storage.kvStore.keys({
       gte: journalKey(asIndex(0), 'erase'),
-      lt: journalKey(asIndex(last + 1), 'erase'),
+      lt: journalKey(asIndex(lastIndex + 1), 'erase'),
     });
     return keys.map(parseJournalKey);
   }
@@ -38,7 +38,7 @@ export class JournalStore {
    */
   async findNewestArchiveIndex(end: LogIndex): Promise<LogIndex | null> {
     this.#storage.assertUsable();
-    const keys = await this.#storage.keyValue.keys({
+    const keys = await this.#storage.kvStore.keys({
       gte: journalKey(asIndex(0)),
       lt: journalKey(end),
       reverse: true,
@@ -54,11 +54,11 @@ export class JournalStore {
     await this.#storage.write([{ type: 'put', key: journalKey(entry.index, kind), value: encodeEntry(entry) }]);
   }
 
-  /** Deletes the copies of `archive` entries in [first, end), except those in `retained`. */
-  async deleteArchiveRange(first: LogIndex, end: LogIndex, retained: ReadonlySet<number>): Promise<void> {
+  /** Deletes the copies of `archive` entries in [first, end), except those in `retainedIndexes`. */
+  async deleteArchiveRange(first: LogIndex, end: LogIndex, retainedIndexes: ReadonlySet<number>): Promise<void> {
     this.#storage.assertUsable();
-    const keys = await this.#storage.keyValue.keys({ gte: journalKey(first), lt: journalKey(end) });
-    const obsolete = keys.filter((key) => !retained.has(parseJournalKey(key)));
-    if (obsolete.length > 0) await this.#storage.write(obsolete.map((key) => ({ type: 'del', key })));
+    const keys = await this.#storage.kvStore.keys({ gte: journalKey(first), lt: journalKey(end) });
+    const obsoleteKeys = keys.filter((key) => !retainedIndexes.has(parseJournalKey(key)));
+    if (obsoleteKeys.length > 0) await this.#storage.write(obsoleteKeys.map((key) => ({ type: 'del', key })));
   }
 }

@@ -8,7 +8,7 @@ import { encodeBaseRecord } from './base-record.ts';
 import { getEntryRecord } from './entry.ts';
 import { invariant, InvariantError } from '../../raft/invariant.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from './log-keys.ts';
-import type { Batch } from './staged-writes.ts';
+import type { WriteBatch } from './staged-writes.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
 import type { LogStorage } from './log-storage.ts';
 
@@ -23,19 +23,28 @@ export interface DurableLog {
  * Asserts that the first entry of a batch chains to its predecessor on disk. A mismatch means that this log has
  * diverged.
  */
-export async function assertChained({ puts, base, previous, position }: Batch, durable: DurableLog): Promise<void> {
-  if (base !== null && previous === durable.last) await assertBaseMatches(durable.storage, base.position, puts);
-  const [first] = puts;
-  if (first === undefined) return;
-  invariant(puts.length === position.index - first.index + 1, 'a batch has no gaps');
-  if (first.index === previous.index + 1) {
-    invariant(first.previousHash === previous.hash, `entry ${first.index} does not chain to the disk's last entry`);
+export async function assertBatchExtendsChain(
+  { puts, base, previous, position }: WriteBatch,
+  durableLog: DurableLog,
+): Promise<void> {
+  if (base !== null && previous === durableLog.last) await assertBaseMatches(durableLog.storage, base.position, puts);
+  const [firstEntry] = puts;
+  if (firstEntry === undefined) return;
+  invariant(puts.length === position.index - firstEntry.index + 1, 'a batch has no gaps');
+  if (firstEntry.index === previous.index + 1) {
+    invariant(
+      firstEntry.previousHash === previous.hash,
+      `entry ${firstEntry.index} does not chain to the disk's last entry`,
+    );
     return;
   }
-  const index = asIndex(first.index - 1);
-  const previousHash = index === durable.base.index ? durable.base.hash : await durable.storage.readEntryHash(index);
-  if (previousHash !== null && previousHash !== first.previousHash) {
-    throw new InvariantError(`entry ${first.index} does not chain to this node's entry ${index}: the logs diverged`);
+  const index = asIndex(firstEntry.index - 1);
+  const previousHash =
+    index === durableLog.base.index ? durableLog.base.hash : await durableLog.storage.readEntryHash(index);
+  if (previousHash !== null && previousHash !== firstEntry.previousHash) {
+    throw new InvariantError(
+      `entry ${firstEntry.index} does not chain to this node's entry ${index}: the logs diverged`,
+    );
   }
 }
 
@@ -57,13 +66,13 @@ async function assertBaseMatches(
 }
 
 export function encodeBatch(
-  { puts, base, position }: Batch,
-  durableLast: LogIndex,
+  { puts, base, position }: WriteBatch,
+  lastDurableIndex: LogIndex,
   clusterId: string,
 ): KeyValueOperation[] {
   const operations: KeyValueOperation[] = [];
   if (base !== null) operations.push({ type: 'put', key: baseKey, value: encodeBaseRecord({ clusterId, ...base }) });
-  for (let index = position.index + 1; index <= durableLast; index += 1) {
+  for (let index = position.index + 1; index <= lastDurableIndex; index += 1) {
     operations.push({ type: 'del', key: entryKey(index) });
   }
   for (const entry of puts) {
@@ -77,9 +86,9 @@ export function encodeBatch(
 
 /** Returns the marker for the entries on disk that a batch replaces or deletes, if there are any. */
 export function createBatchReplacedMarkers(
-  { puts, position, sequence }: Batch,
-  durableLast: LogIndex,
+  { puts, position, sequence }: WriteBatch,
+  lastDurableIndex: LogIndex,
 ): KeyValueOperation[] {
-  const first = puts[0]?.index ?? position.index + 1;
-  return first <= durableLast ? [createReplacedMarker(first, durableLast, sequence)] : [];
+  const firstIndex = puts[0]?.index ?? position.index + 1;
+  return firstIndex <= lastDurableIndex ? [createReplacedMarker(firstIndex, lastDurableIndex, sequence)] : [];
 }

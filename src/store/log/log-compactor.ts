@@ -1,9 +1,9 @@
 /**
  * Physically removes data that the log no longer contains: trimmed entries (rule E2 in docs/protocol.md), and the old
  * bytes of truncated or rewritten entries. No reader can reach those bytes, but LevelDB keeps them until a compaction
- * (see replaced-entries.ts).
+ * (see replaced-entries.ts). Invariant:
  *
- *   deletedTo <= durable base,  deletedTo <= every pin
+ *   lastDeletedIndex <= durable base,  lastDeletedIndex <= the base of every pin
  */
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
 import { type PurgeRecord, decodePurgeRecord, encodePurgeRecord } from './purge-record.ts';
@@ -21,31 +21,31 @@ export interface LogCompactorDeps {
 
 export class LogCompactor {
   readonly #storage: LogStorage;
-  readonly #durableBase: () => LogIndex;
+  readonly #getDurableBase: () => LogIndex;
   readonly #pins: LogCompactorDeps['pins'];
   /** All entries up to this index are deleted from disk. */
-  #deletedTo: LogIndex = emptyLog.index;
-  #hasReplaced = true;
+  #lastDeletedIndex: LogIndex = emptyLog.index;
+  #hasReplacedEntries = true;
 
   constructor({ storage, durableBase, pins }: LogCompactorDeps) {
     this.#storage = storage;
-    this.#durableBase = durableBase;
+    this.#getDurableBase = durableBase;
     this.#pins = pins;
   }
 
   /** Whether trimmed entries may still be on disk, possibly because a reader has pinned them. */
-  get hasTrimmed(): boolean {
-    return this.#deletedTo < this.#durableBase();
+  get hasTrimmedEntries(): boolean {
+    return this.#lastDeletedIndex < this.#getDurableBase();
   }
 
   /** Whether all entries up to `index` are deleted from disk. */
-  hasDeletedTo(index: LogIndex): boolean {
-    return this.#deletedTo >= index;
+  hasDeletedThrough(index: LogIndex): boolean {
+    return this.#lastDeletedIndex >= index;
   }
 
   /** The highest index that can be deleted: the minimum of the durable base and all pins. */
-  get #deletableTo(): LogIndex {
-    return asIndex(Math.min(this.#durableBase(), ...[...this.#pins].map((pin) => pin.base)));
+  get #lastDeletableIndex(): LogIndex {
+    return asIndex(Math.min(this.#getDurableBase(), ...[...this.#pins].map((pin) => pin.base)));
   }
 
   /**
@@ -54,42 +54,45 @@ export class LogCompactor {
    * but the log remains usable. Safe during `flush`, which writes other keys. The deletion is not synced, because any
    * entries that a crash resurrects are below the base.
    */
-  async deleteTrimmed(): Promise<number> {
+  async deleteTrimmedEntries(): Promise<number> {
     this.#storage.assertUsable();
-    const end = this.#deletableTo;
-    const keys = await findNextKeysToDelete(this.#storage.keyValue, end);
-    if (keys.length === 0) this.#deletedTo = end;
+    const lastIndex = this.#lastDeletableIndex;
+    const keys = await findNextKeysToDelete(this.#storage.kvStore, lastIndex);
+    if (keys.length === 0) this.#lastDeletedIndex = lastIndex;
     this.#storage.assertUsable();
     try {
-      await deleteAndCompact(this.#storage.keyValue, keys);
+      await deleteAndCompact(this.#storage.kvStore, keys);
     } catch (error) {
-      throw this.#storage.failWrite(error);
+      throw this.#storage.recordWriteFailure(error);
     }
     return keys.length;
   }
 
-  /** Whether the old bytes of replaced entries may still be on disk; see `compactReplaced`. */
-  get hasReplaced(): boolean {
-    return this.#hasReplaced;
+  /** Whether the old bytes of replaced entries may still be on disk; see `compactReplacedEntries`. */
+  get hasReplacedEntries(): boolean {
+    return this.#hasReplacedEntries;
   }
 
   /** Called after a batch that replaces entries has been written. */
-  markReplaced(): void {
-    this.#hasReplaced = true;
+  markEntriesReplaced(): void {
+    this.#hasReplacedEntries = true;
   }
 
-  /** Compacts every range that is marked as replaced. Rejects like `compactRange`. Safe during `flush`. */
-  async compactReplaced(): Promise<void> {
+  /**
+   * Compacts every range that is marked as replaced. Rejects with `DiskError` if a range is unreadable. Safe to call
+   * during `BlockLog.flush`.
+   */
+  async compactReplacedEntries(): Promise<void> {
     this.#storage.assertUsable();
-    if (!this.#hasReplaced) return;
-    this.#hasReplaced = false;
+    if (!this.#hasReplacedEntries) return;
+    this.#hasReplacedEntries = false;
     try {
-      for (const { key, first, last } of await listReplacedMarkers(this.#storage.keyValue)) {
+      for (const { key, first, last } of await listReplacedMarkers(this.#storage.kvStore)) {
         await this.compactRange(first, last);
         await this.#storage.write([{ type: 'del', key }]);
       }
     } catch (error) {
-      this.#hasReplaced = true;
+      this.#hasReplacedEntries = true;
       throw error;
     }
   }
@@ -100,18 +103,18 @@ export class LogCompactor {
    */
   async compactRange(first: LogIndex, last: LogIndex): Promise<void> {
     this.#storage.assertUsable();
-    const keyRange = await verifyRangeReadable(this.#storage.keyValue, first, last);
+    const keyRange = await verifyRangeReadable(this.#storage.kvStore, first, last);
     this.#storage.assertUsable();
     try {
-      await this.#storage.keyValue.compact(keyRange);
+      await this.#storage.kvStore.compact(keyRange);
     } catch (error) {
-      throw this.#storage.failWrite(error);
+      throw this.#storage.recordWriteFailure(error);
     }
   }
 
   /** Returns this node's purge progress, or null if the record is missing or corrupt. */
   readPurgeRecord(): Promise<PurgeRecord | null> {
-    return this.#storage.readIntact(purgeKey, decodePurgeRecord);
+    return this.#storage.readIntactRecord(purgeKey, decodePurgeRecord);
   }
 
   async writePurgeRecord(record: PurgeRecord): Promise<void> {

@@ -10,20 +10,20 @@ const entryPrefix = 0x65;
 const journalPrefixes = { archive: 0x6a, erase: 0x78 } as const;
 export type JournalKind = keyof typeof journalPrefixes;
 
-/** Sorts before all entries. */
+/** The key of the base record. Sorts before all entries. */
 export const baseKey: Uint8Array = Uint8Array.of(0x62);
 /** The key of the `PurgeRecord`. Sorts before all entries. */
 export const purgeKey: Uint8Array = Uint8Array.of(0x63);
 /** The key of a marker for replaced entries (see replaced-entries.ts). Sorts before all entries. */
-export function replacedKey(first: number, last: number, sequence: number): Uint8Array {
+export function replacedMarkerKey(first: number, last: number, sequence: number): Uint8Array {
   const key = new Uint8Array(25);
   key[0] = replacedPrefix;
   for (const [i, value] of [first, last, sequence].entries()) setUint64(toDataView(key), 1 + 8 * i, value);
   return key;
 }
-export const replacedEnd: Uint8Array = Uint8Array.of(replacedPrefix + 1);
+export const replacedMarkersEndKey: Uint8Array = Uint8Array.of(replacedPrefix + 1);
 /** Sorts after all entries. */
-export const entriesEnd: Uint8Array = Uint8Array.of(entryPrefix + 1);
+export const entriesEndKey: Uint8Array = Uint8Array.of(entryPrefix + 1);
 
 export const entryKey = (index: LogIndex | number): Uint8Array => encodeKey(entryPrefix, index);
 
@@ -32,7 +32,7 @@ export const journalKey = (index: LogIndex, kind: JournalKind = 'archive'): Uint
   encodeKey(journalPrefixes[kind], index);
 
 /** Sorts after all journal copies. */
-export const journalEnd: Uint8Array = Uint8Array.of(journalPrefixes.erase + 1);
+export const journalEndKey: Uint8Array = Uint8Array.of(journalPrefixes.erase + 1);
 
 export const parseJournalKey = (key: Uint8Array): LogIndex => asIndex(getUint64(toDataView(key), 1));
 

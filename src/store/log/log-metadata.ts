@@ -1,6 +1,7 @@
 /**
- * Tracks `LogMetadata`, which is accumulated entry by entry and stored in every record from which a log can start (rule
- * H3 in docs/protocol.md).
+ * Tracks `LogMetadata`: the mode epoch, the newest local blocks, and the heads of the archive and tombstone journals.
+ * The metadata is accumulated entry by entry, and is stored in base records and index flush records, so that it
+ * survives trimming and restarts (rule H3 in docs/protocol.md).
  */
 import {
   type ArchiveState,
@@ -56,7 +57,7 @@ type LocalBlockLocation = LogMetadata['early'][string];
 const emptyMetadata: LogMetadata = { modeEpoch: 0, early: {} };
 
 /** An odd mode epoch means AP mode. */
-export const isAp = ({ modeEpoch }: Pick<LogMetadata, 'modeEpoch'>): boolean => modeEpoch % 2 === 1;
+export const isApMode = ({ modeEpoch }: Pick<LogMetadata, 'modeEpoch'>): boolean => modeEpoch % 2 === 1;
 
 /** Encodes the payload of a `mode` entry. */
 export function encodeMode(epoch: number): Uint8Array {
@@ -90,29 +91,29 @@ function applyEntry(metadata: LogMetadata, entry: Entry): LogMetadata {
 
 /** Accumulates the metadata of one log. The metadata can be ahead of the entries that this node has applied. */
 export class LogMetadataTracker {
-  #current = emptyMetadata;
-  #applied = emptyLog.index;
+  #currentMetadata = emptyMetadata;
+  #appliedIndex = emptyLog.index;
   /**
-   * The log positions of local blocks by origin, in ascending order: the newest from each merged record, and all
-   * applied since the last flush.
+   * The Raft log positions of local blocks, by origin and in ascending order. Each list has the newest position from
+   * every merged record, and all positions applied since the last index flush.
    */
   readonly #localBlocks = new Map<string, LocalBlockLocation[]>();
 
   get current(): LogMetadata {
-    return this.#current;
+    return this.#currentMetadata;
   }
 
   /** Records that this node has applied `entry`. */
   apply(entry: Entry): void {
-    const previous = this.#current;
-    this.#current = applyEntry(previous, entry);
-    if (this.#current !== previous) this.#recordLocalBlocks(this.#current);
-    this.#applied = entry.index;
+    const previousMetadata = this.#currentMetadata;
+    this.#currentMetadata = applyEntry(previousMetadata, entry);
+    if (this.#currentMetadata !== previousMetadata) this.#recordLocalBlocks(this.#currentMetadata);
+    this.#appliedIndex = entry.index;
   }
 
   /** Sets the applied index without applying the entries up to it. */
   resumeAfter(index: LogIndex): void {
-    this.#applied = index;
+    this.#appliedIndex = index;
   }
 
   /**
@@ -120,8 +121,8 @@ export class LogMetadataTracker {
    * after a power failure, it can include a later block that the node has yet to reapply.
    */
   hasApplied(block: LocalBlockId): boolean {
-    const newest = this.#localBlocks.get(block.origin)?.findLast(({ index }) => index <= this.#applied);
-    return newest !== undefined && isAtOrBefore(block, newest);
+    const newestLocation = this.#localBlocks.get(block.origin)?.findLast(({ index }) => index <= this.#appliedIndex);
+    return newestLocation !== undefined && isAtOrBefore(block, newestLocation);
   }
 
   /**
@@ -135,11 +136,11 @@ export class LogMetadataTracker {
       if (position > 0) locations.splice(0, position);
       if (position >= 0) localBlocks[origin] = locations[0] as LocalBlockLocation;
     }
-    return { ...this.#current, early: localBlocks };
+    return { ...this.#currentMetadata, early: localBlocks };
   }
 
   merge(metadata: LogMetadata | undefined): void {
-    this.#current = mergeMetadata(this.#current, metadata);
+    this.#currentMetadata = mergeMetadata(this.#currentMetadata, metadata);
     if (metadata !== undefined) this.#recordLocalBlocks(metadata);
   }
 
@@ -153,7 +154,7 @@ export class LogMetadataTracker {
   }
 }
 
-/** Combines two metadata values, keeping the newer of each field. */
+/** Combines two metadata values, keeping the newer value of each field. */
 function mergeMetadata(a: LogMetadata, b: LogMetadata | undefined): LogMetadata {
   if (b === undefined) return a;
   const newestLocalBlocks = { ...a.early };

@@ -128,7 +128,7 @@ export class LogReader {
    */
   async read(index: LogIndex, deadlineMs = Infinity, limiter: Limiter = unlimited): Promise<Entry> {
     const readEntry = (): Promise<Entry[]> => this.tryReadRange(index, index, 0);
-    const isInMemory = this.#options.log.getCached(index, index) !== null;
+    const isInMemory = this.#options.log.getCachedEntries(index, index) !== null;
     const [entry] = await this.#retryAfterRepair(isInMemory ? readEntry : () => limiter(readEntry), deadlineMs);
     if (entry === undefined) throw new Error('a range has at least one entry');
     return entry;
@@ -158,7 +158,7 @@ export class LogReader {
   /** Like `BlockLog.readRange`, but also starts the repair of a corrupt entry. For callers that retry on their own. */
   async tryReadRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> {
     try {
-      return await this.#filterStale(await this.#options.log.readRange(first, last, maxBytes));
+      return await this.#dropStaleEntries(await this.#options.log.readRange(first, last, maxBytes));
     } catch (error) {
       if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
       throw error;
@@ -169,10 +169,10 @@ export class LogReader {
    * Reads an entry from disk for the scrubber, bypassing the cache. Returns null if the entry is not written yet. If
    * the entry is corrupt, starts its repair and rejects.
    */
-  async readStored(index: LogIndex): Promise<Entry | null> {
+  async readStoredEntry(index: LogIndex): Promise<Entry | null> {
     try {
-      const entry = await this.#options.log.readStored(index);
-      if (entry !== null) await this.#filterStale([entry]);
+      const entry = await this.#options.log.readStoredEntry(index);
+      if (entry !== null) await this.#dropStaleEntries([entry]);
       return entry;
     } catch (error) {
       if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
@@ -181,10 +181,11 @@ export class LogReader {
   }
 
   /**
-   * Returns the entries before the first stale one: an overwritten entry that corruption resurrected, recognized by its
-   * wrong term. If the first entry is stale, deletes it and rejects with `CorruptEntryError`.
+   * Returns the entries that precede the first stale entry. A stale entry is an overwritten entry that reappeared
+   * through disk corruption, and is recognized by its wrong term. If the first entry is stale, deletes it and rejects
+   * with `CorruptEntryError`.
    */
-  async #filterStale(entries: Entry[]): Promise<Entry[]> {
+  async #dropStaleEntries(entries: Entry[]): Promise<Entry[]> {
     const { committed, termAt } = this.#raftState;
     const getExpectedTerm = (index: LogIndex): Term | undefined => (index <= committed() ? termAt(index) : undefined);
     const staleOffset = entries.findIndex(({ index, term }) => (getExpectedTerm(index) ?? term) !== term);
@@ -258,7 +259,7 @@ export class LogReader {
   async #runRepairLoop(): Promise<void> {
     while (this.#repairs.size > 0 && !this.#isClosed) {
       this.#cancelTrimmedRepairs();
-      // Start the delay before sending, so that a response that arrives in between interrupts it.
+      // Start the retry timer before sending, so that a response that arrives during the sends interrupts the wait.
       const delay = this.#sleeper.sleep(limits.repairRetryMs);
       for (const repair of this.#getDueRepairs()) {
         await this.#requestCopy(repair);
@@ -296,16 +297,16 @@ export class LogReader {
     // The successor is also corrupt, so retry as soon as it has been repaired.
     if (this.#repairs.has(asIndex(index + 1))) repair.retryAtMs = 0;
     if (hash === null || this.#isClosed || this.#repairs.get(index) !== repair || repair.hasCopy) return;
-    const stored = await log.readStored(index).catch(() => null);
-    if (stored?.hash === hash) {
+    const storedEntry = await log.readStoredEntry(index).catch(() => null);
+    if (storedEntry?.hash === hash) {
       // Nothing to repair: the read error was transient, or the corrupt entry was the successor.
       this.#endRepair(repair);
       return;
     }
     repair.hash = hash;
-    const [cached] = log.getCached(index, index) ?? [];
-    if (cached?.hash === hash) {
-      this.#enqueueWrite(repair, cached, 'memory');
+    const [cachedEntry] = log.getCachedEntries(index, index) ?? [];
+    if (cachedEntry?.hash === hash) {
+      this.#enqueueWrite(repair, cachedEntry, 'memory');
       return;
     }
     const nodes = peers();
@@ -379,9 +380,9 @@ export class LogReader {
    * Handles a response that the peer lacks the entry. The next peer is tried immediately, or after the retry interval
    * once all have been tried.
    */
-  handleFetchMiss(from: NodeId, { index, hash }: EntryRef): void {
+  handleFetchMiss(peer: NodeId, { index, hash }: EntryRef): void {
     const repair = this.#repairs.get(index);
-    if (repair === undefined || repair.lastPeer !== from || repair.hash !== hash) return;
+    if (repair === undefined || repair.lastPeer !== peer || repair.hash !== hash) return;
     repair.lastPeer = null;
     if (repair.requestCount % this.#options.peers().length === 0) return;
     repair.retryAtMs = 0;
@@ -389,7 +390,7 @@ export class LogReader {
   }
 
   /** Handles an entry from a peer. It is ignored unless it was requested and has the expected hash. */
-  receive(from: NodeId, entry: Entry): void {
+  receive(peer: NodeId, entry: Entry): void {
     const repair = this.#repairs.get(entry.index);
     if (this.#isClosed || repair === undefined || repair.hasCopy || repair.hash !== entry.hash) return;
     const expectedTerm = this.#raftState.termAt(entry.index) ?? entry.term;
@@ -398,37 +399,38 @@ export class LogReader {
       (expectedTerm === entry.term ? null : `it is of term ${entry.term} instead of ${expectedTerm}`);
     if (copyError !== null) {
       this.#options.logger.warn(
-        { index: entry.index, peer: from, fault: copyError },
+        { index: entry.index, peer, fault: copyError },
         'another node sent a wrong copy of a damaged log entry. This node drops it and asks again',
       );
       return;
     }
-    this.#enqueueWrite(repair, entry, from);
+    this.#enqueueWrite(repair, entry, peer);
   }
 
-  #enqueueWrite(repair: PendingRepair, entry: Entry, from: NodeId | 'memory'): void {
+  #enqueueWrite(repair: PendingRepair, entry: Entry, peer: NodeId | 'memory'): void {
     repair.hasCopy = true;
     this.#writeQueue = this.#writeQueue
-      .then(() => this.#writeCopy(repair, entry, from))
+      .then(() => this.#writeCopy(repair, entry, peer))
       .catch((error: unknown) => this.#fail(error));
   }
 
-  async #writeCopy(repair: PendingRepair, entry: Entry, from: NodeId | 'memory'): Promise<void> {
+  async #writeCopy(repair: PendingRepair, entry: Entry, peer: NodeId | 'memory'): Promise<void> {
     const { log, logger } = this.#options;
     const { index, reason } = repair;
     if (this.#isClosed) return;
-    const { purge = async (unchanged: Entry) => unchanged } = this.#options;
-    const purged = await purge(entry);
-    if (purged === null) {
+    const { purge = async (unchangedEntry: Entry) => unchangedEntry } = this.#options;
+    const purgedEntry = await purge(entry);
+    if (purgedEntry === null) {
       // Request the entry again later.
       repair.hasCopy = false;
       return;
     }
     try {
-      // The corrupt bytes still contain the deleted traces, and the index may never have listed them for this block.
-      if (await log.repair(purged, { needsCompaction: purged.rewritten !== undefined })) {
+      // The corrupt bytes may still contain deleted traces, which the index may never have listed for this block.
+      // Request a compaction to remove them.
+      if (await log.repair(purgedEntry, { needsCompaction: purgedEntry.rewritten !== undefined })) {
         this.#repairedCount += 1;
-        logger.info({ index, reason, from }, 'a damaged log entry was repaired');
+        logger.info({ index, reason, from: peer }, 'a damaged log entry was repaired');
       }
     } catch (error) {
       // The successor, which holds this entry's hash, became corrupt after the request. Repair it first.
@@ -480,7 +482,7 @@ export class LogReader {
   }
 
   /** Resolves when the background repair work has finished. Call it after `close`. */
-  async idle(): Promise<void> {
+  async waitUntilIdle(): Promise<void> {
     await Promise.all([this.#repairLoop, this.#writeQueue]);
   }
 }

@@ -11,21 +11,21 @@ import { asIndex } from '../../raft/types.ts';
 import type { BaseRecord } from './base-record.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { decodeEntry, findHashError, getPosition } from './entry.ts';
-import { entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
+import { entriesEndKey, entryKey, parseEntryKey } from './log-keys.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
-import { type Hole, type DurableTail, VerifiedTail } from './verified-tail.ts';
+import { type LogHole, type DurableTail, VerifiedTail } from './verified-tail.ts';
 
-export interface OpenedLog {
+export interface LogRecoveryResult {
   /** The last verified entry, or the base if there is none. */
   readonly verifiedEnd: LogPosition;
   /** The entry time at `verifiedEnd`. */
   readonly timeMs: number;
   /** The number of entries deleted after `verifiedEnd`. */
-  readonly dropped: number;
+  readonly droppedCount: number;
   /** The problem with the first deleted entry, or null. */
   readonly reason: string | null;
   /** Committed entries inside the log that are corrupt or missing, in descending order. */
-  readonly holes: readonly Hole[];
+  readonly holes: readonly LogHole[];
   /** The verified configuration entries in ascending order. They include all that are not known to be committed. */
   readonly configurations: readonly Entry[];
   /** The verified entries that raise the format level, in ascending order. */
@@ -51,16 +51,16 @@ const maxDeletesPerBatch = 10_000;
  * anything, if a newer version wrote an entry.
  */
 export async function recoverLog(
-  keyValue: KeyValueStore,
+  kvStore: KeyValueStore,
   { base, durableTail, verifyBytes }: LogRecoveryOptions,
-): Promise<OpenedLog> {
+): Promise<LogRecoveryResult> {
   const tail = new VerifiedTail(base.position, durableTail);
   let verifiedBytes = 0;
   /** The index that the next lower key should have. */
   let nextIndex = 0;
   let hasReachedBase = true;
-  for await (const [key, value] of scanBackward(keyValue, base)) {
-    // Peers cannot repair entries that are not known to be committed, so all of those are verified now.
+  for await (const [key, value] of scanBackward(kvStore, base)) {
+    // Peers cannot repair entries that are not known to be committed, so verify all of those entries now.
     if (verifiedBytes >= verifyBytes && nextIndex <= (durableTail?.commit ?? Infinity)) {
       hasReachedBase = false;
       break;
@@ -76,27 +76,27 @@ export async function recoverLog(
 
   const { end, reason, holes, staleEntries, configurations, formatLevelEntries } = tail;
   const mayHaveLostTrim = tail.hasLostSyncedEntries && !hasReachedBase;
-  const trims = [...(mayHaveLostTrim ? await findOlderTrim(keyValue, base, asIndex(nextIndex)) : []), ...tail.trims];
+  const trims = [...(mayHaveLostTrim ? await findOlderTrim(kvStore, base, asIndex(nextIndex)) : []), ...tail.trims];
   const verifiedEnd = end === null ? base.position : getPosition(end);
   const timeMs = end === null ? base.timeMs : end.timeMs;
   if (staleEntries.length > 0) {
-    await keyValue.batch(
+    await kvStore.batch(
       staleEntries.flatMap((index) => [{ type: 'del', key: entryKey(index) }, createReplacedMarker(index, index)]),
       { sync: true },
     );
   }
-  const droppedCount = await deleteEntriesAbove(keyValue, verifiedEnd.index);
-  return { verifiedEnd, timeMs, dropped: droppedCount, reason, holes, configurations, formatLevelEntries, trims };
+  const droppedCount = await deleteEntriesAbove(kvStore, verifiedEnd.index);
+  return { verifiedEnd, timeMs, droppedCount, reason, holes, configurations, formatLevelEntries, trims };
 }
 
 /**
- * Returns the newest trim at or below `last`, as a list of at most one entry. A base record is written when its trim is
- * applied, which can be `uncommittedBytesMax` after the entry. Corrupt entries are skipped: this search never shortens
- * the log.
+ * Returns the newest trim entry at or below `lastIndex`, as a list of at most one entry. A base record is written only
+ * when its trim entry is applied, by which time the log can have grown by `limits.uncommittedBytesMax`, so the search
+ * goes back that far. Corrupt entries are skipped, because this search must never shorten the log.
  */
-async function findOlderTrim(keyValue: KeyValueStore, base: BaseRecord, last: LogIndex): Promise<Entry[]> {
+async function findOlderTrim(kvStore: KeyValueStore, base: BaseRecord, lastIndex: LogIndex): Promise<Entry[]> {
   let scannedBytes = 0;
-  for await (const [key, value] of scanBackward(keyValue, base, entryKey(last + 1))) {
+  for await (const [key, value] of scanBackward(kvStore, base, entryKey(lastIndex + 1))) {
     const index = parseEntryKey(key);
     const entry = tryDecode(index === null ? null : asIndex(index), value);
     if (!('fault' in entry) && entry.kind === 'trim') return [entry];
@@ -121,15 +121,15 @@ function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonl
 
 /** Yields the keys and records above the base, newest first, reading about `targetReadBytes` at a time. */
 async function* scanBackward(
-  keyValue: KeyValueStore,
+  kvStore: KeyValueStore,
   base: BaseRecord,
-  end: Uint8Array = entriesEnd,
+  endKey: Uint8Array = entriesEndKey,
 ): AsyncGenerator<[Uint8Array, Uint8Array]> {
   const gte = entryKey(base.position.index + 1);
-  let lt = end;
+  let lt = endKey;
   let limit = 1;
   for (;;) {
-    const pairs = await keyValue.range({ gte, lt, reverse: true, limit });
+    const pairs = await kvStore.range({ gte, lt, reverse: true, limit });
     yield* pairs;
     const lowestPair = pairs.at(-1);
     if (lowestPair === undefined || pairs.length < limit) return;
@@ -143,19 +143,19 @@ async function* scanBackward(
  * Deletes in descending order, so that a crash partway through leaves no new gap. Returns the number of deleted
  * entries.
  */
-export async function deleteEntriesAbove(keyValue: KeyValueStore, end: number): Promise<number> {
+export async function deleteEntriesAbove(kvStore: KeyValueStore, lastIndex: number): Promise<number> {
   let droppedCount = 0;
   for (;;) {
-    const keys = await keyValue.keys({
-      gte: entryKey(end + 1),
-      lt: entriesEnd,
+    const keys = await kvStore.keys({
+      gte: entryKey(lastIndex + 1),
+      lt: entriesEndKey,
       reverse: true,
       limit: maxDeletesPerBatch,
     });
     const [highestKey] = keys;
     if (highestKey === undefined) return droppedCount;
-    const marker = createReplacedMarker(end + 1, parseEntryKey(highestKey) ?? Number.MAX_SAFE_INTEGER - 1);
-    await keyValue.batch([...keys.map((key) => ({ type: 'del' as const, key })), marker], { sync: true });
+    const marker = createReplacedMarker(lastIndex + 1, parseEntryKey(highestKey) ?? Number.MAX_SAFE_INTEGER - 1);
+    await kvStore.batch([...keys.map((key) => ({ type: 'del' as const, key })), marker], { sync: true });
     droppedCount += keys.length;
   }
 }

@@ -32,38 +32,38 @@ export interface LogSegment {
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote the segment. */
 export async function readSegment(chunks: AsyncIterable<Uint8Array>): Promise<LogSegment> {
   const queue = new ByteQueue(chunks);
-  const length = toDataView(await queue.take(lengthBytes, 'its beginning')).getUint32(0);
+  const length = toDataView(await queue.read(lengthBytes, 'its beginning')).getUint32(0);
   if (length > limits.frameBytesMax) throw new CorruptionError('its beginning', `it says that it has ${length} bytes`);
-  const base = decodeBaseRecord(await queue.take(length, 'its beginning'));
+  const base = decodeBaseRecord(await queue.read(length, 'its beginning'));
   return { base, entries: readEntries(queue, base.position) };
 }
 
 async function* readEntries(queue: ByteQueue, basePosition: LogPosition): AsyncGenerator<Entry, void, undefined> {
   try {
-    for (let previous = basePosition; await queue.hasMore();) {
-      const entry = await readEntry(queue, previous);
+    for (let previousPosition = basePosition; await queue.hasMore();) {
+      const entry = await readEntry(queue, previousPosition);
       yield entry;
-      previous = getPosition(entry);
+      previousPosition = getPosition(entry);
     }
   } finally {
     await queue.close();
   }
 }
 
-async function readEntry(queue: ByteQueue, previous: LogPosition): Promise<Entry> {
-  const index = asIndex(previous.index + 1);
+async function readEntry(queue: ByteQueue, previousPosition: LogPosition): Promise<Entry> {
+  const index = asIndex(previousPosition.index + 1);
   const location = `entry ${index}`;
   const length = readEntryLength(await queue.peek(entryPrefixBytes, location));
   if (length > limits.frameBytesMax) throw new CorruptionError(location, `it says that it has ${length} bytes`);
-  const record = await queue.take(length, location);
+  const record = await queue.read(length, location);
   try {
     const entry = decodeEntry(record, index);
     verifyEntry(entry);
-    if (entry.previousHash === previous.hash) return entry;
+    if (entry.previousHash === previousPosition.hash) return entry;
   } catch (error) {
     throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
   }
-  throw new CorruptionError(location, `it does not follow entry ${previous.index}`);
+  throw new CorruptionError(location, `it does not follow entry ${previousPosition.index}`);
 }
 
 /** Buffers a stream so that it can be read in exact lengths. */
@@ -86,17 +86,17 @@ class ByteQueue {
 
   async peek(length: number, location: string): Promise<Uint8Array> {
     if (!(await this.#fill(length))) throw new CorruptionError(location, 'the file ends before it');
-    const [first = new Uint8Array(0)] = this.#buffered;
-    if (first.length >= length) return first.subarray(0, length);
-    const joined = Buffer.concat(this.#buffered);
-    this.#buffered = [joined];
-    return joined.subarray(0, length);
+    const [firstChunk = new Uint8Array(0)] = this.#buffered;
+    if (firstChunk.length >= length) return firstChunk.subarray(0, length);
+    const combinedChunk = Buffer.concat(this.#buffered);
+    this.#buffered = [combinedChunk];
+    return combinedChunk.subarray(0, length);
   }
 
-  async take(length: number, location: string): Promise<Uint8Array> {
+  async read(length: number, location: string): Promise<Uint8Array> {
     const result = await this.peek(length, location);
-    const [first = result, ...rest] = this.#buffered;
-    this.#buffered = first.length === length ? rest : [first.subarray(length), ...rest];
+    const [firstChunk = result, ...otherChunks] = this.#buffered;
+    this.#buffered = firstChunk.length === length ? otherChunks : [firstChunk.subarray(length), ...otherChunks];
     this.#bufferedBytes -= length;
     return result;
   }

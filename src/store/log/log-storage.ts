@@ -11,7 +11,7 @@ import { entryKey } from './log-keys.ts';
 import { createWriteError } from './write-failure.ts';
 
 export class LogStorage {
-  readonly keyValue: KeyValueStore;
+  readonly kvStore: KeyValueStore;
   #failure: Error | null = null;
   /**
    * Called for the first failed write. Background jobs write too, and they retry on errors, so without a listener the
@@ -19,8 +19,8 @@ export class LogStorage {
    */
   onWriteFailure: (error: Error) => void = () => undefined;
 
-  constructor(keyValue: KeyValueStore) {
-    this.keyValue = keyValue;
+  constructor(kvStore: KeyValueStore) {
+    this.kvStore = kvStore;
   }
 
   assertUsable(): void {
@@ -30,14 +30,14 @@ export class LogStorage {
   /** Writes one synced batch. */
   async write(operations: readonly KeyValueOperation[]): Promise<void> {
     try {
-      await this.keyValue.batch(operations, { sync: true });
+      await this.kvStore.batch(operations, { sync: true });
     } catch (error) {
-      throw this.failWrite(error);
+      throw this.recordWriteFailure(error);
     }
   }
 
   /** Makes the log unusable, and returns the error that every later call rejects with. */
-  failWrite(cause: unknown): Error {
+  recordWriteFailure(cause: unknown): Error {
     if (this.#failure === null) {
       this.#failure = createWriteError('the log', cause);
       this.onWriteFailure(this.#failure);
@@ -46,14 +46,14 @@ export class LogStorage {
   }
 
   /** Makes the log unusable without notifying the listener, for errors that the caller reports itself. */
-  fail(error: Error): void {
+  markUnusable(error: Error): void {
     this.#failure ??= error;
   }
 
   /** Returns the encoded entry, or undefined if it is missing. Rejects with `CorruptEntryError` if it is unreadable. */
   async readEntryRecord(index: LogIndex): Promise<Uint8Array | undefined> {
     try {
-      return await this.keyValue.get(entryKey(index));
+      return await this.kvStore.get(entryKey(index));
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
       throw new CorruptEntryError(index, error.message, { cause: error });
@@ -83,10 +83,10 @@ export class LogStorage {
   }
 
   /** Returns the decoded record, or null if it is missing or corrupt. */
-  async readIntact<Value>(key: Uint8Array, decode: (record: Uint8Array) => Value): Promise<Value | null> {
+  async readIntactRecord<Value>(key: Uint8Array, decode: (record: Uint8Array) => Value): Promise<Value | null> {
     this.assertUsable();
     try {
-      const record = await this.keyValue.get(key);
+      const record = await this.kvStore.get(key);
       return record === undefined ? null : decode(record);
     } catch (error) {
       if (error instanceof CorruptionError || (error instanceof DiskError && error.code === 'damaged')) return null;

@@ -1,9 +1,10 @@
 /**
  * Verifies a whole log on disk without modifying it: the base record, and each entry's checksum, hashes, chain link,
  * term, time, index and block. `BlockLog` runs the same checks on the entries that it opens and serves, but then
- * repairs or truncates. This class only reports, and reports every problem.
+ * repairs or truncates. This class changes nothing, and reports every problem instead of stopping at the first.
  *
- * Entries are fetched individually, because a range read that hits an unreadable table would also skip intact entries.
+ * Entries are fetched individually, because a range read that hits an unreadable LevelDB table would also skip intact
+ * entries.
  */
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
@@ -17,10 +18,10 @@ import { decodeEntry, findHashError, getPosition } from './entry.ts';
 import type { Finding } from '../finding.ts';
 import { readIndexedBlock, type IndexedBlock, nonBlockEntry } from '../blocks/indexed-block.ts';
 import { Summarizer } from '../blocks/summarizer.ts';
-import { baseKey, entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
+import { baseKey, entriesEndKey, entryKey, parseEntryKey } from './log-keys.ts';
 
 /** An intact entry, and the data that the index must contain for it. */
-export interface CheckedEntry {
+export interface VerifiedEntry {
   readonly entry: Entry;
   readonly block: IndexedBlock;
 }
@@ -28,7 +29,7 @@ export interface CheckedEntry {
 export interface LogVerifierOptions {
   /** The name of this log in findings. */
   readonly part?: 'log' | 'own log';
-  readonly keyValue: KeyValueStore;
+  readonly kvStore: KeyValueStore;
   readonly codec: Codec;
   readonly onFinding: (finding: Finding) => void;
 }
@@ -46,16 +47,16 @@ export class LogVerifier {
   readonly base: BaseRecord;
   /** The index in the last entry key, or the base index if there are no entries. */
   readonly last: LogIndex;
-  #previous: LogPosition | null;
+  #previousPosition: LogPosition | null;
   #latestTimeMs: number;
   /** The start of the run of missing entries that has not been reported yet. */
-  #missingFrom: LogIndex | null = null;
+  #firstMissingIndex: LogIndex | null = null;
 
   private constructor(options: LogVerifierOptions, base: BaseRecord, last: LogIndex) {
     this.#options = options;
     this.base = base;
     this.last = last;
-    this.#previous = base.position;
+    this.#previousPosition = base.position;
     this.#latestTimeMs = base.timeMs;
   }
 
@@ -64,11 +65,11 @@ export class LogVerifier {
    * corrupt.
    */
   static async open(options: LogVerifierOptions): Promise<LogVerifier | null> {
-    const { keyValue, onFinding, part = 'log' } = options;
+    const { kvStore, onFinding, part = 'log' } = options;
     const report = (location: string, problem: string): void => onFinding({ part, where: location, what: problem });
-    const record = await keyValue.get(baseKey).catch(captureDiskError);
-    const keys = await keyValue
-      .keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: 1 })
+    const record = await kvStore.get(baseKey).catch(captureDiskError);
+    const keys = await kvStore
+      .keys({ gte: entryKey(0), lt: entriesEndKey, reverse: true, limit: 1 })
       .catch(captureDiskError);
     const lastKey = Array.isArray(keys) ? keys[0] : undefined;
     if (keys instanceof DiskError) report('its keys', keys.message);
@@ -91,32 +92,32 @@ export class LogVerifier {
   }
 
   /** Yields the entries from the base up to `lastIndex`, in order. `checked` is null for a missing or corrupt entry. */
-  async *entries(lastIndex: LogIndex = this.last): AsyncGenerator<{ index: LogIndex; checked: CheckedEntry | null }> {
+  async *entries(lastIndex: LogIndex = this.last): AsyncGenerator<{ index: LogIndex; checked: VerifiedEntry | null }> {
     for (let first = this.base.position.index + 1; first <= lastIndex; first += entriesPerRead) {
       const indices = Array.from({ length: Math.min(entriesPerRead, lastIndex - first + 1) }, (_, n) =>
         asIndex(first + n),
       );
       const records = await Promise.all(
-        indices.map((index) => this.#options.keyValue.get(entryKey(index)).catch(captureDiskError)),
+        indices.map((index) => this.#options.kvStore.get(entryKey(index)).catch(captureDiskError)),
       );
       for (const [i, index] of indices.entries()) yield { index, checked: this.#checkEntry(index, records[i]) };
     }
-    this.#reportMissing(asIndex(lastIndex + 1));
+    this.#reportMissingEntries(asIndex(lastIndex + 1));
   }
 
-  #checkEntry(index: LogIndex, record: Uint8Array | DiskError | undefined): CheckedEntry | null {
+  #checkEntry(index: LogIndex, record: Uint8Array | DiskError | undefined): VerifiedEntry | null {
     if (record === undefined) {
-      this.#missingFrom ??= index;
-      this.#previous = null;
+      this.#firstMissingIndex ??= index;
+      this.#previousPosition = null;
       return null;
     }
-    this.#reportMissing(index);
+    this.#reportMissingEntries(index);
     const entry = this.#decode(index, record);
     if (entry === null) {
-      this.#previous = null;
+      this.#previousPosition = null;
       return null;
     }
-    const previous = this.#previous;
+    const previous = this.#previousPosition;
     if (previous !== null) {
       if (entry.previousHash !== previous.hash)
         this.#report(index, `it does not follow entry ${previous.index}: the hash chain is broken`);
@@ -124,7 +125,7 @@ export class LogVerifier {
         this.#report(index, `its term ${entry.term} is below term ${previous.term} of entry ${previous.index}`);
     }
     if (entry.timeMs < this.#latestTimeMs) this.#report(index, 'its time is before that of an entry below it');
-    this.#previous = getPosition(entry);
+    this.#previousPosition = getPosition(entry);
     this.#latestTimeMs = Math.max(this.#latestTimeMs, entry.timeMs);
     const block = this.#verifyBlock(entry);
     return block === null ? null : { entry, block };
@@ -168,10 +169,10 @@ export class LogVerifier {
     this.#options.onFinding({ part: this.#options.part ?? 'log', where: `entry ${index}`, what: problem });
   }
 
-  #reportMissing(nextIndex: LogIndex): void {
-    const firstMissing = this.#missingFrom;
+  #reportMissingEntries(nextIndex: LogIndex): void {
+    const firstMissing = this.#firstMissingIndex;
     if (firstMissing === null) return;
-    this.#missingFrom = null;
+    this.#firstMissingIndex = null;
     const isRange = nextIndex - firstMissing > 1;
     this.#options.onFinding({
       part: this.#options.part ?? 'log',

@@ -7,7 +7,7 @@ import { decodeJsonRecord, encodeJsonRecord, validateFields } from '../record.ts
 import { list, logIndex, type Reader, type ReadersOf, shape, wholeNumber } from '../shape.ts';
 
 export interface PurgeRecord {
-  /** All traces deleted up to this entry are purged from every file of this node. */
+  /** All traces deleted through this log index are purged from every file of this node. */
   readonly cleanTo: LogIndex;
   /** The wall-clock time at which `cleanTo` was reached. */
   readonly sinceMs: number;

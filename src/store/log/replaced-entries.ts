@@ -6,24 +6,27 @@
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { getUint64, toDataView } from '../record.ts';
-import { replacedEnd, replacedKey } from './log-keys.ts';
+import { replacedMarkersEndKey, replacedMarkerKey } from './log-keys.ts';
 
-/** `sequence` distinguishes the marker from that of an earlier truncation, which may be about to be deleted. */
+/**
+ * Marks the entries [first, last] as replaced. `sequence` makes the key unique, so that deleting an earlier
+ * truncation's marker for the same range does not remove this one.
+ */
 export const createReplacedMarker = (
   first: LogIndex | number,
   last: LogIndex | number,
   sequence = 0,
 ): KeyValueOperation => ({
   type: 'put',
-  key: replacedKey(first, last, sequence),
+  key: replacedMarkerKey(first, last, sequence),
   // Values must not be empty.
   value: new Uint8Array(1),
 });
 
 export async function listReplacedMarkers(
-  keyValue: KeyValueStore,
+  kvStore: KeyValueStore,
 ): Promise<{ readonly key: Uint8Array; readonly first: LogIndex; readonly last: LogIndex }[]> {
-  const keys = await keyValue.keys({ gte: replacedKey(0, 0, 0), lt: replacedEnd });
+  const keys = await kvStore.keys({ gte: replacedMarkerKey(0, 0, 0), lt: replacedMarkersEndKey });
   return keys.map((key) => ({
     key,
     first: asIndex(getUint64(toDataView(key), 1)),

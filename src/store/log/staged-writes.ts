@@ -17,7 +17,7 @@ import { entryPrefixBytes, getPosition } from './entry.ts';
 export const isBaseWrite = (write: LogWrite): write is BaseWrite => 'base' in write;
 
 /** The net effect of several staged writes, applied atomically. */
-export interface Batch {
+export interface WriteBatch {
   /** Consecutive entries in ascending order. */
   readonly puts: readonly Entry[];
   /** The new base, or null if it is unchanged. */
@@ -55,7 +55,7 @@ export class StagedWrites {
    * Dequeues writes up to `maxBytes`, but at least one entry. A write that does not fit is split at an entry boundary.
    * `durable` is the end of the log on disk.
    */
-  takeBatch(durable: LogPosition, maxBytes: number): Batch {
+  dequeueBatch(durable: LogPosition, maxBytes: number): WriteBatch {
     let puts: Entry[] = [];
     let base: LogBase | null = null;
     let previous = durable;
@@ -87,17 +87,17 @@ export class StagedWrites {
       break;
     }
     this.#bytes -= bytes;
-    const last = puts.at(-1);
-    return { puts, base, previous, position: last === undefined ? previous : getPosition(last), sequence };
+    const lastEntry = puts.at(-1);
+    return { puts, base, previous, position: lastEntry === undefined ? previous : getPosition(lastEntry), sequence };
   }
 
-  /** Given a log on disk that ends at `end`, returns the highest index that the staged writes leave unchanged. */
-  getMatchingPrefix(end: LogIndex): LogIndex {
-    let lastUnchanged: number = end;
+  /** Given a log on disk that ends at `lastIndex`, returns the highest index that the staged writes leave unchanged. */
+  getLastUnchangedIndex(lastIndex: LogIndex): LogIndex {
+    let lastUnchangedIndex: number = lastIndex;
     for (const write of this.#writes) {
-      if (!isBaseWrite(write)) lastUnchanged = Math.min(lastUnchanged, (write.truncateFrom ?? Infinity) - 1);
-      else if (write.replacesLog) lastUnchanged = write.base.position.index;
+      if (!isBaseWrite(write)) lastUnchangedIndex = Math.min(lastUnchangedIndex, (write.truncateFrom ?? Infinity) - 1);
+      else if (write.replacesLog) lastUnchangedIndex = write.base.position.index;
     }
-    return asIndex(lastUnchanged);
+    return asIndex(lastUnchangedIndex);
   }
 }

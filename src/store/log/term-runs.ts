@@ -6,9 +6,9 @@ import { asIndex, type Term, type TermRun } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 
 /**
- * Returns the term runs in [first, last], or none if the range is empty. A corrupt entry between two entries of the
- * same term is skipped, so it does not keep the node from voting or leading (rule A4 in docs/protocol.md). Rejects with
- * `CorruptEntryError` if a corrupt entry may be at a term boundary.
+ * Returns the runs of entries with equal terms in [first, last], or none if the range is empty. A corrupt entry between
+ * two entries of the same term is skipped, so it does not keep the node from voting or leading (rule A4 in
+ * docs/protocol.md). Rejects with `CorruptEntryError` if a corrupt entry may be at a term boundary.
  */
 export async function findTermRuns(
   first: number,

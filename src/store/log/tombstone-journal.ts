@@ -12,7 +12,7 @@ import { walkHashChain } from './hash-chain.ts';
 export class TombstoneJournal {
   readonly #fetcher: JournalEntryFetcher;
   #parts: readonly TombstonePart[] = [];
-  #loading: Promise<void> | null = null;
+  #activeLoad: Promise<void> | null = null;
 
   constructor(options: JournalEntryFetcherOptions) {
     this.#fetcher = new JournalEntryFetcher('erase', options);
@@ -28,23 +28,23 @@ export class TombstoneJournal {
   }
 
   /**
-   * Returns the entries up to at least `target`. Rejects with `unavailable` if an entry is missing locally and no
-   * connected node has it.
+   * Loads and returns the entries through at least `target`. Rejects with `unavailable` if an entry is missing locally
+   * and no connected node has it.
    */
-  async loadUpTo(target: TombstoneState): Promise<readonly TombstonePart[]> {
+  async loadThrough(target: TombstoneState): Promise<readonly TombstonePart[]> {
     while (!this.hasLoaded(target)) {
-      this.#loading ??= this.#load(target).finally(() => (this.#loading = null));
-      await this.#loading;
+      this.#activeLoad ??= this.#load(target).finally(() => (this.#activeLoad = null));
+      await this.#activeLoad;
     }
     return this.#parts;
   }
 
   async #load({ newest }: TombstoneState): Promise<void> {
-    const lastLoaded = this.#parts.at(-1)?.index ?? emptyLog.index;
+    const lastLoadedIndex = this.#parts.at(-1)?.index ?? emptyLog.index;
     const { links, stoppedAt } = await walkHashChain<TombstonePart>(newest, {
-      read: async (ref) => ({ ...decodeTombstoneRecord((await this.#fetcher.find(ref)).payload), ...ref }),
+      read: async (ref) => ({ ...decodeTombstoneRecord((await this.#fetcher.fetch(ref)).payload), ...ref }),
       getPrevious: (part) => part.previous,
-      isKnown: ({ index }) => index <= lastLoaded,
+      isKnown: ({ index }) => index <= lastLoadedIndex,
     });
     // A restored cluster starts a new chain, which repeats all deletions of the old cluster.
     this.#parts = stoppedAt === null ? links : [...this.#parts, ...links];
@@ -64,7 +64,7 @@ export async function findNewestTombstone(log: BlockLog, state: HardState | null
   if (state === null || log.base === null || !(await log.contains(state.promised))) return null;
   for (const index of (await log.journal.listTombstoneIndexes(state.commit)).toReversed()) {
     if (index <= log.base.position.index) return null;
-    const entry = index > log.last.index ? null : await log.readStored(index).catch(() => null);
+    const entry = index > log.last.index ? null : await log.readStoredEntry(index).catch(() => null);
     if (entry?.kind === 'erase') return toTombstoneState(entry);
   }
   return null;

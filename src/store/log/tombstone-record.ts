@@ -25,9 +25,10 @@ export interface TombstoneRecord {
    */
   readonly isLast: boolean;
   readonly ticket: string | null;
+  /** The client that requested the deletion. */
   readonly by: string | null;
   readonly atMs: number;
-  /** The number of spans in all traces of the deletion, counted beforehand. */
+  /** The number of spans in all traces of the deletion, counted before the deletion took effect. */
   readonly spans: number;
   /** Concatenated 16-byte IDs in ascending order. */
   readonly traceIds: Uint8Array;
@@ -78,25 +79,25 @@ export function groupCompleteDeletions<Part extends TombstoneRecord>(
   parts: readonly Part[],
 ): readonly (readonly Part[])[] {
   const deletions: Part[][] = [];
-  let pending: Part[] = [];
+  let pendingParts: Part[] = [];
   for (const part of parts) {
-    if (pending[0]?.deletion !== part.deletion) pending = [];
-    pending.push(part);
+    if (pendingParts[0]?.deletion !== part.deletion) pendingParts = [];
+    pendingParts.push(part);
     if (!part.isLast) continue;
-    deletions.push(pending);
-    pending = [];
+    deletions.push(pendingParts);
+    pendingParts = [];
   }
   return deletions;
 }
 
-/** Returns the concatenated 16-byte trace IDs of all deletions that took effect in (after, upTo]. */
+/** Returns the concatenated 16-byte trace IDs of all deletions that took effect in (afterIndex, lastIndex]. */
 export function collectDeletedIds(
   parts: readonly TombstonePart[],
-  { after, upTo }: { readonly after: LogIndex; readonly upTo: LogIndex },
+  { afterIndex, lastIndex }: { readonly afterIndex: LogIndex; readonly lastIndex: LogIndex },
 ): Uint8Array {
   const deletionsInRange = groupCompleteDeletions(parts).filter((deletion) => {
     const index = deletion.at(-1)?.index ?? 0;
-    return index > after && index <= upTo;
+    return index > afterIndex && index <= lastIndex;
   });
   return Buffer.concat(deletionsInRange.flat().map(({ traceIds }) => traceIds));
 }

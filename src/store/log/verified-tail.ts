@@ -17,7 +17,7 @@
 import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
 
-export interface Hole {
+export interface LogHole {
   readonly index: LogIndex;
   /** For example `it is missing`. */
   readonly reason: string;
@@ -32,17 +32,17 @@ export interface DurableTail {
 export class VerifiedTail {
   readonly #base: LogPosition;
   readonly #durableTail: DurableTail | null;
-  #end: Entry | null = null;
-  #reason: string | null = null;
-  #lowestTrusted: Entry | null = null;
-  #lowestSeen: LogIndex | null = null;
+  #lastTrustedEntry: Entry | null = null;
+  #truncationReason: string | null = null;
+  #lowestTrustedEntry: Entry | null = null;
+  #lowestSeenIndex: LogIndex | null = null;
   #hasDurableTail = false;
-  #holes: Hole[] = [];
+  #holes: LogHole[] = [];
   /**
    * Corrupt or missing entries below the lowest trusted entry. They become holes once an intact entry of the same term
    * is found below them.
    */
-  #pendingHoles: Hole[] = [];
+  #pendingHoles: LogHole[] = [];
   /** In descending order. */
   #configurations: Entry[] = [];
   #formatLevelEntries: Entry[] = [];
@@ -56,14 +56,14 @@ export class VerifiedTail {
 
   /** The last trusted entry, or null if the log ends at its base. */
   get end(): Entry | null {
-    return this.#end;
+    return this.#lastTrustedEntry;
   }
   /** The problem directly after `end` that caused the truncation, or null if the log was not truncated. */
   get reason(): string | null {
-    return this.#reason;
+    return this.#truncationReason;
   }
   /** In descending order. */
-  get holes(): readonly Hole[] {
+  get holes(): readonly LogHole[] {
     return this.#holes;
   }
   /** The holes that are occupied by an intact but stale entry, which must not be read. */
@@ -90,38 +90,38 @@ export class VerifiedTail {
   }
 
   /**
-   * Processes the next lower key, with its entry or the reason why it is corrupt. Returns false on corruption or a gap,
-   * and when pending holes are resolved.
+   * Processes the next lower key, with its entry or the reason why the entry is corrupt. Returns false if verification
+   * must continue further down: after corruption or a gap, and when pending holes are resolved.
    */
   add(index: LogIndex | null, decoded: Entry | { readonly fault: string }): boolean {
     if (index === null) {
       this.#truncate('a key of the log is damaged');
       return false;
     }
-    const isContiguous = this.#lowestSeen === null || index === this.#lowestSeen - 1;
+    const isContiguous = this.#lowestSeenIndex === null || index === this.#lowestSeenIndex - 1;
     if (!isContiguous) this.#handleGap(index);
-    this.#lowestSeen = index;
+    this.#lowestSeenIndex = index;
     if ('fault' in decoded) {
       this.#handleCorruption(index, decoded.fault, `entry ${index} of the log is damaged: ${decoded.fault}`);
       return false;
     }
-    return this.#addIntact(decoded) && isContiguous;
+    return this.#addIntactEntry(decoded) && isContiguous;
   }
 
-  #addIntact(entry: Entry): boolean {
-    const entryAbove = this.#lowestTrusted;
+  #addIntactEntry(entry: Entry): boolean {
+    const entryAbove = this.#lowestTrustedEntry;
     if (entryAbove === null) {
-      this.#trust(entry);
+      this.#trustEntry(entry);
       return true;
     }
     if (this.#pendingHoles.length > 0) {
       if (entry.term === entryAbove.term) this.#holes.push(...this.#pendingHoles.splice(0));
       else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
-      this.#trust(entry);
+      this.#trustEntry(entry);
       return false;
     }
     if (entryAbove.previousHash === entry.hash) {
-      this.#trust(entry);
+      this.#trustEntry(entry);
       return true;
     }
     this.#handleCorruption(
@@ -130,13 +130,13 @@ export class VerifiedTail {
       describeBrokenChain(entryAbove, entry),
     );
     if (this.#pendingHoles.length > 0) this.#staleEntries.push(entry.index);
-    else this.#trust(entry);
+    else this.#trustEntry(entry);
     return false;
   }
 
-  #trust(entry: Entry): void {
-    this.#end ??= entry;
-    this.#lowestTrusted = entry;
+  #trustEntry(entry: Entry): void {
+    this.#lastTrustedEntry ??= entry;
+    this.#lowestTrustedEntry = entry;
     if (entry.kind === 'configuration') this.#configurations.push(entry);
     if (entry.kind === 'format-level') this.#formatLevelEntries.push(entry);
     if (entry.kind === 'trim') this.#trims.push(entry);
@@ -148,11 +148,11 @@ export class VerifiedTail {
   #handleGap(index: LogIndex): void {
     const message = `entry ${index + 1} of the log is missing`;
     if (!this.#hasDurableTail) {
-      if (this.#lowestTrusted !== null) this.#truncate(message);
+      if (this.#lowestTrustedEntry !== null) this.#truncate(message);
       return;
     }
     for (
-      let missingIndex = (this.#lowestSeen ?? 0) - 1;
+      let missingIndex = (this.#lowestSeenIndex ?? 0) - 1;
       missingIndex > index && this.#hasDurableTail;
       missingIndex -= 1
     ) {
@@ -167,9 +167,9 @@ export class VerifiedTail {
 
   /** Discards all entries seen so far, so that the log ends below them. */
   #truncate(message: string): void {
-    this.#reason = message;
-    this.#end = null;
-    this.#lowestTrusted = null;
+    this.#truncationReason = message;
+    this.#lastTrustedEntry = null;
+    this.#lowestTrustedEntry = null;
     this.#hasDurableTail = false;
     this.#holes = [];
     this.#pendingHoles = [];
@@ -185,13 +185,17 @@ export class VerifiedTail {
    */
   finishAtBase(): void {
     const { index, term, hash } = this.#base;
-    if (this.#lowestTrusted !== null && (this.#lowestSeen ?? 0) > index + 1) this.#handleGap(index);
-    const entryAbove = this.#lowestTrusted;
+    if (this.#lowestTrustedEntry !== null && (this.#lowestSeenIndex ?? 0) > index + 1) this.#handleGap(index);
+    const entryAbove = this.#lowestTrustedEntry;
     if (entryAbove === null) return;
     if (this.#pendingHoles.length > 0) {
       if (term === entryAbove.term) this.#holes.push(...this.#pendingHoles.splice(0));
       else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
-    } else if (this.#lowestSeen === index + 1 && entryAbove.index === index + 1 && entryAbove.previousHash !== hash) {
+    } else if (
+      this.#lowestSeenIndex === index + 1 &&
+      entryAbove.index === index + 1 &&
+      entryAbove.previousHash !== hash
+    ) {
       this.#truncate(describeBrokenChain(entryAbove, this.#base));
     }
   }
@@ -200,5 +204,5 @@ export class VerifiedTail {
 const describeBrokenChain = (entryAbove: LogPosition, entryBelow: LogPosition): string =>
   `entry ${entryAbove.index} of the log does not follow entry ${entryBelow.index}: the hash chain is broken`;
 
-const describeCorruptBoundary = (hole: Hole | undefined): string =>
+const describeCorruptBoundary = (hole: LogHole | undefined): string =>
   `entry ${hole?.index} of the log is damaged, where a term may begin: ${hole?.reason}`;

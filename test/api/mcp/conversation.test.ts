@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ConversationPage } from '../../../src/api/mcp/conversation.ts';
 import { formatAttributePage } from '../../../src/api/mcp/quotation.ts';
-import { Conversation } from '../../../src/otlp/agents/conversation.ts';
+import { ConversationReader } from '../../../src/otlp/agents/conversation.ts';
 import type { DecodedSpan } from '../../../src/otlp/read-trace.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import type { SdkFormatName } from '../../support/agents/sdk-formats.ts';
@@ -15,7 +15,7 @@ const createTurns = (format: SdkFormatName, document = ''): TurnTrace[] =>
 
 function renderPage(traces: readonly Pick<TurnTrace, 'body'>[], from = 1): string {
   const page = new ConversationPage(from);
-  const conversation = new Conversation();
+  const conversation = new ConversationReader();
   for (const trace of traces) {
     const spans = decodeTurnSpans(trace);
     page.add(spans, runSync(conversation.readSteps(spans)), null);

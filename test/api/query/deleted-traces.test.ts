@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Deletion } from '../../../src/common/api-types.ts';
 import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { jaegerMethods } from '../../../src/api/jaeger/grpc-methods.ts';
-import { readExportResponse } from '../../../src/otlp/responses.ts';
+import { decodeExportResponse } from '../../../src/otlp/responses.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { findHashError } from '../../../src/store/log/entry.ts';
@@ -186,12 +186,12 @@ describe('resent spans of a deleted trace', () => {
     });
     expect(response.status).toBe(200);
     const partialSuccess = { rejectedSpans: 2, message };
-    expect(readExportResponse(new Uint8Array(await response.arrayBuffer()))).toEqual(partialSuccess);
+    expect(decodeExportResponse(new Uint8Array(await response.arrayBuffer()))).toEqual(partialSuccess);
     const client = new GrpcClient(nodeWithDeletions.grpcAddress);
     const { code, body } = await client.export(resentExport);
     client.close();
     expect(code).toBe(0);
-    expect(readExportResponse(body)).toEqual(partialSuccess);
+    expect(decodeExportResponse(body)).toEqual(partialSuccess);
     expect(await nodeWithDeletions.readMetric('quorate_otlp_spans_rejected_total{reason="deleted"}')).toBe(4);
   });
 

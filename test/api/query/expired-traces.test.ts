@@ -3,7 +3,7 @@
  * the status and metrics report what was trimmed.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { readTrace } from '../../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../../src/otlp/read-trace.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { trimLog } from '../../support/trim-log.ts';
@@ -50,7 +50,7 @@ async function get(path: string): Promise<{ status: number; spans: number; parti
   const body = new Uint8Array(await response.arrayBuffer());
   return {
     status: response.status,
-    spans: response.status === 200 ? readTrace(body).length : 0,
+    spans: response.status === 200 ? decodeTrace(body).length : 0,
     partial: response.headers.get('quorate-partial'),
     next: /^<([^>]+)>/.exec(response.headers.get('link') ?? '')?.[1] ?? '',
   };

@@ -5,7 +5,7 @@ import { gunzipSync, zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
-import { readTrace } from '../../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../../src/otlp/read-trace.ts';
 import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { deepTest, sampleCases } from '../../support/depth.ts';
 import { HttpClient } from '../../support/http.ts';
@@ -71,7 +71,7 @@ describe('pages', () => {
       if (path !== undefined) expect(path).toMatch(new RegExp(`^/api/v1/traces/${traceId}\\?after=\\d+${preserved}$`));
     }
     expect(partial).toEqual(['page', 'page', null]);
-    expect(pages.map((page) => readTrace(page).length)).toEqual([2 * maxBlocks, 2 * maxBlocks, 10]);
+    expect(pages.map((page) => decodeTrace(page).length)).toEqual([2 * maxBlocks, 2 * maxBlocks, 10]);
     expect(Buffer.compare(mergeTraceSync(pages, Buffer.from(traceId, 'hex')), fullTrace)).toBe(0);
   });
 

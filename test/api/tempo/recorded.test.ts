@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Attributes, readTrace } from '../../../src/otlp/read-trace.ts';
+import { type Attributes, decodeTrace } from '../../../src/otlp/read-trace.ts';
 import { makeMessageTag, iterateNestedMessages } from '../../../src/otlp/read-object.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
 import { allocatePort } from '../../../cluster/local-ports.ts';
@@ -200,7 +200,7 @@ describe('a list of tag names or values', () => {
 
 /** Decodes a trace into a canonical form, because Tempo orders attributes differently. */
 function normalizeSpans(trace: Uint8Array): object[] {
-  const spans = readTrace(trace).map(({ resource, scope, ...span }) => ({
+  const spans = decodeTrace(trace).map(({ resource, scope, ...span }) => ({
     ...span,
     resource: sortByKey(resource.attributes),
     scope: { ...scope, attributes: sortByKey(scope.attributes) },

@@ -136,7 +136,7 @@ test.each<[label: string, files: readonly BackupFile[], until: RestorePoint, fir
   expect(restored).toMatchObject({ first, lastRetained: { index: last, hash: entries[last - 1]?.hash } });
   expect(restored.clusterId).toMatch(/^abc\.1\.[0-9a-f]{16}$/);
   const log = await scheduler.complete(
-    (async () => BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') }))(),
+    (async () => BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') }))(),
   );
   expect(log.clusterId).toBe(restored.clusterId);
   expect(log.base?.position.index).toBe(first - 1);

@@ -109,7 +109,7 @@ describe('a cluster recovered from one disk', () => {
     const { end, state } = await readSource(cluster, node);
     await cluster.scheduler.complete(
       (async () => {
-        const log = await BlockLog.open({ keyValue: await bootPlatform(cluster, node).disk.openKeyValue('log') });
+        const log = await BlockLog.open({ kvStore: await bootPlatform(cluster, node).disk.openKeyValue('log') });
         log.stage({ sequence: 1, truncateFrom: null, entries: makeEntriesAfter(end, [end.term]) });
         await log.flush();
         await log.close();

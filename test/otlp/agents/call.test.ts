@@ -1,12 +1,12 @@
 /** Message formats beyond the ten SDK fixtures, and malformed input. */
 import { expect, test } from 'vitest';
-import { type GenAiCall, readCall } from '../../../src/otlp/agents/call.ts';
+import { type GenAiCall, readGenAiCall } from '../../../src/otlp/agents/call.ts';
 import { parseEmbeddedJson } from '../../../src/otlp/agents/json-value.ts';
 import type { MessagePart } from '../../../src/otlp/agents/messages.ts';
 import type { Attributes, AttributeValue } from '../../../src/otlp/read-trace.ts';
 
 const chat = ['gen_ai.operation.name', 'chat'] as const;
-const parseCall = (...attributes: Attributes): GenAiCall | null => readCall({ name: 'x', attributes, events: [] });
+const parseCall = (...attributes: Attributes): GenAiCall | null => readGenAiCall({ name: 'x', attributes, events: [] });
 const parseContent = (content: unknown, role = 'user'): readonly MessagePart[] =>
   parseCall(chat, ['gen_ai.input.messages', JSON.stringify([{ role, content }])])?.input[0]?.parts ?? [];
 

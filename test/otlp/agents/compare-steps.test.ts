@@ -1,7 +1,7 @@
 /** Step-by-step comparison of two agent runs. */
 import { expect, test } from 'vitest';
 import { type ComparedSteps, compareSteps } from '../../../src/otlp/agents/compare-steps.ts';
-import { Conversation } from '../../../src/otlp/agents/conversation.ts';
+import { ConversationReader } from '../../../src/otlp/agents/conversation.ts';
 import { toTurnSteps, type TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { type SdkFormatName, sdkFormatNames } from '../../support/agents/sdk-formats.ts';
@@ -14,7 +14,7 @@ const readTurnSteps = (form: SdkFormatName): TurnStep[][] =>
     .generateAllTurns()
     .map((trace) => {
       const spans = decodeTurnSpans(trace);
-      return [...toTurnSteps(spans, runSync(new Conversation().readSteps(spans)).steps)];
+      return [...toTurnSteps(spans, runSync(new ConversationReader().readSteps(spans)).steps)];
     });
 
 const listDivergentTools = (compared: ComparedSteps | null): (string | undefined)[] =>

@@ -1,6 +1,11 @@
 /** One conversation, as recorded by ten SDKs. Each must produce the same steps and the true token counts. */
 import { expect, test } from 'vitest';
-import { Conversation, type Step, type TracedSpan, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
+import {
+  ConversationReader,
+  type ConversationStep,
+  type TracedSpan,
+  type TraceSteps,
+} from '../../../src/otlp/agents/conversation.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { type SdkFormatName, sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { decodeTurnSpans } from '../../support/agents/read-spans.ts';
@@ -13,7 +18,7 @@ const generateTurns = (form: SdkFormatName): TurnTrace[] =>
   new ConversationGenerator(form, new SeededRandom(1), { startMs }).generateAllTurns();
 
 function readSteps(traces: readonly TurnTrace[]): TraceSteps[] {
-  const conversation = new Conversation();
+  const conversation = new ConversationReader();
   return traces.map((trace) => runSync(conversation.readSteps(decodeTurnSpans(trace))));
 }
 
@@ -97,8 +102,8 @@ test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))(
  * Reads one model call per history, each in its own trace, and returns the detected rewrites. The first string of a
  * history is the system prompt.
  */
-function detectRewrites(...histories: readonly (readonly string[])[]): (Step['rewritten'] | undefined)[] {
-  const conversation = new Conversation();
+function detectRewrites(...histories: readonly (readonly string[])[]): (ConversationStep['rewritten'] | undefined)[] {
+  const conversation = new ConversationReader();
   return histories.map((texts, callIndex) => {
     const messages = texts.map((content, index) => ({ role: index === 0 ? 'system' : 'user', content }));
     const attributes = [
@@ -141,6 +146,6 @@ test('merges the client and server spans of a tool into one step, and identifies
     ...{ name: 'x', attributes: tool === null ? [] : [['gen_ai.tool.name', tool]], status: { code, message: '' } },
   });
   const spans = [span('1', '', 'pay', 2), span('2', '1', 'pay', 2), span('3', '2', null, 2), span('4', '3', null, 2)];
-  const { steps } = runSync(new Conversation().readSteps([...spans, span('5', '2', null)]));
+  const { steps } = runSync(new ConversationReader().readSteps([...spans, span('5', '2', null)]));
   expect(steps).toMatchObject([{ spanId: '1', tool: { name: 'pay' }, failedBelow: '4' }]);
 });

@@ -1,6 +1,6 @@
 /** Evaluations are attached to the response that they refer to, wherever an SDK records them. */
 import { expect, test } from 'vitest';
-import { Conversation, type TracedSpan } from '../../../src/otlp/agents/conversation.ts';
+import { ConversationReader, type TracedSpan } from '../../../src/otlp/agents/conversation.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 
 const span = (spanId: string, parentSpanId: string, overrides: Partial<TracedSpan>): TracedSpan => ({
@@ -27,7 +27,7 @@ test('attaches the evaluation of an agent to its last response', () => {
   };
   const agent = span('1', '', { attributes: [['gen_ai.operation.name', 'invoke_agent']], events: [evaluationEvent] });
   const { steps } = runSync(
-    new Conversation().readSteps([agent, span('2', '1', {}), span('3', '1', {}), span('4', '', {})]),
+    new ConversationReader().readSteps([agent, span('2', '1', {}), span('3', '1', {}), span('4', '', {})]),
   );
   const evaluation = { name: 'politeness', score: '0.95', label: 'pass', explanation: null };
   expect(steps.map(({ evaluations }) => evaluations)).toEqual([[], [evaluation], []]);
@@ -41,7 +41,7 @@ test('reads evaluations from OpenInference attributes', () => {
     ['evaluations.1.evaluation.name', 'length'],
     ['evaluations.1.evaluation.score', 12n],
   ] as const;
-  const { steps } = runSync(new Conversation().readSteps([span('1', '', { attributes })]));
+  const { steps } = runSync(new ConversationReader().readSteps([span('1', '', { attributes })]));
   expect(steps[0]?.evaluations).toEqual([
     { name: 'truth', score: null, label: null, explanation: 'It has a source.' },
     { name: 'length', score: '12', label: null, explanation: null },

@@ -1,6 +1,6 @@
 /** Agent spans can contain arbitrary data. None of it may crash the reader or make it slow. */
 import { expect, test } from 'vitest';
-import { Conversation, type TracedSpan, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
+import { ConversationReader, type TracedSpan, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
 import type { AttributeValue } from '../../../src/otlp/read-trace.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 
@@ -17,7 +17,7 @@ const span = (id: number, parent: number, attributes: readonly Attribute[]): Tra
   ...{ name: 'x', events: [], status: { code: 0, message: '' }, attributes },
 });
 const chat: Attribute = ['gen_ai.operation.name', 'chat'];
-const read = (...spans: readonly TracedSpan[]): TraceSteps => runSync(new Conversation().readSteps(spans));
+const read = (...spans: readonly TracedSpan[]): TraceSteps => runSync(new ConversationReader().readSteps(spans));
 
 test('keeps truncated messages as text', () => {
   const text = '[{"role":"user","parts":[{"type":"text","content":"Where is';

@@ -1,9 +1,9 @@
 /** `--redact-prompts` on the spans of ten SDKs: no message content remains, and token counts stay correct. */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { Conversation } from '../../../src/otlp/agents/conversation.ts';
+import { ConversationReader } from '../../../src/otlp/agents/conversation.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
-import { readTrace } from '../../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../../src/otlp/read-trace.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { runSync } from '../../../src/platform/executor.ts';
@@ -40,7 +40,7 @@ test.each(sdkFormatNames)('%s: removes all content, and keeps token counts and t
       'Thanks!',
     ];
     expect(excerpts.filter((text) => bytes.includes(text))).toEqual([]);
-    const { tokens, steps } = runSync(new Conversation().readSteps(readTrace(bytes)));
+    const { tokens, steps } = runSync(new ConversationReader().readSteps(decodeTrace(bytes)));
     expect([tokens.read, tokens.written]).toEqual([expectedUsage.input, expectedUsage.output]);
     expect(steps.filter(({ tool }) => tool !== null)).toHaveLength(expectedUsage.tools);
   }

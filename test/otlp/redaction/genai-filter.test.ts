@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { genAiKeys, callKindKeys } from '../../../src/otlp/agents/genai-keys.ts';
 import {
-  hashValue,
+  computeRedactionHash,
   mayRemoveAttribute,
   mayRemoveText,
   mayReplaceSpanName,
@@ -236,7 +236,7 @@ describe('a GenAI span', () => {
       encodeSpanFields(
         chat,
         attribute('acme.card', '*'.repeat(16)),
-        attribute('customer', hashValue(hashKey, Buffer.from(marker))),
+        attribute('customer', computeRedactionHash(hashKey, Buffer.from(marker))),
       ),
     );
   });

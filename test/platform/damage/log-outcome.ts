@@ -33,7 +33,7 @@ export async function openLog(open: () => Promise<KeyValueStore>, verifyBytes: n
   let log: BlockLog;
   try {
     kvStore = await open();
-    log = await BlockLog.open({ keyValue: kvStore, verifyBytes, maxCacheBytes: 0 });
+    log = await BlockLog.open({ kvStore, verifyBytes, maxCacheBytes: 0 });
   } catch (error) {
     await kvStore?.close();
     if (!(error instanceof DiskError)) throw error;
@@ -44,7 +44,7 @@ export async function openLog(open: () => Promise<KeyValueStore>, verifyBytes: n
   const outcome: LogOutcome = {
     kind: 'opened',
     isBootstrapped: log.base !== null,
-    reason: log.opened.reason,
+    reason: log.recoveryResult.reason,
     lastHash: log.last.hash,
     entries,
   };

@@ -71,7 +71,7 @@ async function buildLog(
   };
   let term = 1;
   for (let session = 0; session < shape.sessions; session += 1) {
-    const log = await BlockLog.open({ keyValue: recordBatches(await openLevel(path, store.options), store.history) });
+    const log = await BlockLog.open({ kvStore: recordBatches(await openLevel(path, store.options), store.history) });
     if (log.base === null)
       await log.bootstrap({
         clusterId: 'c1',

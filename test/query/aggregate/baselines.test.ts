@@ -16,7 +16,7 @@ import { getSpanDurationNs, matchesSpanCondition, getSpanService, type NaiveSpan
 import { createTestView, frozenClockPlatform, createStoredWindows } from '../stored-windows.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
-import type { Services } from '../../../src/otlp/services.ts';
+import type { ServiceSet } from '../../../src/otlp/services.ts';
 
 const firstMinute = 29_000_000;
 const { windows, exports } = createStoredWindows({
@@ -36,7 +36,7 @@ const spansInRange = exports
   .flatMap(({ spans }) => spans)
   .filter((span) => getStartMinute(span) >= minutes.first && getStartMinute(span) < minutes.end);
 
-async function getBaselines(q: string, services: Services = null, stored = windows): Promise<BaselinesResult> {
+async function getBaselines(q: string, services: ServiceSet = null, stored = windows): Promise<BaselinesResult> {
   const view = createTestView(stored, frozenClockPlatform, Visibility.forServices(services));
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const result = await computeBaselines(view, time, parseQuery(q).traces);
@@ -131,7 +131,7 @@ test('counts spans of unknown operations in the total, unless the client may not
   };
   const rollup = { minute: minutes.first, longestUs: 1, buckets: Uint16Array.of(9), counts: Uint32Array.of(3) };
   const rows = { labels: [labels, null], rows: [0, 1].map((series) => ({ ...rollup, series })) };
-  const getCounts = async (services: Services): Promise<object> => {
+  const getCounts = async (services: ServiceSet): Promise<object> => {
     const result = await getBaselines('', services, [
       { ...(windows[0] as RollupWindow), readRollups: async () => rows },
     ]);

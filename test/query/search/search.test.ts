@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
-import type { Services } from '../../../src/otlp/services.ts';
+import type { ServiceSet } from '../../../src/otlp/services.ts';
 import type { TraceCondition } from '../../../src/query/language/query.ts';
 import {
   type RankedSummary,
@@ -34,7 +34,7 @@ interface PageScope {
   readonly above: LogIndex;
   readonly upTo: LogIndex;
   readonly maxWork: number;
-  readonly services: Services;
+  readonly services: ServiceSet;
 }
 
 /** A node that has applied a prefix of the log. */
@@ -177,7 +177,7 @@ interface TestQuery {
   readonly above: LogIndex;
   readonly upTo: LogIndex;
   /** The services that the client may read, or null for all. */
-  readonly services: Services;
+  readonly services: ServiceSet;
 }
 
 /**

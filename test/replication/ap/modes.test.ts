@@ -4,7 +4,7 @@ import { localStoreNames } from '../../../src/replication/ap/local-log.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { asIndex, asNodeId, type LogIndex, type Mode } from '../../../src/raft/types.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
-import { entriesEnd, entryKey } from '../../../src/store/log/log-keys.ts';
+import { entriesEndKey, entryKey } from '../../../src/store/log/log-keys.ts';
 import type { TraceReadResult } from '../../../src/service/trace-store.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../../store/export-fixtures.ts';
@@ -143,7 +143,7 @@ describe('in AP mode', () => {
     await write(cluster, n3, [3]);
     await cluster.runFor(1_000);
     n3.crash();
-    n3.disk.forget(localStoreNames.log, { gte: entryKey(0), lt: entriesEnd });
+    n3.disk.forget(localStoreNames.log, { gte: entryKey(0), lt: entriesEndKey });
     n3.disk.loseStore(localStoreNames.log);
     await cluster.start(n3);
     expect(n3.logLines.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);

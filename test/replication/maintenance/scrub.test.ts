@@ -115,7 +115,7 @@ test('skips entries that are trimmed during a pass, without reporting corruption
       },
     },
     logReader: {
-      readStored: async (index) => {
+      readStoredEntry: async (index) => {
         readIndexes.push(index);
         if (index === 3) base = 8;
         if (index <= base) throw new CorruptEntryError(index, 'it is missing');

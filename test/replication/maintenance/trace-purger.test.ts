@@ -60,7 +60,7 @@ function buildEntries(platform: Platform, count: number): Entry[] {
 
 async function openNode(dataDir: string) {
   const platform = await openRealPlatform({ dataDir });
-  const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
+  const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
   if (log.base === null)
     await log.bootstrap({
       clusterId: 'c1',
@@ -190,16 +190,16 @@ function createPurger(
         return log.base as BlockLog['base'];
       },
       compactor: {
-        hasDeletedTo: (last) => last <= log.deletedTo,
-        hasReplaced: false,
-        compactReplaced: async () => undefined,
+        hasDeletedThrough: (last) => last <= log.deletedTo,
+        hasReplacedEntries: false,
+        compactReplacedEntries: async () => undefined,
         compactRange: async (first, last) => void disk.compacted.push([first, last]),
         readPurgeRecord: async () => null,
         writePurgeRecord: async () => undefined,
       },
     },
     logReader: {
-      readStored: async (block) => {
+      readStoredEntry: async (block) => {
         if (block === corruptIndex) throw new CorruptEntryError(block, 'its checksum is wrong');
         return stored.get(block) ?? null;
       },

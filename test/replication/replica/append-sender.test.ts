@@ -23,7 +23,7 @@ class Fixture {
   /** Callbacks that complete the pending reads, oldest first. */
   readonly reads: ((result: readonly Entry[] | Error) => void)[] = [];
   readonly sender = new AppendSender({
-    log: { getCached: () => null },
+    log: { getCachedEntries: () => null },
     logReader: {
       tryReadRange: () =>
         new Promise((resolve, reject) => {

@@ -1,7 +1,7 @@
 /** Each change is published once per cluster, and every node has its event. */
 import { expect, test } from 'vitest';
 import type { DetectedChange } from '../../../src/common/api-types.ts';
-import type { Services } from '../../../src/otlp/services.ts';
+import type { ServiceSet } from '../../../src/otlp/services.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { BlockEvent, EventFilter } from '../../../src/service/block-event.ts';
 import type { TraceStore } from '../../../src/service/trace-store.ts';
@@ -45,7 +45,7 @@ async function readEvents(
   cluster: StoreCluster,
   { runningStore }: ClusterNode,
   filter: Partial<EventFilter> = {},
-  allowedServices: Services = null,
+  allowedServices: ServiceSet = null,
 ): Promise<readonly BlockEvent[]> {
   const { events } = runningStore.getScopedReadApi(allowedServices);
   return (await cluster.scheduler.complete(events.read(asIndex(0), { services: null, onlyErrors: false, ...filter })))

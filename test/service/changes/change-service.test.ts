@@ -4,7 +4,7 @@ import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/s
 import type { ChangesResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
-import type { Services } from '../../../src/otlp/services.ts';
+import type { ServiceSet } from '../../../src/otlp/services.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { toJsonExport } from './span-export.ts';
 import { type ClusterNode, StoreCluster } from '../store-cluster.ts';
@@ -61,7 +61,7 @@ async function write(node: ClusterNode, batch: readonly (readonly WatchedSpan[])
 }
 
 /** Polls until the node has caught up with the log. */
-async function readChanges({ runningStore }: ClusterNode, services: Services = null): Promise<ChangesResponse> {
+async function readChanges({ runningStore }: ClusterNode, services: ServiceSet = null): Promise<ChangesResponse> {
   for (let attempt = 0; attempt < 50; attempt += 1) {
     const response = await cluster.scheduler.complete(runningStore.changes.read(services));
     if (!response.isReading) return response;

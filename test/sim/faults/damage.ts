@@ -1,13 +1,13 @@
 /** Faults that lose or corrupt stored data, within the limits set by the fault atlas. */
 import { asIndex } from '../../../src/raft/types.ts';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
-import { entriesEnd, entryKey } from '../../../src/store/log/log-keys.ts';
+import { entriesEndKey, entryKey } from '../../../src/store/log/log-keys.ts';
 import type { SimNode } from '../sim-node.ts';
 import { verifiedTailBytes } from '../sim-node.ts';
 import { pickNode, type FaultContext } from './context.ts';
 import { crash } from './process.ts';
 
-const entryRange = { gte: entryKey(0), lt: entriesEnd };
+const entryRange = { gte: entryKey(0), lt: entriesEndKey };
 
 /** Maximum time for the peers to reject a node whose hard state was rolled back. */
 const rejectionTimeoutMs = 3_000;

@@ -98,7 +98,7 @@ export class IndexedNode {
   async start(): Promise<void> {
     const { platform } = this.machine;
     await this.machine.run(async () => {
-      const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
+      const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
       if (log.base === null)
         await log.bootstrap({
           clusterId: 'c1',

@@ -42,7 +42,7 @@ async function createIndexer(
   const { platform } = machine;
   const entries = buildEntries(machine, count + 1);
   const indexer = await machine.run(async () => {
-    const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
+    const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
     await log.bootstrap({
       clusterId: 'c1',
       configuration: createVoterConfiguration([asReplicaId('n1#i1')]),

@@ -15,7 +15,7 @@ import {
 } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
-import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
+import { baseKey, entriesEndKey, entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeEntriesAfter } from '../entry-fixtures.ts';
 
@@ -47,8 +47,8 @@ const makeBase = (position: LogPosition): LogBase => ({
 });
 
 async function open(machine: SimulatedMachine): Promise<BlockLog> {
-  const keyValue = await machine.wait(machine.platform.disk.openKeyValue('log'));
-  return machine.wait(BlockLog.open({ keyValue, ...smallLimits }));
+  const kvStore = await machine.wait(machine.platform.disk.openKeyValue('log'));
+  return machine.wait(BlockLog.open({ kvStore, ...smallLimits }));
 }
 
 async function readAllEntries(machine: SimulatedMachine, log: BlockLog): Promise<Entry[]> {
@@ -150,11 +150,11 @@ describe('block log model', () => {
               break;
             }
             case 'delete':
-              await machine.wait(log.compactor.deleteTrimmed());
+              await machine.wait(log.compactor.deleteTrimmedEntries());
               break;
             case 'flush': {
               if (flushing !== null) await machine.wait(flushing);
-              if (!log.hasStaged) break;
+              if (!log.hasStagedWrites) break;
               const flushed = log.flush();
               const before = states;
               flushing = flushed.then(({ position }) => {
@@ -178,7 +178,7 @@ describe('block log model', () => {
               machine.crash(step.kind);
               flushing = null;
               log = await open(machine);
-              expect([log.opened.reason, log.opened.dropped]).toEqual([null, 0]);
+              expect([log.recoveryResult.reason, log.recoveryResult.droppedCount]).toEqual([null, 0]);
               staged = { start: log.base?.position ?? emptyLog, entries: await readAllEntries(machine, log) };
               expect(states.map(formatModel)).toContain(formatModel(staged));
               states = [staged];
@@ -190,8 +190,8 @@ describe('block log model', () => {
           expect([log.base?.position, log.last]).toEqual([staged.start, getEnd(staged)]);
         }
         if (flushing !== null) await machine.wait(flushing);
-        while (log.hasStaged) await machine.wait(log.flush());
-        while ((await machine.wait(log.compactor.deleteTrimmed())) > 0);
+        while (log.hasStagedWrites) await machine.wait(log.flush());
+        while ((await machine.wait(log.compactor.deleteTrimmedEntries())) > 0);
         const onDisk = machine.disk.entries('log').flatMap(([key]) => parseEntryKey(key) ?? []);
         expect(onDisk.filter((index) => index <= staged.start.index)).toEqual([]);
         machine.crash('power');
@@ -219,7 +219,7 @@ describe('block log model', () => {
             await machine.wait(log.flush());
             written.push(...entries);
           }
-          const range = { gte: entryKey(0), lt: entriesEnd };
+          const range = { gte: entryKey(0), lt: entriesEndKey };
           if (fault === 'vanish') machine.disk.dropBatch('log', machine.random.below(batches));
           else if (fault === 'cutLog') machine.disk.cutLog('log', machine.random.below(batches + 1));
           else machine.disk.flipBit('log', range);
@@ -227,15 +227,15 @@ describe('block log model', () => {
           const reopened = await open(machine);
           const recovered = await readAllEntries(machine, reopened);
           expect(formatHashes(written).startsWith(formatHashes(recovered))).toBe(true);
-          const { dropped, reason } = reopened.opened;
+          const { droppedCount, reason } = reopened.recoveryResult;
           // Corruption is distinguished from absence: dropped entries come with a reason, and a clean truncation has
           // none.
-          expect(reason === null).toBe(fault === 'cutLog' || dropped === 0);
-          if (fault === 'flipBit') expect(recovered.length + dropped).toBe(written.length);
+          expect(reason === null).toBe(fault === 'cutLog' || droppedCount === 0);
+          if (fault === 'flipBit') expect(recovered.length + droppedCount).toBe(written.length);
           // The dropped entries do not reappear on the next open.
           machine.crash('power');
-          expect((await open(machine)).opened).toMatchObject({
-            dropped: 0,
+          expect((await open(machine)).recoveryResult).toMatchObject({
+            droppedCount: 0,
             reason: null,
             verifiedEnd: getLastPosition(recovered),
           });
@@ -251,17 +251,17 @@ describe('block log model', () => {
     await machine.wait(log.bootstrap(bootstrapOptions));
     const written = makeEntriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
     log.stage({ sequence: 1, truncateFrom: null, entries: written });
-    while (log.hasStaged) await machine.wait(log.flush());
+    while (log.hasStagedWrites) await machine.wait(log.flush());
     const corruptAndOpen = async (verifyBytes: number): Promise<BlockLog> => {
       machine.disk.flipBit('log', { gte: entryKey(5), lt: entryKey(6) });
       machine.crash('process');
-      const keyValue = await machine.wait(machine.platform.disk.openKeyValue('log'));
-      return machine.wait(BlockLog.open({ keyValue, verifyBytes }));
+      const kvStore = await machine.wait(machine.platform.disk.openKeyValue('log'));
+      return machine.wait(BlockLog.open({ kvStore, verifyBytes }));
     };
     const shallow = await corruptAndOpen(1_000);
     expect(shallow.last.index).toBe(30);
     await expect(machine.wait(shallow.read(asIndex(5)))).rejects.toThrow('entry 5 of the log is damaged');
-    expect((await corruptAndOpen(1e6)).opened).toMatchObject({ verifiedEnd: { index: 4 }, dropped: 26 });
+    expect((await corruptAndOpen(1e6)).recoveryResult).toMatchObject({ verifiedEnd: { index: 4 }, droppedCount: 26 });
   });
 
   test('verifies another verifyBytes below each corrupt entry', async () => {
@@ -270,13 +270,13 @@ describe('block log model', () => {
     await machine.wait(log.bootstrap(bootstrapOptions));
     const written = makeEntriesAfter(emptyLog, Array<number>(30).fill(1), 'x'.repeat(100));
     log.stage({ sequence: 1, truncateFrom: null, entries: written });
-    while (log.hasStaged) await machine.wait(log.flush());
+    while (log.hasStagedWrites) await machine.wait(log.flush());
     for (const index of [28, 23]) machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
     machine.crash('process');
-    const keyValue = await machine.wait(machine.platform.disk.openKeyValue('log'));
-    const { opened } = await machine.wait(BlockLog.open({ keyValue, verifyBytes: 1_000 }));
-    expect(opened).toMatchObject({ verifiedEnd: { index: 22 }, dropped: 8 });
-    expect(opened.reason).toContain('entry 23 of the log is damaged');
+    const kvStore = await machine.wait(machine.platform.disk.openKeyValue('log'));
+    const { recoveryResult } = await machine.wait(BlockLog.open({ kvStore, verifyBytes: 1_000 }));
+    expect(recoveryResult).toMatchObject({ verifiedEnd: { index: 22 }, droppedCount: 8 });
+    expect(recoveryResult.reason).toContain('entry 23 of the log is damaged');
   });
 
   test('drops an entry with a valid checksum but a wrong payload hash', async () => {
@@ -288,7 +288,7 @@ describe('block log model', () => {
     log.stage({ sequence: 1, truncateFrom: null, entries: [written[0] as Entry, forged, written[2] as Entry] });
     await machine.wait(log.flush());
     machine.crash('process');
-    expect((await open(machine)).opened).toMatchObject({ verifiedEnd: { index: 1 }, dropped: 2 });
+    expect((await open(machine)).recoveryResult).toMatchObject({ verifiedEnd: { index: 1 }, droppedCount: 2 });
   });
 
   test.each([
@@ -304,8 +304,8 @@ describe('block log model', () => {
     injectFault(machine);
     machine.crash('process');
     const reopened = await open(machine);
-    expect([reopened.base, reopened.opened.dropped]).toEqual([null, 0]);
-    expect(reopened.opened.reason).toContain(`the base record of the log ${problem}`);
+    expect([reopened.base, reopened.recoveryResult.droppedCount]).toEqual([null, 0]);
+    expect(reopened.recoveryResult.reason).toContain(`the base record of the log ${problem}`);
     await machine.wait(reopened.bootstrap(bootstrapOptions));
     expect(reopened.last).toEqual(getLastPosition(written));
   });

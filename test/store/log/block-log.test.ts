@@ -18,12 +18,12 @@ const bootstrapOptions = {
   configuration: createVoterConfiguration([asReplicaId('n1#a'), asReplicaId('n2#b')]),
   formatLevel: 1,
 };
-type Options = Omit<Parameters<typeof BlockLog.open>[0], 'keyValue'>;
+type Options = Omit<Parameters<typeof BlockLog.open>[0], 'kvStore'>;
 
 const openStore = (machine: SimulatedMachine): Promise<KeyValueStore> => machine.platform.disk.openKeyValue('log');
 
-async function bootstrapLog(keyValue: KeyValueStore, options: Options = {}): Promise<BlockLog> {
-  const log = await BlockLog.open({ keyValue, ...options });
+async function bootstrapLog(kvStore: KeyValueStore, options: Options = {}): Promise<BlockLog> {
+  const log = await BlockLog.open({ kvStore, ...options });
   await log.bootstrap(bootstrapOptions);
   return log;
 }
@@ -37,7 +37,7 @@ async function createLog(
   const keyValue = await openStore(machine);
   const log = await bootstrapLog(keyValue, options);
   if (entries.length > 0) log.stage({ sequence: 1, truncateFrom: null, entries });
-  while (log.hasStaged) await log.flush();
+  while (log.hasStagedWrites) await log.flush();
   return { log, keyValue };
 }
 
@@ -52,8 +52,8 @@ describe('block log', () => {
   test(
     'a store that was never bootstrapped has no base and reports no problem',
     withMachine(async (machine) => {
-      const log = await BlockLog.open({ keyValue: await openStore(machine) });
-      expect([log.base, log.clusterId, log.last, log.opened.reason]).toEqual([null, null, emptyLog, null]);
+      const log = await BlockLog.open({ kvStore: await openStore(machine) });
+      expect([log.base, log.clusterId, log.last, log.recoveryResult.reason]).toEqual([null, null, emptyLog, null]);
     }),
   );
 
@@ -68,7 +68,7 @@ describe('block log', () => {
         entries: makeEntriesAfter(getPosition(makeChain(3)[2] as Entry), [2]),
       });
       const stagedSizes = [log.stagedBytes];
-      while (log.hasStaged) {
+      while (log.hasStagedWrites) {
         await log.flush();
         stagedSizes.push(log.stagedBytes);
       }
@@ -81,9 +81,9 @@ describe('block log', () => {
   test(
     'a bootstrapped log persists its cluster ID and voters',
     withMachine(async (machine) => {
-      const keyValue = await openStore(machine);
-      await bootstrapLog(keyValue);
-      const log = await BlockLog.open({ keyValue });
+      const kvStore = await openStore(machine);
+      await bootstrapLog(kvStore);
+      const log = await BlockLog.open({ kvStore });
       expect(log.base).toEqual({
         ...bootstrapOptions,
         configurationIndex: emptyLog.index,
@@ -96,14 +96,14 @@ describe('block log', () => {
   test(
     'a staged entry is readable immediately, and durable after the flush',
     withMachine(async (machine) => {
-      const keyValue = await openStore(machine);
-      const log = await bootstrapLog(keyValue);
+      const kvStore = await openStore(machine);
+      const log = await bootstrapLog(kvStore);
       const [first, second] = makeChain(2) as [Entry, Entry];
       log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
       expect(await log.read(second.index)).toBe(second);
       expect([log.last, log.lastTimeMs, log.durable]).toEqual([getPosition(second), second.timeMs, emptyLog]);
       expect(await log.flush()).toEqual({ position: getPosition(second), sequence: 1 });
-      expect((await BlockLog.open({ keyValue })).last).toEqual(getPosition(second));
+      expect((await BlockLog.open({ kvStore })).last).toEqual(getPosition(second));
     }),
   );
 
@@ -131,7 +131,7 @@ describe('block log', () => {
       const log = await bootstrapLog(keyValue, { maxBatchBytes: 300 });
       log.stage({ sequence: 1, truncateFrom: null, entries: makeChain(5) });
       const ends: number[] = [];
-      while (log.hasStaged) ends.push((await log.flush()).position.index);
+      while (log.hasStagedWrites) ends.push((await log.flush()).position.index);
       expect(ends).toEqual([3, 5]);
     }),
   );
@@ -140,7 +140,7 @@ describe('block log', () => {
     'after repeated truncations during a flush, the disk matches the last staged state (bug e9)',
     withMachine(async (machine) => {
       const common = makeChain(2);
-      const { log, keyValue } = await createLog(machine, common, { maxCacheBytes: 0 });
+      const { log, keyValue: kvStore } = await createLog(machine, common, { maxCacheBytes: 0 });
       const lastCommon = common.at(-1) as Entry;
       const inFlight = makeEntriesAfter(lastCommon, [2, 2]);
       const superseded = makeEntriesAfter(lastCommon, [3]);
@@ -152,7 +152,7 @@ describe('block log', () => {
       expect(await first).toEqual({ position: getPosition(inFlight.at(-1) as Entry), sequence: 2 });
       expect(getHashes(await readAllEntries(log))).toEqual(getHashes([...common, ...latest]));
       expect(await log.flush()).toEqual({ position: getPosition(latest.at(-1) as Entry), sequence: 4 });
-      expect(getHashes(await readAllEntries(await BlockLog.open({ keyValue })))).toEqual(
+      expect(getHashes(await readAllEntries(await BlockLog.open({ kvStore })))).toEqual(
         getHashes([...common, ...latest]),
       );
     }),
@@ -177,11 +177,15 @@ describe('block log', () => {
     'a truncation that shortens the log leaves no stale entries',
     withMachine(async (machine) => {
       const entries = makeChain(9);
-      const { log, keyValue } = await createLog(machine, entries);
+      const { log, keyValue: kvStore } = await createLog(machine, entries);
       log.stage({ sequence: 2, truncateFrom: asIndex(4), entries: makeEntriesAfter(entries[2] as Entry, [2]) });
       await log.flush();
-      const reopened = await BlockLog.open({ keyValue });
-      expect([reopened.last.index, reopened.opened.dropped, reopened.opened.reason]).toEqual([4, 0, null]);
+      const reopened = await BlockLog.open({ kvStore });
+      expect([reopened.last.index, reopened.recoveryResult.droppedCount, reopened.recoveryResult.reason]).toEqual([
+        4,
+        0,
+        null,
+      ]);
     }),
   );
 
@@ -189,12 +193,12 @@ describe('block log', () => {
     'rejects an entry that does not chain to the log on disk, before writing anything',
     withMachine(async (machine) => {
       const entries = makeChain(6);
-      const { keyValue } = await createLog(machine, entries);
-      const log = await BlockLog.open({ keyValue });
+      const { keyValue: kvStore } = await createLog(machine, entries);
+      const log = await BlockLog.open({ kvStore });
       const foreign = makeEntriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: foreign });
       await expect(log.flush()).rejects.toThrow('the logs diverged');
-      expect((await BlockLog.open({ keyValue })).last.index).toBe(6);
+      expect((await BlockLog.open({ kvStore })).last.index).toBe(6);
       expect(() =>
         log.stage({ sequence: 2, truncateFrom: null, entries: makeEntriesAfter(foreign[0] as Entry, [2]) }),
       ).toThrow();
@@ -230,8 +234,8 @@ describe('block log', () => {
     'readRange returns consecutive entries up to the byte limit, and at least one',
     withMachine(async (machine) => {
       const entries = makeChain(10);
-      const { keyValue } = await createLog(machine, entries);
-      const log = await BlockLog.open({ keyValue });
+      const { keyValue: kvStore } = await createLog(machine, entries);
+      const log = await BlockLog.open({ kvStore });
       const read = async (first: number, last: number, bytes: number) =>
         (await log.readRange(asIndex(first), asIndex(last), bytes)).map(({ index }) => index);
       expect(await read(2, 5, 1e6)).toEqual([2, 3, 4, 5]);
@@ -260,10 +264,10 @@ describe('block log', () => {
       const keyValue = await openStore(machine);
       const log = await bootstrapLog(keyValue, { maxCacheBytes: 5_000 });
       log.stage({ sequence: 1, truncateFrom: null, entries });
-      expect(log.getCached(asIndex(1), asIndex(20))?.length).toBe(20);
+      expect(log.getCachedEntries(asIndex(1), asIndex(20))?.length).toBe(20);
       await log.flush();
-      expect(log.getCached(asIndex(16), asIndex(16))).toBeNull();
-      expect(log.getCached(asIndex(17), asIndex(20))?.length).toBe(4);
+      expect(log.getCachedEntries(asIndex(16), asIndex(16))).toBeNull();
+      expect(log.getCachedEntries(asIndex(17), asIndex(20))?.length).toBe(4);
       expect(getHashes(await readAllEntries(log))).toEqual(getHashes(entries));
     }),
   );
@@ -274,8 +278,8 @@ describe('block log', () => {
         let term = 1;
         const terms = steps.map((step) => (term += step === 3 ? 1 : 0));
         const runs = await new SimulatedMachine(1).run(async (machine) => {
-          const { keyValue } = await createLog(machine, makeEntriesAfter(emptyLog, terms));
-          return (await BlockLog.open({ keyValue })).readTermRuns();
+          const { keyValue: kvStore } = await createLog(machine, makeEntriesAfter(emptyLog, terms));
+          return (await BlockLog.open({ kvStore })).readTermRuns();
         });
         const expected = terms.flatMap((entryTerm, i) =>
           i === 0 || terms[i - 1] !== entryTerm ? [{ term: entryTerm, first: i + 1 }] : [],
@@ -290,8 +294,8 @@ describe('block log', () => {
     const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 1, 1, 1, 1, 1, 2, 2]);
     const readRunsWithCorruptEntry = (index: number): Promise<unknown> =>
       new SimulatedMachine(1).run(async (machine) => {
-        const { keyValue } = await createLog(machine, entries);
-        const log = await BlockLog.open({ keyValue });
+        const { keyValue: kvStore } = await createLog(machine, entries);
+        const log = await BlockLog.open({ kvStore });
         machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
         return log.readTermRuns().catch((error: unknown) => error);
       });
@@ -308,8 +312,8 @@ describe('block log', () => {
 describe('repair', () => {
   /** Opens a log with these entries and no cache, so that every read goes to disk. */
   async function openUncachedLog(machine: SimulatedMachine, entries: readonly Entry[]): Promise<BlockLog> {
-    const { keyValue } = await createLog(machine, entries);
-    return BlockLog.open({ keyValue, maxCacheBytes: 0 });
+    const { keyValue: kvStore } = await createLog(machine, entries);
+    return BlockLog.open({ kvStore, maxCacheBytes: 0 });
   }
   const corruptEntry = (machine: SimulatedMachine, index: number): void => {
     machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
@@ -328,8 +332,11 @@ describe('repair', () => {
       await log.repair(third);
       expect((await log.read(asIndex(3))).hash).toBe(third.hash);
       machine.crash('power');
-      const restarted = await BlockLog.open({ keyValue: await openStore(machine) });
-      expect([restarted.opened.reason, getHashes(await readAllEntries(restarted))]).toEqual([null, getHashes(entries)]);
+      const restarted = await BlockLog.open({ kvStore: await openStore(machine) });
+      expect([restarted.recoveryResult.reason, getHashes(await readAllEntries(restarted))]).toEqual([
+        null,
+        getHashes(entries),
+      ]);
     }),
   );
 
@@ -460,7 +467,7 @@ describe('repair', () => {
         compact: (range) => keyValue.compact(range),
         close: () => keyValue.close(),
       };
-      const log = await BlockLog.open({ keyValue: store, maxCacheBytes: 0 });
+      const log = await BlockLog.open({ kvStore: store, maxCacheBytes: 0 });
       await expect(log.read(asIndex(3))).rejects.toMatchObject({ index: 3, name: 'DamagedError' });
       await expect(log.read(asIndex(4))).rejects.toMatchObject({ code: 'io' });
     }),

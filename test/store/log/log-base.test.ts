@@ -22,7 +22,7 @@ const makeBase = (position: LogBase['position']): LogBase => ({
 });
 
 async function createLog(machine: SimulatedMachine, entries: readonly Entry[]): Promise<BlockLog> {
-  const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
+  const log = await BlockLog.open({ kvStore: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
   await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
   log.stage({ sequence: 1, truncateFrom: null, entries });
   await log.flush();
@@ -31,7 +31,7 @@ async function createLog(machine: SimulatedMachine, entries: readonly Entry[]): 
 
 const crashAndReopen = async (machine: SimulatedMachine): Promise<BlockLog> => {
   machine.crash('power');
-  return BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
+  return BlockLog.open({ kvStore: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
 };
 
 const listIndexesOnDisk = (machine: SimulatedMachine): number[] =>
@@ -48,17 +48,19 @@ describe('trim', () => {
       await expect(log.read(asIndex(4))).rejects.toThrow(NotInLogError);
       expect((await log.read(asIndex(5))).hash).toBe(entries[4]?.hash);
       // Nothing is deleted until the new base is durable.
-      expect([await log.compactor.deleteTrimmed(), log.durableBase]).toEqual([0, 0]);
+      expect([await log.compactor.deleteTrimmedEntries(), log.durableBase]).toEqual([0, 0]);
       await log.flush();
-      expect(log.compactor.hasTrimmed).toBe(true);
-      expect([await log.compactor.deleteTrimmed(), await log.compactor.deleteTrimmed(), log.durableBase]).toEqual([
-        4, 0, 4,
-      ]);
-      expect(log.compactor.hasTrimmed).toBe(false);
+      expect(log.compactor.hasTrimmedEntries).toBe(true);
+      expect([
+        await log.compactor.deleteTrimmedEntries(),
+        await log.compactor.deleteTrimmedEntries(),
+        log.durableBase,
+      ]).toEqual([4, 0, 4]);
+      expect(log.compactor.hasTrimmedEntries).toBe(false);
       expect(listIndexesOnDisk(machine)).toEqual([5, 6]);
       const restarted = await crashAndReopen(machine);
       expect(restarted.base).toEqual({ clusterId: 'c1', ...base });
-      expect([restarted.last, restarted.opened.reason]).toEqual([getPosition(entries[5] as Entry), null]);
+      expect([restarted.last, restarted.recoveryResult.reason]).toEqual([getPosition(entries[5] as Entry), null]);
       expect(await restarted.readTermRuns()).toEqual([{ term: 1, first: 5 }]);
     }),
   );
@@ -71,7 +73,7 @@ describe('trim', () => {
       log.stage({ sequence: 2, base: makeBase(getPosition(entries[2] as Entry)), replacesLog: false });
       await log.flush();
       const restarted = await crashAndReopen(machine);
-      expect([restarted.last.index, restarted.opened.dropped]).toEqual([3, 0]);
+      expect([restarted.last.index, restarted.recoveryResult.droppedCount]).toEqual([3, 0]);
       restarted.stage({
         sequence: 1,
         truncateFrom: null,
@@ -92,16 +94,16 @@ describe('trim', () => {
       await log.flush();
       const later = log.pin();
       expect([pin.base, later.base]).toEqual([0, 4]);
-      expect(await log.compactor.deleteTrimmed()).toBe(0);
+      expect(await log.compactor.deleteTrimmedEntries()).toBe(0);
       expect((await log.readRange(asIndex(1), asIndex(6), 10_000)).map(({ index }) => index)).toEqual([
         1, 2, 3, 4, 5, 6,
       ]);
       pin.release();
       pin.release();
       await expect(log.read(asIndex(4))).rejects.toThrow(NotInLogError);
-      expect(await log.compactor.deleteTrimmed()).toBe(4);
+      expect(await log.compactor.deleteTrimmedEntries()).toBe(4);
       later.release();
-      expect(await log.compactor.deleteTrimmed()).toBe(0);
+      expect(await log.compactor.deleteTrimmedEntries()).toBe(0);
     }),
   );
 
@@ -112,7 +114,7 @@ describe('trim', () => {
       const keyValue = await machine.platform.disk.openKeyValue('log');
       const isSecond = (key: Uint8Array): boolean => parseEntryKey(key) === 2;
       const log = await BlockLog.open({
-        keyValue: {
+        kvStore: {
           get: (key) => keyValue.get(key),
           getMany: async (keys) => {
             if (keys.some(isSecond)) throw new DiskError('damaged', 'a block cannot be read');
@@ -129,8 +131,8 @@ describe('trim', () => {
       log.stage({ sequence: 1, truncateFrom: null, entries });
       log.stage({ sequence: 2, base: makeBase(getPosition(entries[3] as Entry)), replacesLog: false });
       await log.flush();
-      await expect(log.compactor.deleteTrimmed()).rejects.toThrow(DiskError);
-      expect([listIndexesOnDisk(machine).length, log.compactor.hasTrimmed]).toEqual([6, true]);
+      await expect(log.compactor.deleteTrimmedEntries()).rejects.toThrow(DiskError);
+      expect([listIndexesOnDisk(machine).length, log.compactor.hasTrimmedEntries]).toEqual([6, true]);
       log.stage({ sequence: 3, truncateFrom: null, entries: makeEntriesAfter(getPosition(entries[5] as Entry), [1]) });
       expect((await log.flush()).position.index).toBe(7);
     }),
@@ -206,12 +208,12 @@ describe('installing a base', () => {
       expect([log.last.index, log.durable.index]).toEqual([11, 4]);
       expect(await log.flush()).toEqual({ position: getPosition(next[1] as Entry), sequence: 3 });
       const restarted = await crashAndReopen(machine);
-      expect([restarted.base?.position, restarted.last, restarted.opened.dropped]).toEqual([
+      expect([restarted.base?.position, restarted.last, restarted.recoveryResult.droppedCount]).toEqual([
         installed.position,
         getPosition(next[1] as Entry),
         0,
       ]);
-      expect(await restarted.compactor.deleteTrimmed()).toBe(4);
+      expect(await restarted.compactor.deleteTrimmedEntries()).toBe(4);
     }),
   );
 
@@ -223,7 +225,7 @@ describe('installing a base', () => {
       await log.flush();
       expect(listIndexesOnDisk(machine)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9]);
       const restarted = await crashAndReopen(machine);
-      expect([restarted.last.index, restarted.opened.dropped]).toEqual([9, 0]);
+      expect([restarted.last.index, restarted.recoveryResult.droppedCount]).toEqual([9, 0]);
     }),
   );
 
@@ -253,10 +255,10 @@ describe('installing a base', () => {
       await log.flush();
       const [third] = makeChain(4).slice(2);
       machine.crash('process');
-      const keyValue = await machine.platform.disk.openKeyValue('log');
-      await keyValue.batch([{ type: 'put', key: entryKey(3), value: encodeEntry(third as Entry) }], { sync: true });
-      const restarted = await BlockLog.open({ keyValue });
-      expect([restarted.last.index, restarted.opened.dropped]).toEqual([9, 0]);
+      const kvStore = await machine.platform.disk.openKeyValue('log');
+      await kvStore.batch([{ type: 'put', key: entryKey(3), value: encodeEntry(third as Entry) }], { sync: true });
+      const restarted = await BlockLog.open({ kvStore });
+      expect([restarted.last.index, restarted.recoveryResult.droppedCount]).toEqual([9, 0]);
     }),
   );
 });
@@ -279,11 +281,11 @@ describe('adopting a base at startup', () => {
       expect([
         reopenedLog.base?.position.index,
         reopenedLog.last.index,
-        reopenedLog.opened.configurations.length,
+        reopenedLog.recoveryResult.configurations.length,
       ]).toEqual([2, 5, 1]);
       const later = { index: asIndex(9), term: asTerm(5), hash: asHash('a'.repeat(32)) };
       await reopenedLog.adoptBase(makeBase(later));
-      expect([reopenedLog.last, reopenedLog.opened.configurations]).toEqual([later, []]);
+      expect([reopenedLog.last, reopenedLog.recoveryResult.configurations]).toEqual([later, []]);
       expect((await crashAndReopen(machine)).last).toEqual(later);
     }),
   );

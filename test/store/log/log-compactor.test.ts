@@ -18,7 +18,7 @@ test('compaction removes truncated entries from all files', async () => {
   const dataDir = createTestDirectory('truncated');
   const open = async (): Promise<BlockLog> => {
     const { disk } = await openRealPlatform({ dataDir });
-    return BlockLog.open({ keyValue: await disk.openKeyValue('log') });
+    return BlockLog.open({ kvStore: await disk.openKeyValue('log') });
   };
   let log = await open();
   await log.bootstrap({
@@ -36,9 +36,9 @@ test('compaction removes truncated entries from all files', async () => {
   expect(await findStoredKeywords(dataDir, [secret, retained])).toEqual([secret, retained]);
 
   log = await open();
-  expect(log.compactor.hasReplaced).toBe(true);
-  await log.compactor.compactReplaced();
-  expect(log.compactor.hasReplaced).toBe(false);
+  expect(log.compactor.hasReplacedEntries).toBe(true);
+  await log.compactor.compactReplacedEntries();
+  expect(log.compactor.hasReplacedEntries).toBe(false);
   expect(await findStoredKeywords(dataDir, [secret, retained], { openDatabases: false })).toEqual([retained]);
   expect((await log.readRange(asIndex(1), asIndex(3), 1e6)).map(({ term }) => term)).toEqual([1, 1, 2]);
   await log.close();
@@ -48,8 +48,8 @@ test('compaction removes truncated entries from all files', async () => {
 test('compaction removes a corrupt entry that was repaired with a purged copy', async () => {
   const dataDir = createTestDirectory('repaired');
   const { disk, clock } = await openRealPlatform({ dataDir });
-  const keyValue = await disk.openKeyValue('log');
-  const log = await BlockLog.open({ keyValue, maxCacheBytes: 0 });
+  const kvStore = await disk.openKeyValue('log');
+  const log = await BlockLog.open({ kvStore, maxCacheBytes: 0 });
   await log.bootstrap({
     clusterId: 'c1',
     configuration: createVoterConfiguration([asReplicaId('n1#a')]),
@@ -63,7 +63,7 @@ test('compaction removes a corrupt entry that was repaired with a purged copy', 
   });
   await log.flush();
   const corruptRecord = encodeEntry(entry).fill(0, 0, 4);
-  await keyValue.batch([{ type: 'put', key: entryKey(entry.index), value: corruptRecord }], { sync: true });
+  await kvStore.batch([{ type: 'put', key: entryKey(entry.index), value: corruptRecord }], { sync: true });
 
   const copy = withPurgedPayload(entry, Buffer.from('nothing'), asIndex(9));
   const reader: LogReader = new LogReader({
@@ -76,7 +76,7 @@ test('compaction removes a corrupt entry that was repaired with a purged copy', 
   });
   reader.setRaftState({ committed: () => asIndex(2), termAt: () => entry.term });
   expect((await reader.read(entry.index)).rewritten).toEqual(copy.rewritten);
-  await log.compactor.compactReplaced();
+  await log.compactor.compactReplacedEntries();
   reader.close();
   await log.close();
   expect(await findStoredKeywords(dataDir, [secret, retained])).toEqual([retained]);

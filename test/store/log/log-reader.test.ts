@@ -48,8 +48,8 @@ class Fixture {
   async open(): Promise<void> {
     const { machine } = this;
     const log = await machine.run(async () => {
-      const keyValue = await machine.platform.disk.openKeyValue('log');
-      const written = await BlockLog.open({ keyValue });
+      const kvStore = await machine.platform.disk.openKeyValue('log');
+      const written = await BlockLog.open({ kvStore });
       await written.bootstrap({
         clusterId: 'c1',
         configuration: createVoterConfiguration([asReplicaId('n1#a')]),
@@ -57,7 +57,7 @@ class Fixture {
       });
       written.stage({ sequence: 1, truncateFrom: null, entries: this.entries });
       await written.flush();
-      return BlockLog.open({ keyValue, maxCacheBytes: 0 });
+      return BlockLog.open({ kvStore, maxCacheBytes: 0 });
     });
     const record = (level: string) => (_: object, message: string) => {
       this.log.push(`${level}: ${message}`);
@@ -401,7 +401,7 @@ describe('a waiting read', () => {
     await fixture.runFor(settleMs);
     fixture.reader.close();
     fixture.reader.receive(n2, fixture.entry(5));
-    await fixture.machine.wait(fixture.reader.idle());
+    await fixture.machine.wait(fixture.reader.waitUntilIdle());
     await fixture.runFor(5 * limits.repairRetryMs);
     expect(pendingRead.outcome).toMatchObject({ message: 'the log is closed' });
     expect([fixture.fetches.length, fixture.reader.repairedCount, fixture.machine.scheduler.pendingCount]).toEqual([
@@ -449,7 +449,7 @@ describe('serving a fetch', () => {
     fixture.machine.crash('process');
     fixture.machine.disk.wipe();
     const { disk } = fixture.machine.platform;
-    const log = await fixture.machine.run(async () => BlockLog.open({ keyValue: await disk.openKeyValue('log') }));
+    const log = await fixture.machine.run(async () => BlockLog.open({ kvStore: await disk.openKeyValue('log') }));
     const reader = new LogReader({
       log,
       clock: fixture.machine.platform.clock,

@@ -9,7 +9,7 @@ import { asIndex, asReplicaId, type Entry, emptyLog } from '../../../src/raft/ty
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
-import { entryKey, replacedKey } from '../../../src/store/log/log-keys.ts';
+import { entryKey, replacedMarkerKey } from '../../../src/store/log/log-keys.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeEntriesAfter } from '../entry-fixtures.ts';
 
@@ -22,7 +22,7 @@ async function openWithResurrectedEntry(
 ): Promise<{ log: BlockLog; machine: SimulatedMachine; entries: Entry[] }> {
   const machine = new SimulatedMachine(1);
   const open = async (): Promise<BlockLog> =>
-    BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), verifyBytes });
+    BlockLog.open({ kvStore: await machine.platform.disk.openKeyValue('log'), verifyBytes });
   const written = await machine.wait(open());
   await machine.wait(
     written.bootstrap({
@@ -46,13 +46,13 @@ async function openWithResurrectedEntry(
     await machine.wait(written.flush());
   }
   machine.crash('process');
-  expect(machine.disk.dropBatch('log', 1)?.keys).toEqual([entryKey(3), replacedKey(3, 3, 2)]);
+  expect(machine.disk.dropBatch('log', 1)?.keys).toEqual([entryKey(3), replacedMarkerKey(3, 3, 2)]);
   return { log: await machine.wait(open()), machine, entries: [...old.slice(0, 2), ...replacement, ...rest] };
 }
 
 test('a resurrected entry in the verified tail becomes the end of the log, which is a valid earlier state', async () => {
   const { log } = await openWithResurrectedEntry(1 << 20);
-  expect(log.opened.reason).toContain('the hash chain is broken');
+  expect(log.recoveryResult.reason).toContain('the hash chain is broken');
   expect([log.last.index, log.last.term]).toEqual([3, 1]);
 });
 

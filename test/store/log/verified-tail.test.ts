@@ -30,7 +30,7 @@ class FaultyLog {
   static async create(entries: readonly Entry[]): Promise<FaultyLog> {
     const faulty = new FaultyLog(entries);
     await faulty.machine.run(async ({ platform }) => {
-      const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
+      const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
       await log.bootstrap(bootstrapOptions);
       log.stage({ sequence: 1, truncateFrom: null, entries });
       await log.flush();
@@ -66,15 +66,15 @@ class FaultyLog {
   open(durableTail: DurableTail | null, verifyBytes = 1e9): Promise<BlockLog> {
     this.machine.crash('process');
     return this.machine.run(async ({ platform }) =>
-      BlockLog.open({ keyValue: await platform.disk.openKeyValue('log'), durableTail, verifyBytes }),
+      BlockLog.open({ kvStore: await platform.disk.openKeyValue('log'), durableTail, verifyBytes }),
     );
   }
 }
 
 const describeLog = (log: BlockLog): object => ({
   last: log.last.index,
-  holes: log.opened.holes.map(({ index }) => index),
-  dropped: log.opened.dropped,
+  holes: log.recoveryResult.holes.map(({ index }) => index),
+  dropped: log.recoveryResult.droppedCount,
 });
 const getChainBytes = (count: number): number =>
   makeChain(count).reduce((sum, entry) => sum + encodeEntry(entry).length, 0);
@@ -85,7 +85,7 @@ describe('a fault at or below the commit index', () => {
     const before = faulty.machine.disk.entries('log');
     const log = await faulty.open(faulty.durableTail(10, 8));
     expect(describeLog(log)).toEqual({ last: 10, holes: [7, 4], dropped: 0 });
-    expect([log.opened.reason, log.opened.holes.map(({ reason }) => reason)]).toEqual([
+    expect([log.recoveryResult.reason, log.recoveryResult.holes.map(({ reason }) => reason)]).toEqual([
       null,
       ['it is missing', 'its checksum does not match'],
     ]);
@@ -108,7 +108,7 @@ describe('a fault at or below the commit index', () => {
     const faulty = (await FaultyLog.create(makeChain(12))).flip(5, 11);
     const log = await faulty.open(faulty.durableTail(9, 9));
     expect(describeLog(log)).toEqual({ last: 10, holes: [5], dropped: 2 });
-    expect(log.opened.reason).toContain('entry 11 of the log is damaged');
+    expect(log.recoveryResult.reason).toContain('entry 11 of the log is damaged');
   });
 
   test('a resurrected entry within a term becomes a hole and is deleted', async () => {
@@ -123,7 +123,7 @@ describe('a fault at or below the commit index', () => {
     sameTerm.put(...makeEntriesAfter(sameTerm.entries[1] as Entry, [3]));
     const logWithHole = await sameTerm.open(sameTerm.durableTail(5, 4));
     expect(describeLog(logWithHole)).toEqual({ last: 5, holes: [3], dropped: 0 });
-    expect(logWithHole.opened.holes[0]?.reason).toBe('entry 4 does not follow it');
+    expect(logWithHole.recoveryResult.holes[0]?.reason).toBe('entry 4 does not follow it');
     expect(sameTerm.machine.disk.peek('log', entryKey(3))).toBeUndefined();
   });
 
@@ -152,7 +152,7 @@ describe('the log is truncated below a fault', () => {
   ])('in an entry above the commit index: %s', async (_, injectFault) => {
     const faulty = injectFault(await FaultyLog.create(makeChain(10)));
     const log = await faulty.open(faulty.durableTail(10, 5));
-    expect(log.opened.holes).toEqual([]);
+    expect(log.recoveryResult.holes).toEqual([]);
     expect(log.last.index).toBeLessThan(6);
   });
 
@@ -197,7 +197,7 @@ describe('the log is truncated below a fault', () => {
     const flipped = (await FaultyLog.create(makeChain(5))).flip(1);
     const log = await flipped.open(flipped.durableTail(5, 5));
     expect(describeLog(log)).toEqual({ ...truncated, last: 0 });
-    expect(log.opened.reason).toContain('entry 1 of the log is damaged, where a term may begin');
+    expect(log.recoveryResult.reason).toContain('entry 1 of the log is damaged, where a term may begin');
   });
 });
 
@@ -233,7 +233,7 @@ test('if the log still has its durable tail, every entry is either correct or a 
           if (fault === 'replaced') faulty.put(...makeEntriesAfter(before, [staleTerm], 'replaced '));
         }
         const log = await faulty.open(faulty.durableTail(tail, commit));
-        const holeIndexes = new Set(log.opened.holes.map(({ index }) => index));
+        const holeIndexes = new Set(log.recoveryResult.holes.map(({ index }) => index));
         holes += holeIndexes.size;
         if (holeIndexes.size > 0) expect(log.last.index).toBeGreaterThanOrEqual(tail);
         const tailPosition = await faulty.machine.wait(log.positionAt(asIndex(tail)).catch(() => null));

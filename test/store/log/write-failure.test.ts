@@ -14,7 +14,7 @@ const [first, second, third] = makeChain(3) as [Entry, Entry, Entry];
 
 /** The log starts after `first`, which is still on disk, and its journal has one entry. */
 async function openTrimmedLog(machine: SimulatedMachine): Promise<BlockLog> {
-  const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log') });
+  const log = await BlockLog.open({ kvStore: await machine.platform.disk.openKeyValue('log') });
   await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
   log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
   await log.flush();
@@ -39,7 +39,7 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
   repair: (log) => log.repair(second),
   'journal.put': (log) => log.journal.put(second),
   'journal.deleteArchiveRange': (log) => log.journal.deleteArchiveRange(asIndex(0), asIndex(9), new Set()),
-  deleteTrimmed: (log) => log.compactor.deleteTrimmed(),
+  deleteTrimmedEntries: (log) => log.compactor.deleteTrimmedEntries(),
   writePurgeRecord: (log) => log.compactor.writePurgeRecord({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
   // LevelDB may report a failed compaction only at the next write.
   compactRange: async (log) => {

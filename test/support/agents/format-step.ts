@@ -1,6 +1,6 @@
 /** Formats an agent step as plain text: the model's new input and its response, or a tool call and its result. */
-import type { Step } from '../../../src/otlp/agents/conversation.ts';
-import type { Message, MessagePart } from '../../../src/otlp/agents/messages.ts';
+import type { ConversationStep } from '../../../src/otlp/agents/conversation.ts';
+import type { ChatMessage, MessagePart } from '../../../src/otlp/agents/messages.ts';
 import { formatValueAsJson } from '../../../src/otlp/format-value.ts';
 
 function formatPart(part: MessagePart): string {
@@ -20,13 +20,13 @@ function formatPart(part: MessagePart): string {
   }
 }
 
-const formatMessage = ({ role, parts }: Message): string =>
+const formatMessage = ({ role, parts }: ChatMessage): string =>
   `${role}: ${parts
     .map(formatPart)
     .filter((text) => text !== '')
     .join(' ')}`;
 
-export const formatStep = ({ tool, said }: Step): string =>
+export const formatStep = ({ tool, said }: ConversationStep): string =>
   tool === null
     ? said.map(formatMessage).join('\n')
     : `${tool.name}(${formatValueAsJson(tool.args)}) = ${formatValueAsJson(tool.result)}`;

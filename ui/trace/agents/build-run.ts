@@ -1,7 +1,7 @@
 /** Builds the agent transcript of a trace. Runs in the worker, because the messages can total many megabytes. */
-import { readCall } from '../../../src/otlp/agents/call.ts';
-import { Conversation, type Step, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
-import type { Message } from '../../../src/otlp/agents/messages.ts';
+import { readGenAiCall } from '../../../src/otlp/agents/call.ts';
+import { ConversationReader, type ConversationStep, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
+import type { ChatMessage } from '../../../src/otlp/agents/messages.ts';
 import { serializeMessages, type TurnSpan, toTurnSteps } from '../../../src/otlp/agents/turn.ts';
 import type { SpanColumnTable } from '../span-columns.ts';
 import { noIndex } from '../trace.ts';
@@ -14,7 +14,7 @@ import { buildStepLines } from './step-lines.ts';
 export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): AgentRun | null {
   if (!hasAgentCalls(columns)) return null;
   const { spans, unreadCount } = decodeAgentSpans(columns, maxBytes);
-  const traceSteps = runToCompletion(new Conversation().readSteps(spans));
+  const traceSteps = runToCompletion(new ConversationReader().readSteps(spans));
   const { steps, tokens, conversation } = traceSteps;
   if (steps.length === 0) return null;
   const spansById = new Map(spans.map((span) => [span.spanId, span]));
@@ -23,7 +23,7 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
   );
   let activeAgent: string | undefined;
   /** Returns the step's agent if it differs from the previous step's agent, and otherwise null. */
-  const detectHandoff = ({ agents }: Pick<Step, 'agents'>): string | null => {
+  const detectHandoff = ({ agents }: Pick<ConversationStep, 'agents'>): string | null => {
     const [previousAgent, currentAgent] = [activeAgent, agents.at(-1)];
     activeAgent = currentAgent ?? previousAgent;
     return previousAgent === undefined || currentAgent === undefined || currentAgent === previousAgent
@@ -96,5 +96,7 @@ function findEnclosingTool(
 }
 
 /** Returns the first `count` input messages of a call, excluding system instructions. */
-const getEarlierMessages = (span: TurnSpan | undefined, count: number): readonly Message[] =>
-  (span === undefined ? [] : (readCall(span)?.input ?? [])).filter(({ role }) => role !== 'system').slice(0, count);
+const getEarlierMessages = (span: TurnSpan | undefined, count: number): readonly ChatMessage[] =>
+  (span === undefined ? [] : (readGenAiCall(span)?.input ?? []))
+    .filter(({ role }) => role !== 'system')
+    .slice(0, count);

@@ -1,6 +1,6 @@
 /** Summarizes an agent turn: the user's question, the tool calls, and the answer. */
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import type { Tokens } from '../../../src/otlp/agents/call.ts';
+import type { TokenCounts } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
@@ -88,7 +88,7 @@ export function summarizeStory(traces: readonly StoryTrace[]): string {
   return `${agent === undefined ? 'An agent' : truncateMiddle(agent, 40)} ${answerClause} in ${formatDuration(durationNs)}${failureClause}.`;
 }
 
-export const sumStoryTokens = (traces: readonly StoryTrace[]): Tokens => ({
+export const sumStoryTokens = (traces: readonly StoryTrace[]): TokenCounts => ({
   read: traces.reduce((sum, { tokens }) => sum + tokens.read, 0),
   cached: traces.reduce((sum, { tokens }) => sum + tokens.cached, 0),
   written: traces.reduce((sum, { tokens }) => sum + tokens.written, 0),

@@ -1,5 +1,5 @@
 /** The resource and scope columns. Each span row repeats the values of its scope and resource. */
-import { readScope } from '../../../otlp/read-trace.ts';
+import { decodeResourceAndScope } from '../../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import type { BlockScope } from '../../../store/blocks/scope-table.ts';
 import { AttributeColumn, ArrowStringColumn } from './string-column.ts';
@@ -19,7 +19,7 @@ export interface ScopeValues {
 }
 
 export function toScopeValues(encodedScope: BlockScope): ScopeValues {
-  const { resource, scope } = readScope(encodedScope);
+  const { resource, scope } = decodeResourceAndScope(encodedScope);
   const encodeAttributes = (pairs: typeof scope.attributes): readonly Attribute[] =>
     pairs.map(([key, value]) => [Buffer.from(key), Buffer.from(formatAttributeValue(value))]);
   return {

@@ -2,7 +2,7 @@
  * Decodes stored spans into columns, and records the form of each: a short string that describes the layout of its
  * protobuf encoding (span-form.ts). If a field occurs twice, the last occurrence wins, as usual in protobuf.
  */
-import { readAttribute } from '../../../otlp/read-trace.ts';
+import { decodeAttributeValue } from '../../../otlp/read-trace.ts';
 import {
   attributesTag,
   boolTag,
@@ -227,7 +227,7 @@ export class SpanColumnDecoder {
     reader.end = value.end;
     value.end = value.start;
     let letter = this.#readScalarValue(values);
-    if (letter === 0) values.addString(formatAttributeValue(readAttribute(bytes, start, messageEnd)));
+    if (letter === 0) values.addString(formatAttributeValue(decodeAttributeValue(bytes, start, messageEnd)));
     if (fieldCount !== 2) letter = 0;
     reader.offset = messageEnd;
     reader.end = end;

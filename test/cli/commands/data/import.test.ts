@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ImportRun } from '../../../../src/cli/import/import-run.ts';
-import { readTrace } from '../../../../src/otlp/read-trace.ts';
+import { decodeTrace } from '../../../../src/otlp/read-trace.ts';
 import { encodeExportResponse } from '../../../../src/otlp/responses.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createCleanEnvironment, quorateExecutable, runCli } from '../../run-quorate.ts';
@@ -38,7 +38,7 @@ async function startMockCluster(
     request.on('end', () => {
       if (request.url === '/api/v1/cluster') return response.end(JSON.stringify({ clusterId }));
       const status = getStatus(exports.length);
-      const names = readTrace(Buffer.concat(chunks)).map(({ name }) => name);
+      const names = decodeTrace(Buffer.concat(chunks)).map(({ name }) => name);
       exports.push(status === 200 ? names : []);
       if (status === null) return response;
       const isOdd = names.includes('odd');
