@@ -153,7 +153,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
         'unavailable',
         'no member confirmed the spans in time: send them again later',
       ),
-      getScopedReads: (services, { principal, signal }) => {
+      getScopedReadApi: (services, { principal, signal }) => {
         const headers = getUpstreamCredentials(principal, token);
         const client = {
           headers,

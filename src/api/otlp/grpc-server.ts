@@ -86,7 +86,7 @@ export interface GrpcServer {
 export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerDeps {
   readonly store: Pick<TraceService, 'ready' | 'unconfirmedWriteError'> & {
     /** `signal` is aborted when the call has ended. */
-    readonly getScopedReads: (
+    readonly getScopedReadApi: (
       services: ServiceSet,
       call: { readonly principal: Principal; readonly signal: AbortSignal },
     ) => TraceReadApi;
@@ -325,7 +325,7 @@ class GrpcCall {
       const request = await this.#readSmallMessage(maxQueryBytes);
       const controller = new AbortController();
       stream.once('close', () => controller.abort(new QuorateError('unavailable', 'the call has ended')));
-      const reads = store.getScopedReads(principal.services, { principal, signal: controller.signal });
+      const reads = store.getScopedReadApi(principal.services, { principal, signal: controller.signal });
       const messages = method(request, reads, this.#options);
       try {
         const firstResult = await messages.next();

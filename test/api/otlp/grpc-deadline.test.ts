@@ -30,7 +30,7 @@ beforeAll(async () => {
     authorizer: allowAllAuthorizer,
     audit: new AuditLog({ clock, logger }),
     tls: null,
-    store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReads: unused },
+    store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReadApi: unused },
     executor: unused(),
     ingestPipeline,
     metrics,
