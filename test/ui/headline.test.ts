@@ -50,57 +50,57 @@ const partialPage = { searchedTo: `${hourMs}000000`, next: 'page' };
 test.each([
   [
     'the chart counts root spans',
-    createInput('', 2_388, { traces, end: partialPage }),
+    createInput('', 2_388, { traces, trailer: partialPage }),
     '2,388 traces in the last hour, 1 failed.',
   ],
   [
     'the search was truncated',
-    createInput('root a=b', 9, { traces, end: { ...lastPage, truncated: true } }, { traces: 2 }),
+    createInput('root a=b', 9, { traces, trailer: { ...lastPage, truncated: true } }, { traces: 2 }),
     'At least 2 traces in the last hour.',
   ],
   [
     'some traces were resent',
-    withResentSpans(createInput('', 2_388, { traces, end: partialPage })),
+    withResentSpans(createInput('', 2_388, { traces, trailer: partialPage })),
     'At most 2,388 traces in the last hour, 1 failed.',
   ],
   [
     'some traces were resent, and the list is complete',
-    withResentSpans(createInput('root', 4, { traces, end: lastPage })),
+    withResentSpans(createInput('root', 4, { traces, trailer: lastPage })),
     '2 traces in the last hour, 1 with errors.',
   ],
   [
     'some matching spans were resent',
-    withResentSpans(createInput('service:a', 4, { traces, end: lastPage })),
+    withResentSpans(createInput('service:a', 4, { traces, trailer: lastPage })),
     '2 traces in the last hour, 1 with errors. At most 4 spans match.',
   ],
   [
     'the list has more pages',
-    createInput('service:a', 310, { traces, end: partialPage }),
+    createInput('service:a', 310, { traces, trailer: partialPage }),
     'At least 2 traces in the last hour. 310 spans match.',
   ],
   [
     'the list is complete',
-    createInput('service:a', 310, { traces, end: lastPage }),
+    createInput('service:a', 310, { traces, trailer: lastPage }),
     '2 traces in the last hour, 1 with errors. 310 spans match.',
   ],
   [
     'the chart has a small sample',
-    createInput('trace>700ms', 1, { traces, end: lastPage }, { traces: 1 }),
+    createInput('trace>700ms', 1, { traces, trailer: lastPage }, { traces: 1 }),
     '2 traces in the last hour, 1 with errors.',
   ],
   [
     'the chart has a large sample',
-    createInput('trace>700ms', 200, { traces, end: partialPage }, { traces: 200 }),
+    createInput('trace>700ms', 200, { traces, trailer: partialPage }, { traces: 200 }),
     'At least 200 traces in the last hour.',
   ],
-  ['the search is still running', createInput('trace>700ms', 0, { traces: [], end: null }), 'Searching for traces'],
-  ['nothing matches', createInput('trace>700ms', 0, { traces: [], end: lastPage }), 'No traces in the last hour.'],
+  ['the search is still running', createInput('trace>700ms', 0, { traces: [], trailer: null }), 'Searching for traces'],
+  ['nothing matches', createInput('trace>700ms', 0, { traces: [], trailer: lastPage }), 'No traces in the last hour.'],
 ])('counts traces when %s', (_, input, expected) => {
   expect(buildTraceHeadline(input)).toBe(expected);
 });
 
 test("describes a shared link's range relative to its fixed end time", () => {
-  const input = createInput('service:a', 2, { traces, end: lastPage });
+  const input = createInput('service:a', 2, { traces, trailer: lastPage });
   const to = `${Date.now() - 600_000}000000`;
   expect(buildTraceHeadline({ ...input, criteria: { ...input.criteria, to } })).toMatch(
     /^2 traces in the hour before \d\d:\d\d, /,
@@ -108,7 +108,7 @@ test("describes a shared link's range relative to its fixed end time", () => {
 });
 
 test('rounds up an end time that is just before a full minute', () => {
-  const input = createInput('service:a', 2, { traces, end: lastPage });
+  const input = createInput('service:a', 2, { traces, trailer: lastPage });
   const startMs = Math.floor(Date.now() / hourMs) * hourMs - hourMs;
   const query = { ...input.criteria, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
   expect(buildTraceHeadline({ ...input, criteria: query })).toMatch(/ from \d\d:00 to \d\d:10/);

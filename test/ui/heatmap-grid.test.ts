@@ -53,13 +53,13 @@ describe('heatmap cells', () => {
     ]);
     expect([getRowStartNs(grid, 0), getRowStartNs(grid, 1)]).toEqual([2 ** 19, 2 ** 20]);
     expect(toRelativeHeight(grid, 2 ** 19)).toBe(0);
-    expect(toRelativeHeight(grid, getRowStartNs(grid, grid.rows))).toBe(1);
+    expect(toRelativeHeight(grid, getRowStartNs(grid, grid.rowCount))).toBe(1);
   });
 
   test('merge buckets to limit the number of rows, without losing counts', () => {
     const buckets = Array.from({ length: 41 }, (_, bucket) => bucket);
     const grid = buildHeatmapGrid(createHistogram([buckets]));
-    expect(grid.rows).toBeLessThanOrEqual(16);
+    expect(grid.rowCount).toBeLessThanOrEqual(16);
     expect(grid.cells.reduce((sum, { count }) => sum + count, 0)).toBe(41);
     // The top row contains the longest duration.
     const [top] = grid.cells;
@@ -74,7 +74,7 @@ describe('heatmap cells', () => {
   });
 
   test('are absent for an empty histogram', () => {
-    expect(buildHeatmapGrid(createHistogram([[], []]))).toMatchObject({ cells: [], columns: 2, maxCount: 1 });
+    expect(buildHeatmapGrid(createHistogram([[], []]))).toMatchObject({ cells: [], columnCount: 2, maxCount: 1 });
   });
 });
 

@@ -44,9 +44,13 @@ test('holds back a span that a later page could still precede', () => {
 
 test('states in the footer whether all matching spans are listed', () => {
   const page = { searchedTo: null, next: null };
-  const search = { criteria: { ...baseQuery, order: 'newest' }, end: page, isLoading: false, error: null } as const;
+  const search = { criteria: { ...baseQuery, order: 'newest' }, trailer: page, isLoading: false, error: null } as const;
   const getFooter = (traces: readonly RankedTrace[], end: object = {}): string =>
-    describeSearchCoverage({ ...search, traces, end: { ...page, ...end }, requestedAtMs: 0, elapsedMs: 0 }, 1, 'utc');
+    describeSearchCoverage(
+      { ...search, traces, trailer: { ...page, ...end }, requestedAtMs: 0, elapsedMs: 0 },
+      1,
+      'utc',
+    );
   const trace = createRankedTrace('a', [1, 1]);
   expect(getFooter([])).toBe('No span matches.');
   expect(getFooter([trace], { expired: true })).toBe('These are all. Older traces have expired.');
@@ -104,6 +108,6 @@ test.each([
     ...{ fromMs: 0, stepMs: 1, counts, errors: [failed], durations: [counts], errorDurations: [[failed]] },
     ...{ searchedTo: null, counted: 'all', ...overrides },
   };
-  const search = { traces: [createRankedTrace('a', [1, 1], [2, 1])], end: null };
+  const search = { traces: [createRankedTrace('a', [1, 1], [2, 1])], trailer: null };
   expect(buildSpanHeadline({ criteria: baseQuery, histogram, search, firstMs: null, zone: 'utc' })).toBe(expected);
 });

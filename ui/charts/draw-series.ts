@@ -27,9 +27,9 @@ export function drawBars(
 /** Draws a heatmap: the more calls in a cell, the stronger its color. */
 export function drawHeatmapCells(
   { ctx, height, stepWidth, colors }: PlotArea,
-  { cells, rows, maxCount: maxValue }: HeatmapGrid,
+  { cells, rowCount, maxCount: maxValue }: HeatmapGrid,
 ): void {
-  const rowHeight = height / rows;
+  const rowHeight = height / rowCount;
   ctx.fillStyle = colors.bar;
   for (const { column, row, count } of cells) {
     ctx.globalAlpha = 0.18 + 0.82 * (Math.log1p(count) / Math.log1p(maxValue));

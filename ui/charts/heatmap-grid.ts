@@ -95,8 +95,8 @@ export interface HeatmapCell {
 }
 
 export interface HeatmapGrid {
-  readonly columns: number;
-  readonly rows: number;
+  readonly columnCount: number;
+  readonly rowCount: number;
   /** Non-empty cells, ordered by descending duration and then by time. */
   readonly cells: readonly HeatmapCell[];
   readonly maxCount: number;
@@ -134,8 +134,8 @@ export function buildHeatmapGrid(
     }
   const cells = [...cellsByKey.values()].sort((a, b) => b.row - a.row || a.column - b.column);
   return {
-    columns: durations.length,
-    rows: rowCount,
+    columnCount: durations.length,
+    rowCount,
     cells,
     maxCount: Math.max(1, ...cells.map(({ count }) => count)),
     minExponent,
@@ -148,8 +148,8 @@ export const getRowStartNs = ({ minExponent, bucketsPerRow }: HeatmapGrid, row: 
   2 ** (minExponent + row * bucketsPerRow);
 
 /** Maps a duration to its vertical position: 0 at the bottom, 1 at the top. */
-export const toRelativeHeight = ({ minExponent, bucketsPerRow, rows }: HeatmapGrid, ns: number): number =>
-  (Math.log2(ns) - minExponent) / (bucketsPerRow * rows);
+export const toRelativeHeight = ({ minExponent, bucketsPerRow, rowCount }: HeatmapGrid, ns: number): number =>
+  (Math.log2(ns) - minExponent) / (bucketsPerRow * rowCount);
 
 /** Label positions in ns: powers of ten up to 10 s, then round numbers of minutes and hours. */
 const [minuteNs, hourNs] = [60e9, 3_600e9];

@@ -76,7 +76,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
       ),
     [histogram, dots],
   );
-  const { cells, columns, rows, maxCount } = grid;
+  const { cells, columnCount, rowCount, maxCount } = grid;
   const incompleteColumnCount = countIncompleteColumns(histogram);
   const { zone } = settings.value;
   const gridRef = useRef<HTMLDivElement>(null);
@@ -97,7 +97,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
     const [left, right] = [Math.min(from.column, to.column), Math.max(from.column, to.column)];
     const durationRange = {
       over: bottom === 0 ? null : getRowStartNs(grid, bottom),
-      upTo: top === rows - 1 ? null : getRowStartNs(grid, top + 1),
+      upTo: top === rowCount - 1 ? null : getRowStartNs(grid, top + 1),
     };
     return {
       ...durationRange,
@@ -120,8 +120,8 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
     const toIndex = (fraction: number, length: number): number =>
       Math.min(length - 1, Math.max(0, Math.floor(fraction * length)));
     return {
-      column: toIndex((event.clientX - box.left) / box.width, columns),
-      row: toIndex((box.bottom - event.clientY) / box.height, rows),
+      column: toIndex((event.clientX - box.left) / box.width, columnCount),
+      row: toIndex((box.bottom - event.clientY) / box.height, rowCount),
     };
   };
   const finishDrag = (gesture: Drag): void => {
@@ -137,8 +137,8 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
     if (currentCell === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
     if (direction !== undefined && event.shiftKey) {
       const { from, to } = drag ?? { from: currentCell, to: currentCell };
-      const column = Math.min(columns - 1, Math.max(0, to.column + direction.right));
-      const row = Math.min(rows - 1, Math.max(0, to.row + direction.up));
+      const column = Math.min(columnCount - 1, Math.max(0, to.column + direction.right));
+      const row = Math.min(rowCount - 1, Math.max(0, to.row + direction.up));
       setDrag({ from, to: { column, row } });
     } else if (direction !== undefined) {
       setDrag(null);
@@ -157,7 +157,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
   const rowsWithCells = [...new Set(cells.map(({ row }) => row))];
   const selectionDrag = drag === null || isSameCell(drag.from, drag.to) ? null : drag;
   return (
-    <figure class="cells" style={{ '--rows': rows, '--columns': columns }}>
+    <figure class="cells" style={{ '--rows': rowCount, '--columns': columnCount }}>
       {getDurationLabels(grid).map(({ text, height }) => (
         <span key={text} class="decade" aria-hidden="true" style={{ '--up': height }}>
           {text}
@@ -211,7 +211,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
                   }}
                   onBlur={() => setHoveredPosition(null)}
                   style={{
-                    'grid-row': rows - cell.row,
+                    'grid-row': rowCount - cell.row,
                     'grid-column': cell.column + 1,
                     // The scale is logarithmic, so that a single span stays visible next to thousands.
                     '--more': `${Math.round(22 + 78 * (Math.log(cell.count) / Math.log(Math.max(2, maxCount))))}%`,
@@ -232,7 +232,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
             title={`${formatTime(atMs, zone, { fraction: false })}, ${formatDuration(durationNs)}`}
             onPointerDown={(event) => event.stopPropagation()}
             style={{
-              left: `${(100 * (atMs - fromMs)) / (columns * stepMs)}%`,
+              left: `${(100 * (atMs - fromMs)) / (columnCount * stepMs)}%`,
               bottom: `${100 * Math.max(0, toRelativeHeight(grid, durationNs))}%`,
             }}
           />
@@ -241,7 +241,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
           <div
             class="area"
             style={{
-              'grid-row': `${rows - Math.max(selectionDrag.from.row, selectionDrag.to.row)} / ${rows - Math.min(selectionDrag.from.row, selectionDrag.to.row) + 1}`,
+              'grid-row': `${rowCount - Math.max(selectionDrag.from.row, selectionDrag.to.row)} / ${rowCount - Math.min(selectionDrag.from.row, selectionDrag.to.row) + 1}`,
               'grid-column': `${Math.min(selectionDrag.from.column, selectionDrag.to.column) + 1} / ${Math.max(selectionDrag.from.column, selectionDrag.to.column) + 2}`,
             }}
           />
@@ -249,8 +249,8 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
       </div>
       {children}
       <div class="times" aria-hidden="true">
-        {computeTimeTicks({ from: fromMs, to: fromMs + columns * stepMs }, 8, zone).map((tick) => {
-          const fraction = (tick.atMs - fromMs) / (columns * stepMs);
+        {computeTimeTicks({ from: fromMs, to: fromMs + columnCount * stepMs }, 8, zone).map((tick) => {
+          const fraction = (tick.atMs - fromMs) / (columnCount * stepMs);
           // Keep the first and last labels inside the chart.
           const shiftPercent = fraction < 0.03 ? 0 : fraction > 0.97 ? 100 : 50;
           return (

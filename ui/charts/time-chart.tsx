@@ -27,13 +27,13 @@ export interface PlotArea {
  */
 export interface ChartCursor {
   readonly anchor: number;
-  readonly to: number;
+  readonly head: number;
 }
 
 /** Returns the highlighted steps as a half-open range. */
-export const toStepRange = ({ anchor, to }: ChartCursor): AxisRange => ({
-  from: Math.min(anchor, to),
-  to: Math.max(anchor, to) + 1,
+export const toStepRange = ({ anchor, head }: ChartCursor): AxisRange => ({
+  from: Math.min(anchor, head),
+  to: Math.max(anchor, head) + 1,
 });
 
 export interface TimeChartProps {
@@ -159,8 +159,8 @@ export function TimeChart(props: TimeChartProps) {
         onPointerMove={({ offsetX, offsetY }) => {
           const pointerStep = toStep(offsetX);
           const anchor = drag.current === null ? pointerStep : toStep(drag.current.x);
-          if (cursor.value?.anchor !== anchor || cursor.value.to !== pointerStep)
-            cursor.value = { anchor, to: pointerStep };
+          if (cursor.value?.anchor !== anchor || cursor.value.head !== pointerStep)
+            cursor.value = { anchor, head: pointerStep };
           if (drag.current === null) return;
           drag.current.toX = offsetX;
           drag.current.toY = offsetY;

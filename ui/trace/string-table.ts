@@ -1,6 +1,6 @@
 /** Interns UTF-8 strings, so that a name that occurs a thousand times is decoded once. The empty string has ID 0. */
 export class StringTable {
-  readonly all: string[] = [];
+  readonly values: string[] = [];
   readonly #idsByHash = new Map<number, number[]>();
   readonly #bytes: Uint8Array[] = [];
   readonly #decoder = new TextDecoder();
@@ -16,7 +16,7 @@ export class StringTable {
     const bucket = this.#idsByHash.get(hash) ?? [];
     for (const id of bucket) if (bytesEqual(this.#bytes[id] as Uint8Array, bytes, start, end)) return id;
     const utf8Bytes = bytes.subarray(start, end);
-    const id = this.all.push(this.#decoder.decode(utf8Bytes)) - 1;
+    const id = this.values.push(this.#decoder.decode(utf8Bytes)) - 1;
     this.#bytes.push(utf8Bytes);
     this.#idsByHash.set(hash, [...bucket, id]);
     return id;

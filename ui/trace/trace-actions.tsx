@@ -68,7 +68,7 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
       <button class="bare" title="As one HTML file that opens without a node" onClick={withErrorToast(save)}>
         save
       </button>
-      {loaded.isComplete ? <DeleteButton id={id} spanCount={trace.count} /> : null}
+      {loaded.isComplete ? <DeleteButton traceId={id} spanCount={trace.count} /> : null}
     </>
   );
 }

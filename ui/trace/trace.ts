@@ -85,7 +85,7 @@ export function buildTrace(columns: SpanColumnTable): Trace {
     count,
     ...times,
     adjustmentNs: new Float64Array(count),
-    strings: [...columns.strings.all],
+    strings: [...columns.strings.values],
     service,
     name,
     address,

@@ -100,7 +100,7 @@ function decodeSpan({ envelopes, arrays, strings }: SpanColumnTable, span: numbe
     spanId: getString(spanMessage, 'spanId'),
     parentSpanId: getString(spanMessage, 'parentSpanId'),
     name: getString(spanMessage, 'name'),
-    resource: { serviceName: strings.all[service] ?? '' },
+    resource: { serviceName: strings.values[service] ?? '' },
     startTimeUnixNano: (spanMessage['startTimeUnixNano'] as bigint | undefined) ?? 0n,
     endTimeUnixNano: (spanMessage['endTimeUnixNano'] as bigint | undefined) ?? 0n,
     attributes: decodeAttributes(spanMessage, 'attributes'),

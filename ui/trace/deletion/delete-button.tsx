@@ -13,7 +13,7 @@ import { showToast } from '../../shell/clipboard.ts';
 import { tokenVersion } from '../../token.ts';
 
 interface DeleteProps {
-  readonly id: string;
+  readonly traceId: string;
   readonly spanCount: number;
 }
 
@@ -32,7 +32,7 @@ export function DeleteButton(props: DeleteProps) {
   );
 }
 
-function DeleteDialog({ id, spanCount, close }: DeleteProps & { readonly close: () => void }) {
+function DeleteDialog({ traceId, spanCount, close }: DeleteProps & { readonly close: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [ticket, setTicket] = useState('');
   const [confirmation, setConfirmation] = useState('');
@@ -44,7 +44,7 @@ function DeleteDialog({ id, spanCount, close }: DeleteProps & { readonly close: 
     setIsSubmitting(true);
     setError(null);
     try {
-      const body = JSON.stringify({ traceId: id, ...(ticket.trim() === '' ? {} : { ticket }) });
+      const body = JSON.stringify({ traceId, ...(ticket.trim() === '' ? {} : { ticket }) });
       const headers = { 'content-type': 'application/json' };
       const response = await sendRequest('/api/v1/deletions', { method: 'POST', headers, body });
       const { gaps = [] } = (await response.json()) as DeletionResult;

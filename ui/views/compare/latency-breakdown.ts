@@ -58,7 +58,7 @@ interface CallPath {
 
 /** Statistics by path ID, stored as columns because large traces have very many paths. */
 interface PathTotals {
-  readonly ns: number[];
+  readonly pathNs: number[];
   readonly calls: number[];
   readonly span: number[];
 }
@@ -74,7 +74,7 @@ class CallPathTable {
 
   /** Sums the calls on each path. Both roots share one path, regardless of their names. */
   accumulate({ trace, path: { root, selfNs } }: ComparedTrace): PathTotals {
-    const totals: PathTotals = { ns: [], calls: [], span: [] };
+    const totals: PathTotals = { pathNs: [], calls: [], span: [] };
     const pathBySpan = new Int32Array(trace.count).fill(noIndex);
     /** Maps this trace's operation IDs to IDs that both traces share. */
     const sharedOperationIds = new Int32Array(trace.operationCount).fill(noIndex);
@@ -91,17 +91,17 @@ class CallPathTable {
       const ns = selfNs[span] as number;
       const longestSpan = totals.span[pathId];
       if (longestSpan === undefined || ns > (selfNs[longestSpan] as number)) totals.span[pathId] = span;
-      totals.ns[pathId] = (totals.ns[pathId] ?? 0) + ns;
+      totals.pathNs[pathId] = (totals.pathNs[pathId] ?? 0) + ns;
       totals.calls[pathId] = (totals.calls[pathId] ?? 0) + 1;
     }
     return totals;
   }
 
-  getStats({ ns, calls, span }: PathTotals, pathId: number): CallStats {
+  getStats({ pathNs, calls, span }: PathTotals, pathId: number): CallStats {
     let nearestPath = pathId;
     while (nearestPath !== noIndex && span[nearestPath] === undefined)
       nearestPath = this.paths[nearestPath]?.parentPath ?? noIndex;
-    return { selfNs: ns[pathId] ?? 0, callCount: calls[pathId] ?? 0, span: span[nearestPath] ?? noIndex };
+    return { selfNs: pathNs[pathId] ?? 0, callCount: calls[pathId] ?? 0, span: span[nearestPath] ?? noIndex };
   }
 
   #internOperation(trace: Trace, span: number): number {

@@ -21,13 +21,7 @@ export function describeEdgeStats(edge: MapEdge, periodSeconds: number): string 
   return `${getEstimatePrefix(edge)}${formatRate(calls / periodSeconds)}/s, ${failureClause}${p50Ns === null ? '' : `, half took up to ${formatDuration(p50Ns)}`}.`;
 }
 
-export function EdgeDescription({
-  edge,
-  seconds: periodSeconds,
-}: {
-  readonly edge: MapEdge;
-  readonly seconds: number;
-}) {
+export function EdgeDescription({ edge, periodSeconds }: { readonly edge: MapEdge; readonly periodSeconds: number }) {
   return (
     <>
       <NodeName name={edge.from} /> calls <NodeName name={edge.to} />: {describeEdgeStats(edge, periodSeconds)}

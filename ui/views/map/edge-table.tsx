@@ -13,11 +13,11 @@ import { getEstimatePrefix, formatNodeName } from './edge-description.tsx';
 
 export interface EdgeTableProps {
   readonly edges: readonly MapEdge[];
-  readonly seconds: number;
+  readonly periodSeconds: number;
   readonly buildEdgeLink: (edge: MapEdge, isFailed?: boolean) => string;
 }
 
-export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
+export function EdgeTable({ edges, periodSeconds, buildEdgeLink }: EdgeTableProps) {
   const [selectedRow, setSelectedRow] = useState(0);
   const tableBodyRef = useRef<HTMLTableSectionElement>(null);
   const select = (row: number): void => {
@@ -60,7 +60,7 @@ export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
             </td>
             <td class="number">
               {getEstimatePrefix(edge)}
-              {formatRate(edge.calls / seconds)}
+              {formatRate(edge.calls / periodSeconds)}
             </td>
             <td class="number">
               <ErrorRateLink failed={edge.errors} total={edge.calls} href={buildEdgeLink(edge)} />

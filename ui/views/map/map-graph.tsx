@@ -22,7 +22,7 @@ export interface MapGraphProps {
   readonly isExplicitSelection: boolean;
   /** Services whose names match the search text. */
   readonly matches: ReadonlySet<string>;
-  readonly seconds: number;
+  readonly periodSeconds: number;
   readonly buildEdgeLink: (edge: PlacedEdge) => string;
   readonly buildNodeLink: (name: string) => string;
 }
@@ -37,7 +37,7 @@ export function MapGraph({
   selection,
   isExplicitSelection,
   matches,
-  seconds,
+  periodSeconds,
   buildEdgeLink,
   buildNodeLink,
 }: MapGraphProps) {
@@ -133,15 +133,15 @@ export function MapGraph({
             key={getEdgeKey(edge)}
             class="edge"
             href={buildEdgeLink(edge)}
-            aria-label={`${formatNodeName(edge.from)} calls ${formatNodeName(edge.to)}: ${describeEdgeStats(edge, seconds)}`}
-            title={describeEdgeStats(edge, seconds)}
+            aria-label={`${formatNodeName(edge.from)} calls ${formatNodeName(edge.to)}: ${describeEdgeStats(edge, periodSeconds)}`}
+            title={describeEdgeStats(edge, periodSeconds)}
             style={{ left: `${x}px`, top: `${y}px`, color: getEdgeColor(edge, 'quiet') }}
             {...getAriaCurrentProps(
               selection !== null && 'from' in selection && getEdgeKey(selection) === getEdgeKey(edge),
             )}
           >
             {getEdgeSeverity(edge) === 0
-              ? `${getEstimatePrefix(edge)}${formatRate(edge.calls / seconds)}/s`
+              ? `${getEstimatePrefix(edge)}${formatRate(edge.calls / periodSeconds)}/s`
               : `✕ ${formatPercent(edge.errors, edge.calls)}`}
           </a>
         ))}

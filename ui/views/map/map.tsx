@@ -189,13 +189,13 @@ export function MapView() {
               {searchText !== '' ? (
                 <MatchSummary names={matchingNodes.map(({ name }) => name)} find={searchText} />
               ) : isTable ? null : (
-                <SelectionSummary {...{ node, edge, center: subgraph.center, seconds: periodSeconds, buildEdgeLink }} />
+                <SelectionSummary {...{ node, edge, center: subgraph.center, periodSeconds, buildEdgeLink }} />
               )}
             </p>
             <MapToolbar {...{ center: subgraph.center, hops, isTable }} />
           </div>
           {layout === null ? (
-            <EdgeTable edges={tableEdges} seconds={periodSeconds} buildEdgeLink={buildEdgeLink} />
+            <EdgeTable edges={tableEdges} periodSeconds={periodSeconds} buildEdgeLink={buildEdgeLink} />
           ) : (
             <MapGraph
               map={layout}
@@ -203,7 +203,7 @@ export function MapView() {
               selection={selection}
               isExplicitSelection={subgraph.center !== null || explicitSelection !== null}
               matches={matchingNames}
-              seconds={periodSeconds}
+              periodSeconds={periodSeconds}
               buildEdgeLink={buildEdgeLink}
               buildNodeLink={(name) =>
                 name === subgraph.center && getKind(name) === 'service' ? buildServiceLink(name) : buildCenterLink(name)
@@ -301,13 +301,13 @@ interface SelectionSummaryProps {
   readonly edge: PlacedEdge | undefined;
   /** The service at the center, or null for the whole map. */
   readonly center: string | null;
-  readonly seconds: number;
+  readonly periodSeconds: number;
   /** Returns a link to the traces of an edge, optionally only the failed ones. */
   readonly buildEdgeLink: (edge: PlacedEdge, isFailed?: boolean) => string;
 }
 
 /** Describes the selected node or edge, and what Enter does. */
-function SelectionSummary({ node, edge, center, seconds, buildEdgeLink }: SelectionSummaryProps) {
+function SelectionSummary({ node, edge, center, periodSeconds, buildEdgeLink }: SelectionSummaryProps) {
   if (edge !== undefined) {
     const isFailed = getEdgeSeverity(edge) > 0;
     const [primaryLabel, secondaryLabel] = isFailed
@@ -315,7 +315,7 @@ function SelectionSummary({ node, edge, center, seconds, buildEdgeLink }: Select
       : ['the traces', 'those that failed'];
     return (
       <>
-        <EdgeDescription edge={edge} seconds={seconds} />{' '}
+        <EdgeDescription edge={edge} periodSeconds={periodSeconds} />{' '}
         <a class="plain" href={buildEdgeLink(edge, isFailed)}>
           Show {primaryLabel}
         </a>{' '}

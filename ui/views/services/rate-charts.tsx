@@ -17,13 +17,13 @@ export interface RateChartsProps {
   readonly rates: TrimmedRates;
   readonly marks: readonly ChartMark[];
   readonly cursor: Signal<ChartCursor | null>;
-  readonly scope: CallFilter;
+  readonly callFilter: CallFilter;
 }
 
 /** The error axis extends to at least this fraction of the peak call rate. */
 const minErrorAxisFraction = 0.1;
 
-export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsProps) {
+export function RateCharts({ series, rates, marks, cursor, callFilter }: RateChartsProps) {
   const { fromMs, stepMs } = rates;
   const { zone } = settings.value;
   const stepCount = series.calls.length;
@@ -52,7 +52,7 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
         : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range))}`;
   const sharedProps = { fromMs, stepMs, steps: stepCount, marks, cursor };
   const openTraces = (overrides: Partial<CallFilter>, selectedSteps: AxisRange, durations?: DurationRange): void =>
-    navigate(buildStepTracesLink({ ...scope, ...overrides }, { fromMs, stepMs }, selectedSteps, durations));
+    navigate(buildStepTracesLink({ ...callFilter, ...overrides }, { fromMs, stepMs }, selectedSteps, durations));
   return (
     <div class="charts">
       <TimeChart
@@ -97,10 +97,10 @@ export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsPr
           drawDurationLabels(area, grid);
         }}
         onSelect={(selectedSteps, heights) => {
-          const [firstRow, endRow] = [Math.floor(heights.from * grid.rows), Math.ceil(heights.to * grid.rows)];
+          const [firstRow, endRow] = [Math.floor(heights.from * grid.rowCount), Math.ceil(heights.to * grid.rowCount)];
           openTraces({}, selectedSteps, {
             over: firstRow === 0 ? null : getRowStartNs(grid, firstRow),
-            upTo: endRow === grid.rows ? null : getRowStartNs(grid, endRow),
+            upTo: endRow === grid.rowCount ? null : getRowStartNs(grid, endRow),
           });
         }}
       />

@@ -115,8 +115,8 @@ export function ServiceView({ path }: ViewProps) {
    * selection.
    */
   const moveCursor = (delta: number, isExtending = false): void => {
-    const head = Math.min(stepCount - 1, Math.max(0, (cursor.value?.to ?? stepCount) + delta));
-    cursor.value = { anchor: isExtending ? (cursor.value?.anchor ?? head) : head, to: head };
+    const head = Math.min(stepCount - 1, Math.max(0, (cursor.value?.head ?? stepCount) + delta));
+    cursor.value = { anchor: isExtending ? (cursor.value?.anchor ?? head) : head, head };
   };
   const { fromMs = 0, stepMs = 1, durationMs = 1 } = rates ?? {};
   const cursorSteps = cursor.value === null ? null : toStepRange(cursor.value);
@@ -200,7 +200,7 @@ export function ServiceView({ path }: ViewProps) {
         <div class="charts" />
       ) : (
         <>
-          <RateCharts series={displayedSeries} rates={rates} marks={marks} cursor={cursor} scope={callFilter} />
+          <RateCharts series={displayedSeries} rates={rates} marks={marks} cursor={cursor} callFilter={callFilter} />
           <p>
             <a class="button" href={tracesHref}>
               Show the traces of <bdi>{selectedRow === -1 ? name : formatOperationLabel(displayedSeries)}</bdi>

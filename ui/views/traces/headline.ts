@@ -17,7 +17,7 @@ export interface HeadlineInput {
   readonly criteria: SearchCriteria;
   /** The histogram of this query, or null while it is loading. */
   readonly histogram: TraceHistogram | null;
-  readonly search: Pick<SearchState, 'traces' | 'end'> | null;
+  readonly search: Pick<SearchState, 'traces' | 'trailer'> | null;
   /** Whether a request failed, so that missing data will not arrive. */
   readonly hasFailed?: boolean;
   /** The time of the first data in ms, or null if the chart covers the whole period. */
@@ -39,7 +39,7 @@ interface ListCounts {
 }
 
 function countListedTraces(
-  { traces, end }: Pick<SearchState, 'traces' | 'end'>,
+  { traces, trailer }: Pick<SearchState, 'traces' | 'trailer'>,
   { order }: SearchCriteria,
   fromMs: number,
 ): ListCounts {
@@ -49,10 +49,11 @@ function countListedTraces(
     count: tracesInRange.length,
     failedCount: tracesInRange.filter(({ errors }) => errors > 0).length,
     isComplete:
-      end !== null &&
+      trailer !== null &&
       !isCappedList(order, traces) &&
-      (end.skippedFiles ?? []).length === 0 &&
-      ((end.next === null && end.truncated !== true) || (end.searchedTo !== null && BigInt(end.searchedTo) < fromNs)),
+      (trailer.skippedFiles ?? []).length === 0 &&
+      ((trailer.next === null && trailer.truncated !== true) ||
+        (trailer.searchedTo !== null && BigInt(trailer.searchedTo) < fromNs)),
   };
 }
 
@@ -89,8 +90,8 @@ export function buildTraceHeadline({
     return sample === undefined
       ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}, ${describeFailedCount(failedCount, count)}${firstSeenClause}.`
       : `About ${pluralize(roundEstimate(count), 'trace')} ${rangeDescription}, ${failedCount === 0 || failedCount === count ? '' : 'about '}${describeFailedCount(roundEstimate(failedCount), roundEstimate(count))}${firstSeenClause}.`;
-  if (listCounts.count === 0) return search.end === null ? pendingMessage : `No traces ${rangeDescription}.`;
-  const qualifier = listCounts.isComplete ? '' : search.end === null && !hasFailed ? 'So far, ' : 'At least ';
+  if (listCounts.count === 0) return search.trailer === null ? pendingMessage : `No traces ${rangeDescription}.`;
+  const qualifier = listCounts.isComplete ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
   const spanClause =
     isRootOnlyQuery(q) || count === 0 || sample?.traces !== undefined
       ? ''

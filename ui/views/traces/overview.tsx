@@ -83,7 +83,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
   });
   const failedQuery = isHistogramFinal && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
   // Request the explanation only after the list has loaded.
-  const canExplain = isHistogramFinal && histogram !== null && search?.end != null && search.traces.length > 0;
+  const canExplain = isHistogramFinal && histogram !== null && search?.trailer != null && search.traces.length > 0;
   const explanation = useExplanation(criteria, canExplain ? getComparableGroups(histogram, criteria) : []);
   const service = extractSingleService(q);
   const selectArea = (area: HeatmapArea): void =>

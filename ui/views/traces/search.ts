@@ -58,7 +58,7 @@ export interface SearchState {
   readonly criteria: SearchCriteria;
   readonly traces: readonly RankedTrace[];
   /** The trailer of the last complete page, or null before the first. */
-  readonly end: PageTrailer | null;
+  readonly trailer: PageTrailer | null;
   readonly isLoading: boolean;
   /** The error of the last page request, or null. */
   readonly error: unknown;
@@ -106,7 +106,7 @@ export function startSearch(criteria: SearchCriteria): void {
     currentSearch.value = {
       criteria,
       traces: [],
-      end: null,
+      trailer: null,
       isLoading: true,
       error: null,
       requestedAtMs: 0,
@@ -117,7 +117,7 @@ export function startSearch(criteria: SearchCriteria): void {
 
 export function loadNextPage(): void {
   const existingSearch = currentSearch.peek();
-  const nextCursor = existingSearch?.end?.next ?? null;
+  const nextCursor = existingSearch?.trailer?.next ?? null;
   if (existingSearch?.isLoading === false && nextCursor !== null) void fetchPage(nextCursor);
 }
 
@@ -137,7 +137,7 @@ async function fetchPage(cursor: string | null): Promise<void> {
     if (!abortSignal.aborted && latestSearch !== null) currentSearch.value = { ...latestSearch, ...changes };
   };
   const requestedAtMs = Date.now();
-  update({ isLoading: true, error: null, ...(existingSearch.end === null ? { requestedAtMs } : {}) });
+  update({ isLoading: true, error: null, ...(existingSearch.trailer === null ? { requestedAtMs } : {}) });
   const isRefresh = cursor === null && existingSearch.traces.length > 0;
   // Request turn summaries only on clusters that have agents.
   const turns = hasAgents.peek() ? 'true' : null;
@@ -164,11 +164,11 @@ async function fetchPage(cursor: string | null): Promise<void> {
     // An empty result keeps the previous `requestedAtMs`, because changing it would refetch the chart.
     const hasNewResults = cursor === null && traces.length > 0;
     if (hasNewResults) recordSuccessfulSearch(existingSearch.criteria.q);
-    const previouslySkippedFiles = cursor === null ? [] : (existingSearch.end?.skippedFiles ?? []);
+    const previouslySkippedFiles = cursor === null ? [] : (existingSearch.trailer?.skippedFiles ?? []);
     trailer = { ...trailer, skippedFiles: [...previouslySkippedFiles, ...(trailer.skippedFiles ?? [])] };
     update({
       traces,
-      end: trailer,
+      trailer,
       isLoading: false,
       elapsedMs: Date.now() - requestedAtMs,
       ...(hasNewResults ? { requestedAtMs } : {}),

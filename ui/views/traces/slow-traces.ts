@@ -18,9 +18,9 @@ const maxOperations = 20;
 /** Maps trace IDs to descriptions such as `slower than 98 % of 4,987 such calls in that hour`. */
 export function useSlowTraces(search: SearchState | null): ReadonlyMap<string, string> {
   // Wait for each page of the list to complete, and then request the baselines once.
-  const { traces = [], end = null, requestedAtMs = 0 } = search ?? {};
-  const { value } = useRequest(end === null ? '' : `${requestedAtMs} ${end.next}`, (signal) =>
-    findSlowTraces(end === null ? [] : traces, signal),
+  const { traces = [], trailer = null, requestedAtMs = 0 } = search ?? {};
+  const { value } = useRequest(trailer === null ? '' : `${requestedAtMs} ${trailer.next}`, (signal) =>
+    findSlowTraces(trailer === null ? [] : traces, signal),
   );
   return value ?? new Map<string, string>();
 }

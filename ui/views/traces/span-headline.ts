@@ -25,7 +25,7 @@ export function buildSpanHeadline({ criteria, histogram, search, hasFailed = fal
   if (count === 0 || histogram.sample?.traces !== undefined) {
     const lowerBound = Math.max(count, listedSpanCount);
     if (lowerBound > 0) return `At least ${pluralize(lowerBound, unit)}.`;
-    return search.end === null ? pendingMessage : `No ${unit}s ${rangeDescription}.`;
+    return search.trailer === null ? pendingMessage : `No ${unit}s ${rangeDescription}.`;
   }
   if (histogram.sample === undefined)
     return `${capitalize(getCountQualifier(histogram))}${pluralize(count, unit)} ${rangeDescription}, ${describeFailedCount(failedCount, count)}.`;

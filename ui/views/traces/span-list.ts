@@ -34,8 +34,8 @@ export function rankSpans(traces: readonly RankedTrace[], order: TraceOrder, has
     .sort((a, b) => (a.rank > b.rank ? -1 : a.rank < b.rank ? 1 : 0));
 }
 
-export const getListedSpans = ({ traces, end, criteria: { order } }: SearchState): ListedSpan[] =>
-  rankSpans(traces, order, order === 'newest' ? end?.next !== null : isCappedList(order, traces));
+export const getListedSpans = ({ traces, trailer, criteria: { order } }: SearchState): ListedSpan[] =>
+  rankSpans(traces, order, order === 'newest' ? trailer?.next !== null : isCappedList(order, traces));
 
 /** Returns a link to the trace, with the span selected. */
 export const buildSpanLink = ({ trace: { traceId }, span: { spanId } }: ListedSpan): string =>

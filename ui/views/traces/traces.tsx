@@ -104,7 +104,7 @@ export function TracesView() {
     if (search === null) return [];
     if (isSpanList) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listedSpan }));
     return sortTraces(search.traces, order).map((trace) => ({ trace, listedSpan: null }));
-  }, [search?.traces, search?.end, order, isSpanList]);
+  }, [search?.traces, search?.trailer, order, isSpanList]);
   const latencyRanks = useSlowTraces(isSpanList ? null : search);
   const columns = useMemo(() => parseColumns(criteria), [criteria.columns]);
   const getBarWidth = useMemo(
@@ -170,9 +170,9 @@ export function TracesView() {
         <QueryErrorMessage query={q} error={error} />
       </div>
     );
-  const hasExpired = search?.end?.expired === true;
+  const hasExpired = search?.trailer?.expired === true;
   const isUnfiltered = [q, from, to, criteria.over, criteria.upTo].every((value) => value === null || value === '');
-  if (isUnfiltered && error === null && search?.traces.length === 0 && search.end?.next === null && !hasExpired)
+  if (isUnfiltered && error === null && search?.traces.length === 0 && search.trailer?.next === null && !hasExpired)
     return <FirstRun />;
   const previewedTrace = isPreviewOpen.value ? currentRow?.trace : undefined;
   return (
@@ -242,16 +242,16 @@ export function TracesView() {
 
 function ListFooter({ search, rowCount }: { readonly search: SearchState | null; readonly rowCount: number }) {
   if (search === null) return null;
-  const { end, traces, isLoading, criteria } = search;
-  if (end === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching</p>;
+  const { trailer, traces, isLoading, criteria } = search;
+  if (trailer === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching</p>;
   return (
     <p class="quiet">
       {describeSearchCoverage(search, rowCount, settings.value.zone)}{' '}
-      {end.next === null ? null : <button onClick={loadNextPage}>search further back</button>}{' '}
-      {end.expired === true && criteria.includesArchive !== true && criteria.order === 'newest' ? (
+      {trailer.next === null ? null : <button onClick={loadNextPage}>search further back</button>}{' '}
+      {trailer.expired === true && criteria.includesArchive !== true && criteria.order === 'newest' ? (
         <ArchiveSearchButton criteria={criteria} />
       ) : null}{' '}
-      {traces.length === 0 && end.next === null ? (
+      {traces.length === 0 && trailer.next === null ? (
         <>
           <DidYouMean query={search.criteria.q} />{' '}
           <button onClick={focusSearchBox}>

@@ -22,8 +22,15 @@ export function useSearch(criteria: SearchCriteria): SearchState | null {
  * Returns the delay before the search is repeated, or null if it is not. Only an empty, open-ended search is repeated,
  * because matching traces may still arrive.
  */
-export function getSearchPollMs({ criteria, traces, end, isLoading, error, elapsedMs }: SearchState): number | null {
-  const isEmpty = traces.length === 0 && end !== null && end.next === null;
+export function getSearchPollMs({
+  criteria,
+  traces,
+  trailer,
+  isLoading,
+  error,
+  elapsedMs,
+}: SearchState): number | null {
+  const isEmpty = traces.length === 0 && trailer !== null && trailer.next === null;
   return isEmpty && !isLoading && error === null && criteria.to === null && criteria.includesArchive !== true
     ? getRetryDelayMs(elapsedMs)
     : null;
