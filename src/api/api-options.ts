@@ -62,7 +62,7 @@ export interface ApiOptions extends ServerOptions {
     | 'holds'
     | 'integrity'
     | 'latestEntryIndex'
-    | 'proofs'
+    | 'prover'
     | 'takeOverService'
     | 'loadFiles'
   >;

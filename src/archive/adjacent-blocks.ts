@@ -17,7 +17,7 @@ export interface AdjacentBlockOptions {
   /** The archive starts after this entry. */
   readonly archiveStartIndex: LogIndex;
   /** The log starts after this entry. */
-  readonly base: LogIndex;
+  readonly baseIndex: LogIndex;
   readonly windows: readonly WindowInfo[];
   /** Returns a batch of entries that starts at `first`. */
   readonly readEntries: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
@@ -27,7 +27,7 @@ export interface AdjacentBlockOptions {
 
 export async function* readAdjacentBlocks(
   { first, last, seenTo, settings }: Omit<ArchiveRange, 'dueAtMs'>,
-  { marginMs, archiveStartIndex, base, windows, readEntries, readBlocks }: AdjacentBlockOptions,
+  { marginMs, archiveStartIndex, baseIndex, windows, readEntries, readBlocks }: AdjacentBlockOptions,
 ): AsyncGenerator<readonly Entry[], void, undefined> {
   if (settings.keep.length === 0) return;
   if (await hasBlockWithin(first, last, marginMs, readEntries)) {
@@ -35,7 +35,7 @@ export async function* readAdjacentBlocks(
     // Index windows differ between nodes, so they are used only to skip reads and never affect the result.
     const lastSkippedIndex = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;
     for await (const batch of readBlocks(
-      asIndex(Math.max(archiveStartIndex, base, lastSkippedIndex) + 1),
+      asIndex(Math.max(archiveStartIndex, baseIndex, lastSkippedIndex) + 1),
       asIndex(first - 1),
     ))
       yield batch.filter(({ timeMs }) => timeMs > fromMs);

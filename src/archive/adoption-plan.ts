@@ -35,10 +35,10 @@ export interface Adoption {
 export interface AdoptionPlan {
   readonly adoptions: readonly Adoption[];
   /** Files in the journal that the previous cluster removed, because they expired or all their traces were deleted. */
-  readonly removed: readonly ArchivedFile[];
+  readonly removedFiles: readonly ArchivedFile[];
   /** Files in the journal that are absent for no known reason. */
-  readonly missing: readonly ArchivedFile[];
-  readonly skipped: readonly SkippedFile[];
+  readonly missingFiles: readonly ArchivedFile[];
+  readonly skippedFiles: readonly SkippedFile[];
 }
 
 export interface AdoptionInput {
@@ -85,8 +85,8 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
   };
 
   const adoptions: Adoption[] = [];
-  const removed: ArchivedFile[] = [];
-  const missing: ArchivedFile[] = [];
+  const removedFiles: ArchivedFile[] = [];
+  const missingFiles: ArchivedFile[] = [];
   const namesWithoutFilter = new Set(survey.namesWithoutFilter);
   for (const file of liveFiles) {
     const storedNames = (namesByStem.get(toStem(file.name)) ?? []).filter(
@@ -99,13 +99,15 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
       if (adoption.name !== file.name || adoption.renameTo !== null) adoptions.push(adoption);
     } else if (!namesWithoutFilter.has(file.name)) {
       const wasDropped = survey.publishedStates.length > 0 && !publishedStems.has(toStem(file.name));
-      (survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs) ? removed : missing).push(file);
+      (survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs) ? removedFiles : missingFiles).push(
+        file,
+      );
     }
   }
 
   const isCandidate = createCandidateFilter(input, liveStems);
   for (const [stem, names] of namesByStem) if (isCandidate(stem)) adoptions.push(createAdoption(names, null));
-  const skipped = [
+  const skippedFiles = [
     ...survey.namesWithoutFilter
       .filter((name) => !namesByStem.has(toStem(name)) && isCandidate(toStem(name)))
       .map((name) => ({ name, reason: 'its filter is missing' })),
@@ -113,7 +115,7 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
       .filter((name) => parseFileRange(name) === null)
       .map((name) => ({ name, reason: 'its name is not that of an archive file' })),
   ];
-  return { adoptions, removed, missing, skipped };
+  return { adoptions, removedFiles, missingFiles, skippedFiles };
 }
 
 /**

@@ -56,7 +56,7 @@ const maxRecheckDelayMs = hourMs;
 const maxListedFaults = 20;
 
 export class ArchiveIntegrity {
-  readonly acceptance: FileAcceptor;
+  readonly fileAcceptor: FileAcceptor;
   readonly #node: RaftNode;
   readonly #options: IntegrityOptions;
   /** Keyed by the object key of the faulty Parquet file or filter. */
@@ -73,7 +73,7 @@ export class ArchiveIntegrity {
   constructor(node: RaftNode, options: IntegrityOptions) {
     this.#node = node;
     this.#options = options;
-    this.acceptance = new FileAcceptor(node);
+    this.fileAcceptor = new FileAcceptor(node);
     options.reader?.watch((event) => this.#handleEvent(event));
     options.worker?.watch?.((event) => this.#handleEvent(event));
   }
@@ -149,7 +149,7 @@ export class ArchiveIntegrity {
   close(): void {
     this.#isClosed = true;
     this.#cancelRecheck?.();
-    this.acceptance.close();
+    this.fileAcceptor.close();
   }
 
   #requireReader(): NonNullable<IntegrityOptions['reader']> {

@@ -44,7 +44,7 @@ export interface PurgerOptions {
   readonly worker: ArchiveWorker;
   /** Finds the files that may contain a trace. If absent, a purge reads every file. */
   readonly reader?: Pick<ArchiveReader, 'locateTrace'> | null;
-  readonly acceptance?: Pick<FileAcceptor, 'pendingRequest'>;
+  readonly fileAcceptor?: Pick<FileAcceptor, 'pendingRequest'>;
 }
 
 /** Maximum number of files that one entry replaces. */
@@ -125,10 +125,10 @@ export class ArchivePurger {
 
   /** Rewrites the file that an operator has accepted, if there is one. */
   async #rewriteAcceptedFile(group: LogGroup, archive: ArchiveState): Promise<PurgeStep | null> {
-    const { acceptance, node, worker } = this.#options;
-    const pendingAcceptance = acceptance?.pendingRequest ?? null;
-    if (pendingAcceptance === null) return null;
-    const { file, sha256 } = pendingAcceptance;
+    const { fileAcceptor, node, worker } = this.#options;
+    const pendingRequest = fileAcceptor?.pendingRequest ?? null;
+    if (pendingRequest === null) return null;
+    const { file, sha256 } = pendingRequest;
     const purgedThrough = group.replica.status.applied;
     try {
       // Apply all deletions, because the accepted contents may come from an old copy of the file.
@@ -142,7 +142,7 @@ export class ArchivePurger {
       const atMs = node.context.platform.clock.nowMs();
       return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
     } catch (error) {
-      pendingAcceptance.fail(toError(error));
+      pendingRequest.fail(toError(error));
       return null;
     }
   }
@@ -290,13 +290,13 @@ export class ArchivePurger {
     return tombstoneState === undefined ? [] : this.#options.node.context.tombstoneJournal.loadThrough(tombstoneState);
   }
 
-  async #sweep({ epoch, to, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {
+  async #sweep({ epoch, to: archivedThrough, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {
     const { entries } = this.#options.node.context.archiveJournal;
     const files = listLiveFiles(entries);
     const adoptedFiles = findAdoptedFiles(entries, epoch);
-    const names = new Set(files.map(({ name }) => name));
+    const liveNames = new Set(files.map(({ name }) => name));
     await this.#options.worker.sweep(
-      { epoch, to, newest: newest.index, names, completesDeletion, adopted: adoptedFiles },
+      { epoch, archivedThrough, latestEntryIndex: newest.index, liveNames, completesDeletion, adoptedFiles },
       files,
     );
   }

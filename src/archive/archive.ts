@@ -49,7 +49,7 @@ const inheritedAlarmMessage = `${notTakenOverMessage}. Until then, nothing is ar
 
 export class Archive {
   readonly integrity: ArchiveIntegrity;
-  readonly proofs: Prover;
+  readonly prover: Prover;
   readonly takeOverService: TakeOverService;
   readonly #node: RaftNode;
   readonly #archiver: Archiver | null;
@@ -68,10 +68,10 @@ export class Archive {
     this.#location = options?.location ?? null;
     this.#settings = options?.settings ?? null;
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
-    this.proofs = new Prover(node, () => this.loadFiles(), options?.reader ?? null);
+    this.prover = new Prover(node, () => this.loadFiles(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
-    this.#archiver = options && new Archiver(node, { ...options, acceptance: this.integrity.acceptance });
+    this.#archiver = options && new Archiver(node, { ...options, fileAcceptor: this.integrity.fileAcceptor });
     this.takeOverService = new TakeOverService(node, options?.worker.control ?? null, (change) =>
       this.requestChange(change),
     );

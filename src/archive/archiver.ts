@@ -57,7 +57,7 @@ import { TakeOverAttempt } from './take-over.ts';
 import { readAdjacentBlocks } from './adjacent-blocks.ts';
 import { WriteDelegator } from './write-delegator.ts';
 
-export interface ArchiveOptions extends Pick<PurgerOptions, 'acceptance'> {
+export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
   /** The value of --archive, for messages and status. */
   readonly location: string;
   readonly settings: ArchiveSettings;
@@ -270,7 +270,7 @@ export class Archiver {
     }
     const ownership = getOwnership(await this.#node.context.archiveJournal.loadThrough(archive));
     if (ownership !== 'owned')
-      this.#options.acceptance?.pendingRequest?.fail(
+      this.#options.fileAcceptor?.pendingRequest?.fail(
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
       );
     if (ownership === 'taking-over') return this.#takeOver();
@@ -572,7 +572,7 @@ export class Archiver {
     return readAdjacentBlocks(range, {
       marginMs: nodeLimits.archiveAroundMs,
       archiveStartIndex: archiveJournal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
-      base: replica.base.position.index,
+      baseIndex: replica.base.position.index,
       windows: index.windows,
       readEntries: (fromIndex, last) => this.#readEntries(fromIndex, last),
       readBlocks: (fromIndex, last) => this.#readBlocks(fromIndex, last, tombstones),

@@ -13,7 +13,7 @@ export interface OwnerClaim {
    * The name of the newest file. If the store has that file, the location belongs to this cluster even if its ownership
    * marker is missing.
    */
-  readonly newest: string | null;
+  readonly newestFileName: string | null;
   /** The epochs of this cluster and of all clusters whose files the log lists. */
   readonly epochs: readonly string[];
 }

@@ -30,31 +30,32 @@ export const listEpochs = (names: readonly string[]): readonly string[] => [
 
 export function buildClaim(entries: readonly JournalEntry[], clusterId: string): OwnerClaim {
   // Only the owner may write a missing marker, so return a claim that gives no evidence of ownership.
-  if (getOwnership(entries) !== 'owned') return { cluster: clusterId, isNew: false, newest: null, epochs: [] };
+  if (getOwnership(entries) !== 'owned') return { cluster: clusterId, isNew: false, newestFileName: null, epochs: [] };
   const names = entries.flatMap(getAddedFiles).map(({ name }) => name);
   const [newestFile] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
   return {
     cluster: clusterId,
     isNew: names.length === 0,
-    newest: newestFile?.name ?? null,
+    newestFileName: newestFile?.name ?? null,
     epochs: [getClusterEpoch(clusterId), ...listEpochs(names)],
   };
 }
 
 /** Classifies the files that came from other clusters, for the sweep. `epoch` is that of this cluster. */
 export function findAdoptedFiles(entries: readonly JournalEntry[], epoch: string): AdoptedFiles {
-  const current = new Map<string, string | null>();
+  const liveNameByStem = new Map<string, string | null>();
   const exemptStems = new Set<string>();
-  if (!entries.some(({ what }) => what === 'take-over')) return { current, exemptStems };
+  if (!entries.some(({ what }) => what === 'take-over')) return { liveNameByStem, exemptStems };
   for (const entry of entries) {
     if (entry.what === 'adopt') for (const name of entry.names) exemptStems.add(toStem(name));
     for (const { name } of getAddedFiles(entry)) {
       exemptStems.delete(toStem(name));
-      if (entry.what === 'adopt' || parseFileRange(name)?.epoch !== epoch) current.set(toStem(name), null);
+      if (entry.what === 'adopt' || parseFileRange(name)?.epoch !== epoch) liveNameByStem.set(toStem(name), null);
     }
   }
-  for (const { name } of listLiveFiles(entries)) if (current.has(toStem(name))) current.set(toStem(name), name);
+  for (const { name } of listLiveFiles(entries))
+    if (liveNameByStem.has(toStem(name))) liveNameByStem.set(toStem(name), name);
   const skippedFiles = entries.findLast((entry) => entry.what === 'taken-over')?.skipped ?? [];
   for (const { name } of skippedFiles) exemptStems.add(toStem(name));
-  return { current, exemptStems };
+  return { liveNameByStem, exemptStems };
 }

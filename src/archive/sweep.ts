@@ -27,23 +27,23 @@ import { FilterReader } from './filter-file.ts';
 export interface SweepTask {
   readonly epoch: string;
   /** The log is archived up to this index. */
-  readonly to: LogIndex;
+  readonly archivedThrough: LogIndex;
   /** The index of the latest `archive` entry. */
-  readonly newest: LogIndex;
+  readonly latestEntryIndex: LogIndex;
   /** The names of all live files. */
-  readonly names: ReadonlySet<string>;
+  readonly liveNames: ReadonlySet<string>;
   /**
    * True if a deletion completes after this sweep. Even recent temporary files must then be removed, because their
    * writer may have crashed.
    */
   readonly completesDeletion?: boolean;
-  readonly adopted?: AdoptedFiles;
+  readonly adoptedFiles?: AdoptedFiles;
 }
 
 /** The files that this cluster has inherited or adopted, by stem (the file name without its revision). */
 export interface AdoptedFiles {
   /** The live name for each stem, or null if the file has expired or all its traces were deleted. */
-  readonly current: ReadonlyMap<string, string | null>;
+  readonly liveNameByStem: ReadonlyMap<string, string | null>;
   /** Stems that are never swept: their files were missing or unreadable, and a later take-over can adopt them. */
   readonly exemptStems: ReadonlySet<string>;
 }
@@ -66,7 +66,7 @@ const maxFilterBytes = 2 ** 30;
 export async function sweepOrphans(store: SweepStore, task: SweepTask): Promise<void> {
   await store.removeStaleTempFiles(task.completesDeletion ?? false);
   await removeMatchingFiles(store, (name) => isOrphan(store, name, task));
-  const newestName = [...task.names].at(-1);
+  const newestName = [...task.liveNames].at(-1);
   const isOrphanKey = async (key: string): Promise<boolean> => {
     const name = parseObjectKey(key);
     return name !== null && isOrphan(store, name, task);
@@ -83,21 +83,22 @@ export function removeRanges(store: SweepStore, ranges: readonly FileNameRange[]
 }
 
 async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promise<boolean> {
-  const { epoch, to: archivedTo, newest: latestEntryIndex, names, adopted } = task;
+  const { epoch, archivedThrough: archivedTo, latestEntryIndex, liveNames, adoptedFiles } = task;
   const range = parseFileRange(name);
-  if (adopted !== undefined && range !== null && !names.has(name)) {
-    if (adopted.exemptStems.has(toStem(name))) return false;
-    if (range.epoch !== epoch || adopted.current.has(toStem(name)))
-      return isAdoptedOrphan(store, name, adopted, latestEntryIndex);
+  if (adoptedFiles !== undefined && range !== null && !liveNames.has(name)) {
+    if (adoptedFiles.exemptStems.has(toStem(name))) return false;
+    if (range.epoch !== epoch || adoptedFiles.liveNameByStem.has(toStem(name)))
+      return isAdoptedOrphan(store, name, adoptedFiles, latestEntryIndex);
   }
   const isSweepable = range?.epoch === epoch && range.last <= archivedTo && range.cleanTo < latestEntryIndex;
-  if (!isSweepable || names.has(name)) return false;
+  if (!isSweepable || liveNames.has(name)) return false;
   const traceId = parseHeldTraceId(name);
   if (traceId === null) return true;
   // A copy of a held trace is listed by the entry that expires its source file, so it must stay while a possible source
   // contains the trace. Its name matches the files of every retention rule for that range.
   const suffix = name.slice(name.indexOf('/'), -traceId.length - 1);
-  for (const source of names) if (source.endsWith(suffix) && (await mayHaveTrace(store, source, traceId))) return false;
+  for (const source of liveNames)
+    if (source.endsWith(suffix) && (await mayHaveTrace(store, source, traceId))) return false;
   return true;
 }
 
@@ -108,7 +109,7 @@ async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promi
 async function isAdoptedOrphan(
   store: SweepStore,
   name: string,
-  { current: liveNameByStem }: AdoptedFiles,
+  { liveNameByStem }: AdoptedFiles,
   latestEntryIndex: LogIndex,
 ): Promise<boolean> {
   const stem = toStem(name);

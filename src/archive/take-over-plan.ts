@@ -128,9 +128,9 @@ export async function previewTakeOver(
     ),
     unverifiedFiles: adoptions.filter(({ record }) => record === null).length,
     renamedFiles: adoptions.filter(({ renameTo }) => renameTo !== null).length,
-    removedFiles: getNames(plan.removed),
-    missingFiles: getNames(plan.missing),
-    skippedFiles: plan.skipped,
+    removedFiles: getNames(plan.removedFiles),
+    missingFiles: getNames(plan.missingFiles),
+    skippedFiles: plan.skippedFiles,
     addedHolds,
     endedHolds,
     deletedTraces: plan.deletions.reduce((sum, { traceIds }) => sum + traceIds.length / traceIdBytes, 0),
@@ -153,8 +153,8 @@ function findRejectionReason(
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))
     return `the archive belongs to the unrelated cluster ${owner.cluster}: correct --archive`;
   if (owner !== null || acceptLoss) return null;
-  if (plan.missing.length > 0)
-    return `the location has no quorate-archive.json and lacks ${plan.missing.length} of the archived files: mount its disk or correct --archive, or drop these files with --accept-loss`;
+  if (plan.missingFiles.length > 0)
+    return `the location has no quorate-archive.json and lacks ${plan.missingFiles.length} of the archived files: mount its disk or correct --archive, or drop these files with --accept-loss`;
   if (names.length > 0 && listLiveFiles(archiveJournal.entries).length === 0)
     return "the location has no quorate-archive.json, so its files may be an unrelated cluster's: check --archive, and add --accept-loss to adopt them";
   return null;

@@ -84,14 +84,14 @@ export class TakeOverAttempt {
     await this.#adoptFiles(plan.adoptions);
     await this.#dropAbsentFiles(plan);
 
-    const skipped = [...plan.skipped, ...this.#skippedFiles];
+    const skipped = [...plan.skippedFiles, ...this.#skippedFiles];
     const warnings = [...plan.warnings, ...this.#warnings];
     await this.#commitArchiveEntry(() => {
       if (archiveJournal.entries.findLast(({ what }) => what === 'take-over')?.index !== request.index)
         throw new Error('the take-over was requested again, so it starts over');
       return { what: 'taken-over', skipped, warnings };
     });
-    const counts = { adopted: plan.adoptions.length - this.#skippedFiles.length, missing: plan.missing.length };
+    const counts = { adopted: plan.adoptions.length - this.#skippedFiles.length, missing: plan.missingFiles.length };
     logger.warn(
       { from: request.from, by: request.by, ...counts, skipped: skipped.length, warnings },
       'took over the archive',
@@ -180,15 +180,15 @@ export class TakeOverAttempt {
     });
   }
 
-  async #dropAbsentFiles({ removed, missing }: TakeOverPlan): Promise<void> {
-    const names = [...removed, ...missing].map(({ name }) => name);
+  async #dropAbsentFiles({ removedFiles, missingFiles }: TakeOverPlan): Promise<void> {
+    const names = [...removedFiles, ...missingFiles].map(({ name }) => name);
     if (names.length === 0) return;
     await this.#commitArchiveEntry(({ to }) => ({
       what: 'adopt',
       names,
       files: [],
       holdsBack: true,
-      to: this.#findResumeIndex(to, missing),
+      to: this.#findResumeIndex(to, missingFiles),
     }));
   }
 

@@ -97,7 +97,7 @@ class FakeLeader {
     const options = {
       marginMs,
       archiveStartIndex: emptyLog.index,
-      base: base.position.index,
+      baseIndex: base.position.index,
       windows,
       readEntries,
       readBlocks,

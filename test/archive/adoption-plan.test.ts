@@ -46,13 +46,13 @@ function plan(
     publishedStates: [],
     unreadableStateFiles: [],
   };
-  const { adoptions, removed, missing } = planAdoption({
+  const { adoptions, removedFiles, missingFiles } = planAdoption({
     ...{ entries, survey, abandonedRecords: [], epoch, hadOtherOwner: true, shouldRename, nowMs },
   });
   return {
     adopted: adoptions.map(({ name, renameTo }) => (renameTo === null ? name : `rename ${name}`)),
-    removed: removed.length,
-    missing: missing.length,
+    removed: removedFiles.length,
+    missing: missingFiles.length,
   };
 }
 
@@ -137,8 +137,8 @@ describe('the sweep after a take-over', () => {
     ['keeps a revision that could not be read', withRevision(knownName, 50), [skipped], true],
   ])('%s', async (_, name, steps, isKept) => {
     const entries = createJournal(written, { what: 'take-over' }, ...steps);
-    const names = new Set(listLiveFiles(entries).map((file) => file.name));
-    const stored = new Set([...names, name]);
+    const liveNames = new Set(listLiveFiles(entries).map((file) => file.name));
+    const stored = new Set([...liveNames, name]);
     const store = createMemoryStore({
       names: () => stored,
       payloads: () => [],
@@ -147,12 +147,12 @@ describe('the sweep after a take-over', () => {
     });
     await sweepOrphans(store, {
       epoch,
-      to: asIndex(99),
-      newest: asIndex(110),
-      names,
-      adopted: findAdoptedFiles(entries, epoch),
+      archivedThrough: asIndex(99),
+      latestEntryIndex: asIndex(110),
+      liveNames,
+      adoptedFiles: findAdoptedFiles(entries, epoch),
     });
-    expect(stored).toEqual(new Set(isKept ? [...names, name] : names));
+    expect(stored).toEqual(new Set(isKept ? [...liveNames, name] : liveNames));
   });
 });
 

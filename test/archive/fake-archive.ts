@@ -103,10 +103,10 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
       }
     const traces = [...newestStartByTrace].map(([traceId, startMicros]) => ({
       traceId,
-      newestNs: startMicros * 1_000n + 999n,
+      latestStartNs: startMicros * 1_000n + 999n,
     }));
     return {
-      traces: traces.toSorted((a, b) => (a.newestNs > b.newestNs ? -1 : 1)).slice(0, limit),
+      traces: traces.toSorted((a, b) => (a.latestStartNs > b.latestStartNs ? -1 : 1)).slice(0, limit),
       skipped: files.flatMap((file) => this.#getFaults(file)),
     };
   }

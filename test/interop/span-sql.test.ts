@@ -40,7 +40,7 @@ function generateQuery(random: SeededRandom, spans: readonly NaiveSpan[]): Query
 test.for(['bundled', 'installed'])(
   'in the %s DuckDB, the SQL selects every matching trace and excludes many others',
   async (build, { skip }) => {
-    const program = build === 'bundled' ? null : await installDuckDbCli(skip);
+    const executablePath = build === 'bundled' ? null : await installDuckDbCli(skip);
     const directory = mkdtempSync(join(tmpdir(), 'quorate-span-sql-'));
     const count = { expected: 0, proposed: 0, stored: 0 };
     try {
@@ -66,7 +66,7 @@ test.for(['bundled', 'installed'])(
         const candidates = new Set<string>();
         for (let from = 0; from < queries; from += queriesPerBatch) {
           const sql = statements.slice(from, from + queriesPerBatch).join(' UNION ALL ');
-          for (const [query, traceId] of await runDuckDbQuery({ program, sql, directory, signal }))
+          for (const [query, traceId] of await runDuckDbQuery({ executablePath, sql, directory, signal }))
             candidates.add(`${query} ${traceId}`);
         }
         for (const [query, { condition, time }] of generated.entries()) {

@@ -100,7 +100,7 @@ test('reports no error if the key and the certificate are replaced one at a time
 
 test('warns once, 14 days before the certificate expires', async () => {
   const dayMs = 86_400_000;
-  const validity = { from: new Date(nowMs - dayMs), to: new Date(nowMs + 15 * dayMs) };
+  const validity = { notBefore: new Date(nowMs - dayMs), notAfter: new Date(nowMs + 15 * dayMs) };
   writeCertificates(directory, await authority.issueNodeCertificate('n1', { validity }), authority.certificate);
   const files = await open();
   files.startWatching();

@@ -71,7 +71,7 @@ async function integrityRoutes(
       );
     const actor = request.principal.name.slice(0, limits.ticketCharactersMax);
     request.outcome = { ...outcome, result: 'unconfirmed' };
-    const replacedBy = await archive.integrity.acceptance.accept({ file, sha256, ticket, by: actor });
+    const replacedBy = await archive.integrity.fileAcceptor.accept({ file, sha256, ticket, by: actor });
     request.outcome = { ...outcome, result: 'accepted', replacedBy };
     return { ...inspection, replacedBy };
   });

@@ -15,11 +15,11 @@ export async function proofRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
 
-  serve(routes.getCheckpoint, async () => ({ checkpoint: await archive.proofs.createCheckpoint() }));
+  serve(routes.getCheckpoint, async () => ({ checkpoint: await archive.prover.createCheckpoint() }));
 
   serve(routes.proveTrace, async ({ params, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');
-    const { proof, spanIds, hasSpansWithoutTree, provableFromMs, skippedFiles } = await archive.proofs.prove(traceId);
+    const { proof, spanIds, hasSpansWithoutTree, provableFromMs, skippedFiles } = await archive.prover.prove(traceId);
     // Read the trace after building the proof, because the trace may have been deleted in the meantime.
     const { trace, release } = await store.getScopedReadApi(null).read(traceId, null);
     release();

@@ -47,7 +47,7 @@ const isExecutable = (path: string): Promise<boolean> =>
 
 export interface DuckDbQuery {
   /** The result of `findDuckDb`: a path, or null for the bundled library. */
-  readonly program: string | null;
+  readonly executablePath: string | null;
   /** A single statement. */
   readonly sql: string;
   /** The working directory, where DuckDB may spill data that does not fit in memory. */
@@ -56,7 +56,7 @@ export interface DuckDbQuery {
 }
 
 /** Returns the result rows as strings. Values must not contain commas. */
-export async function runDuckDbQuery({ program, sql, directory, signal }: DuckDbQuery): Promise<string[][]> {
+export async function runDuckDbQuery({ executablePath, sql, directory, signal }: DuckDbQuery): Promise<string[][]> {
   signal.throwIfAborted();
   const settings = [
     'SET autoinstall_known_extensions = false',
@@ -67,13 +67,13 @@ export async function runDuckDbQuery({ program, sql, directory, signal }: DuckDb
     `SET temp_directory = '${directory.replaceAll("'", "''")}'`,
   ];
   const [command, args, statement] =
-    program === null
+    executablePath === null
       ? [
           process.execPath,
           [fileURLToPath(duckDbWorkerUrl), resultFileName],
           `COPY (${sql}) TO '${resultFileName}' (FORMAT csv, HEADER false)`,
         ]
-      : [program, ['-init', '/dev/null', '-batch', '-bail', '-csv', '-noheader'], sql];
+      : [executablePath, ['-init', '/dev/null', '-batch', '-bail', '-csv', '-noheader'], sql];
   const child = spawn(command, args, {
     cwd: directory,
     // A minimal environment, so that DuckDB never sees credentials.

@@ -26,13 +26,13 @@ import {
   type RecordedObject,
   toSpansObject,
   type VerifyingReader,
-} from './object-store/verified-files.ts';
+} from './object-store/verifying-reader.ts';
 
 /** Size of the cache of recently read row groups. Many traces of one search are in the same row group. */
 const maxCacheBytes = 48 * MiB;
 
 export interface FileReaderOptions {
-  readonly files: VerifyingReader;
+  readonly verifyingReader: VerifyingReader;
   /** The path of the DuckDB executable, or null to find one automatically. */
   readonly duckdb: string | null;
   /** Holds copies of files while they are being searched. */
@@ -53,7 +53,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
    * filter is faulty, the prefix is rebuilt from the Parquet file.
    */
   async readFilterPrefix(file: ArchivedFile): Promise<Uint8Array> {
-    const filter = await this.#options.files.readAll(toFilterObject(file)).catch((error: unknown) => {
+    const filter = await this.#options.verifyingReader.readAll(toFilterObject(file)).catch((error: unknown) => {
       if (!(error instanceof ArchiveFileError)) throw error;
       return buildTraceFilter(this.#openBytes(file, false));
     });
@@ -63,7 +63,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
   /** Lookups run one at a time, because the decoded rows of a few row groups would exhaust memory. */
   async readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
     // Verify before queuing, so that other lookups do not wait for the download of a large file.
-    await Promise.all(locations.map(({ file }) => this.#options.files.ensureVerified(toSpansObject(file))));
+    await Promise.all(locations.map(({ file }) => this.#options.verifyingReader.ensureVerified(toSpansObject(file))));
     const messages = this.#readQueue.then(() =>
       Promise.all(locations.map(({ file, groups }) => readTraceFromFile(this.#openBytes(file, true), traceId, groups))),
     );
@@ -72,7 +72,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
   }
 
   readLeaves(file: ArchivedFile): Promise<Uint8Array | null> {
-    return readMerkleLeaves(this.#options.files, file);
+    return readMerkleLeaves(this.#options.verifyingReader, file);
   }
 
   /**
@@ -80,12 +80,12 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
    * nothing about their spans except the count.
    */
   async inspect(file: ArchivedFile): Promise<StoredContents | null> {
-    const { files } = this.#options;
+    const { verifyingReader } = this.#options;
     const { key } = toSpansObject(file);
-    const checksum = await files.streamUnverified(key, () => undefined);
+    const checksum = await verifyingReader.streamUnverified(key, () => undefined);
     if (checksum === null) return null;
     const slice = async (start: number, end = checksum.bytes): Promise<ArrayBuffer> =>
-      new Uint8Array((await files.store.read(key, start, end)) ?? []).buffer;
+      new Uint8Array((await verifyingReader.store.read(key, start, end)) ?? []).buffer;
     const metadata = await parquetMetadataAsync({ byteLength: checksum.bytes, slice }).catch(() => null);
     return { ...checksum, spans: metadata && Number(metadata.num_rows) };
   }
@@ -119,10 +119,10 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
       const sql = `SELECT TraceId, max(epoch_us(Timestamp)) AS newest
         FROM read_parquet([${pathList}], hive_partitioning = false) WHERE ${where}
         GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${limit}`;
-      const rows = await runDuckDbQuery({ program: executablePath, sql, directory, signal });
+      const rows = await runDuckDbQuery({ executablePath, sql, directory, signal });
       const traces = rows.map(([traceId = '', startUs = '0']) => ({
         traceId,
-        newestNs: BigInt(startUs) * nsPerUs + nsPerUs - 1n,
+        latestStartNs: BigInt(startUs) * nsPerUs + nsPerUs - 1n,
       }));
       return { traces, skipped: skippedFiles };
     } finally {
@@ -137,7 +137,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
       slice: async (start, end = file.bytes) => {
         const bytes = await (shouldCache
           ? this.#readCached(object, start, end)
-          : this.#options.files.read(object, start, end));
+          : this.#options.verifyingReader.read(object, start, end));
         return bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.length) as ArrayBuffer;
       },
     };
@@ -148,7 +148,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     const cachedBytes = this.#cache.get(cacheKey);
     if (cachedBytes !== undefined) return cachedBytes;
     // Copy the range, because a view would retain the whole blocks that surround it.
-    const bytes = this.#options.files.read(object, start, end).then((view) => new Uint8Array(view));
+    const bytes = this.#options.verifyingReader.read(object, start, end).then((view) => new Uint8Array(view));
     this.#cache.set(cacheKey, bytes, end - start);
     bytes.catch(() => this.#cache.delete(cacheKey));
     return bytes;

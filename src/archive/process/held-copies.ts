@@ -12,17 +12,17 @@ import { FileReader } from './file-reader.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readSpanBatches } from './parquet/row-groups.ts';
-import type { VerifyingReader } from './object-store/verified-files.ts';
+import type { VerifyingReader } from './object-store/verifying-reader.ts';
 
 /** Returns the records of the copies, and skips traces that the file does not contain. The output is deterministic. */
 export async function copyHeldTraces(
-  verifiedFiles: VerifyingReader,
+  verifyingReader: VerifyingReader,
   codec: Codec,
   file: ArchivedFile,
   traceIds: readonly string[],
 ): Promise<readonly ArchivedFile[]> {
-  const { store } = verifiedFiles;
-  const reader = createReader(verifiedFiles);
+  const { store } = verifyingReader;
+  const reader = createReader(verifyingReader);
   const groupsByTrace = new Map<Fingerprint, number[]>(
     traceIds.map((traceId) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
@@ -51,11 +51,11 @@ export async function copyHeldTraces(
  * that the log does list. Returns the deleted keys.
  */
 export async function removeOrphanedCopies(
-  verifiedFiles: VerifyingReader,
+  verifyingReader: VerifyingReader,
   file: ArchivedFile,
   listedCopies: ReadonlySet<string>,
 ): Promise<readonly string[]> {
-  const { store } = verifiedFiles;
+  const { store } = verifyingReader;
   const prefix = toHeldCopyName(file.name, '');
   const orphanNames: string[] = [];
   for await (const { key } of store.list(`${dirname(toFilterKey(prefix))}/`)) {
@@ -66,7 +66,7 @@ export async function removeOrphanedCopies(
   // Delete only copies of this file's traces. A file with another retention rule can have the same range, and its
   // copies may be about to be recorded in the log.
   const fileTraces = new Set<Fingerprint>();
-  for (const [fingerprint] of await listTraces(createReader(verifiedFiles), file).catch(() => []))
+  for (const [fingerprint] of await listTraces(createReader(verifyingReader), file).catch(() => []))
     fileTraces.add(fingerprint);
   const keys = orphanNames
     .filter((name) => fileTraces.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
@@ -75,8 +75,8 @@ export async function removeOrphanedCopies(
   return keys;
 }
 
-const createReader = (verifiedFiles: VerifyingReader): FileReader =>
-  new FileReader({ files: verifiedFiles, duckdb: null, scratchDirectory: '' });
+const createReader = (verifyingReader: VerifyingReader): FileReader =>
+  new FileReader({ verifyingReader, duckdb: null, scratchDirectory: '' });
 
 const listTraces = async (
   reader: FileReader,

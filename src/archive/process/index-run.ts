@@ -29,9 +29,9 @@ const noEntries = new Uint8Array(0);
 
 interface BucketedEntries {
   /** The end of each bucket, counted in entries. */
-  readonly ends: Uint32Array;
+  readonly bucketEnds: Uint32Array;
   /** Returns the entries of each bucket in [firstBucket, endBucket). */
-  readonly read: (firstBucket: number, endBucket: number) => Promise<readonly Uint8Array[]>;
+  readonly readBuckets: (firstBucket: number, endBucket: number) => Promise<readonly Uint8Array[]>;
 }
 
 export interface IndexRun extends BucketedEntries {
@@ -43,7 +43,7 @@ const getBucket = (fingerprint: Fingerprint): number => Math.floor(fingerprint /
 const getLowBits = (fingerprint: Fingerprint): number => fingerprint % 0x1_0000_0000;
 const getBucketStart = (bucketEnds: Uint32Array, bucket: number): number =>
   bucket === 0 ? 0 : (bucketEnds[bucket - 1] as number);
-export const countEntries = ({ ends: bucketEnds }: BucketedEntries): number => bucketEnds[bucketCount - 1] as number;
+export const countEntries = ({ bucketEnds }: BucketedEntries): number => bucketEnds[bucketCount - 1] as number;
 
 /** Returns the row groups that may contain the trace, keyed by file number. */
 export async function findRowGroups(
@@ -54,7 +54,7 @@ export async function findRowGroups(
   const groups = new Map<number, number[]>();
   // Start all reads immediately, because a merge may replace a run at any time. Its file is closed only after pending
   // reads finish.
-  for (const [entries] of await Promise.all(runs.map(({ read }) => read(bucket, bucket + 1)))) {
+  for (const [entries] of await Promise.all(runs.map(({ readBuckets }) => readBuckets(bucket, bucket + 1)))) {
     const view = toDataView(entries as Uint8Array);
     for (let offset = 0; offset < view.byteLength; offset += entryBytes) {
       if (view.getUint32(offset) !== lowBits) continue;
@@ -100,8 +100,8 @@ export async function buildEntries(
     return start === end ? noEntries : bytes.subarray(entryBytes * start, entryBytes * end);
   };
   return {
-    ends: bucketEnds,
-    read: async (firstBucket, endBucket) =>
+    bucketEnds,
+    readBuckets: async (firstBucket, endBucket) =>
       Array.from({ length: endBucket - firstBucket }, (_, bucketOffset) =>
         getBucketEntries(firstBucket + bucketOffset),
       ),
@@ -135,7 +135,7 @@ export async function writeRun(
     for (let firstBucket = 0; firstBucket < bucketCount; firstBucket += bucketsPerStep) {
       signal.throwIfAborted();
       const bucketsBySource = await Promise.all(
-        sources.map((source) => source.read(firstBucket, firstBucket + bucketsPerStep)),
+        sources.map((source) => source.readBuckets(firstBucket, firstBucket + bucketsPerStep)),
       );
       const chunkBytes = bucketsBySource
         .flat()
@@ -195,7 +195,7 @@ export async function openRun(directory: string, name: string): Promise<IndexRun
     for (let bucket = 0; bucket < bucketCount; bucket += 1) bucketEnds[bucket] = header.getUint32(4 * bucket);
     const getBucketOffset = (bucket: number): number =>
       headerBytes + checksumBytes * bucket + entryBytes * getBucketStart(bucketEnds, bucket);
-    const read = async (firstBucket: number, endBucket: number): Promise<Uint8Array[]> => {
+    const readBuckets = async (firstBucket: number, endBucket: number): Promise<Uint8Array[]> => {
       const start = getBucketOffset(firstBucket);
       const bytes = await readBytes(start, getBucketOffset(endBucket) - start);
       return Array.from({ length: endBucket - firstBucket }, (_, bucketOffset) => {
@@ -210,7 +210,7 @@ export async function openRun(directory: string, name: string): Promise<IndexRun
         );
       });
     };
-    return { name, file, ends: bucketEnds, read };
+    return { name, file, bucketEnds, readBuckets };
   } catch (error) {
     await file.close();
     throw error;

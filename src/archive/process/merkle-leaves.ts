@@ -2,18 +2,21 @@
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { merkleHashSizeBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
-import { toFilterObject, type VerifyingReader } from './object-store/verified-files.ts';
+import { toFilterObject, type VerifyingReader } from './object-store/verifying-reader.ts';
 
 /**
  * Returns the leaves, including those of deleted traces, or null if the file has no tree. They are verified against the
  * root in the log, so they survive corruption elsewhere in the filter. Rejects with `ArchiveFileError` if the leaves
  * themselves are affected.
  */
-export async function readMerkleLeaves(files: VerifyingReader, file: ArchivedFile): Promise<Uint8Array | null> {
+export async function readMerkleLeaves(
+  verifyingReader: VerifyingReader,
+  file: ArchivedFile,
+): Promise<Uint8Array | null> {
   const { tree, filterBytes } = file;
   if (tree === undefined) return null;
   const chunks: Uint8Array[] = [];
-  const fileError = await files
+  const fileError = await verifyingReader
     .streamVerified(toFilterObject(file), (chunk) => void chunks.push(chunk))
     .catch(returnIfFileError);
   const leaves = Buffer.concat(chunks).subarray(filterBytes - merkleHashSizeBytes * tree.leaves, filterBytes);

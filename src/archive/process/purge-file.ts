@@ -19,15 +19,15 @@ import { readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readStoredSpans } from './parquet/stored-spans.ts';
-import { toFilterObject, toSpansObject, type VerifyingReader } from './object-store/verified-files.ts';
+import { toFilterObject, toSpansObject, type VerifyingReader } from './object-store/verifying-reader.ts';
 
 /** Implements `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
-export async function purgeFile(verifiedFiles: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
+export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
   const { file, traceIds, cleanTo: purgedThrough, accepted } = task;
-  const { store } = verifiedFiles;
+  const { store } = verifyingReader;
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
-    const sourceExists = await downloadSource(verifiedFiles, task, sourcePath);
+    const sourceExists = await downloadSource(verifyingReader, task, sourcePath);
     const writtenFile = !sourceExists
       ? null
       : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(traceIds))).catch(
@@ -35,11 +35,11 @@ export async function purgeFile(verifiedFiles: VerifyingReader, task: PurgeTask)
             throw new Error(`archive file ${toSpansKey(file.name)} could not be rewritten: ${toError(error).message}`);
           },
         );
-    if (accepted !== undefined) await requireHeldTraces(verifiedFiles, file, accepted, writtenFile);
+    if (accepted !== undefined) await requireHeldTraces(verifyingReader, file, accepted, writtenFile);
     if (writtenFile === null) return [];
     if (writtenFile.spans === file.spans && accepted === undefined) return [file];
     // The old Merkle tree is kept, so a span that was altered in an accepted file can never be proven.
-    const leaves = await readMerkleLeaves(verifiedFiles, file).catch(ignoreLostFile);
+    const leaves = await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFile);
     const record = { ...file, name: buildNextName(task), cleanTo: purgedThrough };
     return [await storeFile(store, record, { path, written: { ...writtenFile, leaves } })];
   } finally {
@@ -49,7 +49,7 @@ export async function purgeFile(verifiedFiles: VerifyingReader, task: PurgeTask)
 
 /** Downloads the file to be purged to `path`. Returns false if it does not exist and its loss was accepted. */
 async function downloadSource(
-  verifiedFiles: VerifyingReader,
+  verifyingReader: VerifyingReader,
   { file, accepted }: PurgeTask,
   path: string,
 ): Promise<boolean> {
@@ -58,10 +58,10 @@ async function downloadSource(
   const append = (chunk: Uint8Array): Promise<void> => localFile.writeFile(chunk);
   try {
     if (accepted === undefined) {
-      await verifiedFiles.streamVerified(object, append);
+      await verifyingReader.streamVerified(object, append);
       return true;
     }
-    const checksum = await verifiedFiles.streamUnverified(object.key, append);
+    const checksum = await verifyingReader.streamUnverified(object.key, append);
     if ((checksum?.sha256 ?? null) !== accepted.sha256)
       throw new Error(`archive file ${object.key} has changed since it was inspected: inspect it again`);
     return checksum !== null;
@@ -92,7 +92,7 @@ function ignoreLostFile(error: unknown): null {
  * Rejects if the new file lacks a held trace that the original contained, according to the original's filter or name.
  */
 async function requireHeldTraces(
-  verifiedFiles: VerifyingReader,
+  verifyingReader: VerifyingReader,
   file: ArchivedFile,
   { heldTraceIds }: AcceptedContents,
   writtenFile: WrittenFile | null,
@@ -104,7 +104,7 @@ async function requireHeldTraces(
         ? []
         : Array.from(new FilterReader(filter, 'a filter').listTraces(), ([fingerprint]) => fingerprint),
     );
-  const originalTraces = listTraces(await verifiedFiles.readAll(toFilterObject(file)).catch(ignoreLostFile));
+  const originalTraces = listTraces(await verifyingReader.readAll(toFilterObject(file)).catch(ignoreLostFile));
   const remainingTraces = listTraces(writtenFile?.filter);
   const lostTraceId = heldTraceIds.find((traceId) => {
     const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));

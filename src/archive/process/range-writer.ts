@@ -16,7 +16,7 @@ export type BlockEntry = Pick<Entry, 'index' | 'kind' | 'timeMs' | 'payload'>;
 
 export interface LogRange {
   readonly epoch: string;
-  /** The bounds of the range. If null, they are taken from the first and last entry that `readEntries` yields. */
+  /** The bounds of the range. If null, they are taken from the first and last entry that `entries` yields. */
   readonly first: LogIndex | null;
   readonly last: LogIndex | null;
   /** Retention rules. If empty, all traces are kept forever. */

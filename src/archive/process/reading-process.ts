@@ -43,7 +43,7 @@ export class ReadingProcess implements ArchiveReader {
     this.#index = new ArchiveTraceIndex(join(directory, 'filters'), (file) => this.#request({ kind: 'filter', file }));
     this.#worker = new WorkerClient({
       entryPoint: archiveReaderUrl,
-      args: () => [location, join(directory, searchDirectoryName), duckdb ?? '', join(directory, 'digests')],
+      getArgs: () => [location, join(directory, searchDirectoryName), duckdb ?? '', join(directory, 'digests')],
       nodeFlags: [],
       toRequestError: (code, message) => new QuorateError(code, message),
       toExitError: () => new QuorateError('unavailable', 'the process that reads the archive ended: retry'),

@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { FileReader } from './file-reader.ts';
 import { openObjectStore } from './object-store/store-ownership.ts';
-import { VerifyingReader } from './object-store/verified-files.ts';
+import { VerifyingReader } from './object-store/verifying-reader.ts';
 import type { ReaderRequest } from './reading-process.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 
@@ -18,7 +18,7 @@ const verifyingReader = new VerifyingReader(openObjectStore(location, scratchDir
   signal: shutdownController.signal,
 });
 const reader = new FileReader({
-  files: verifyingReader,
+  verifyingReader,
   scratchDirectory,
   duckdb: duckDbPath === '' ? null : duckDbPath,
 });

@@ -4,18 +4,18 @@ import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { toFilterKey, toSpansKey, parseHeldTraceId } from '../file-name.ts';
 import { removeOrphanedCopies } from './held-copies.ts';
 import { ObjectStoreError, StoreUnreachableError } from './object-store/object-store.ts';
-import type { VerifyingReader } from './object-store/verified-files.ts';
+import type { VerifyingReader } from './object-store/verifying-reader.ts';
 
 /**
  * Returns a warning if old versions could not be deleted, or null. If one file cannot be deleted, the call deletes the
  * others and then rejects. See `ArchiveWorker.remove` for `copies`.
  */
 export async function removeFiles(
-  verifiedFiles: VerifyingReader,
+  verifyingReader: VerifyingReader,
   files: readonly ArchivedFile[],
   copies: readonly string[] | null,
 ): Promise<string | null> {
-  const { store } = verifiedFiles;
+  const { store } = verifyingReader;
   const listedCopies = copies && new Set(copies);
   let warning: string | null = null;
   let failure: Error | null = null;
@@ -23,7 +23,7 @@ export async function removeFiles(
     try {
       const orphanKeys =
         listedCopies !== null && parseHeldTraceId(file.name) === null
-          ? await removeOrphanedCopies(verifiedFiles, file, listedCopies)
+          ? await removeOrphanedCopies(verifyingReader, file, listedCopies)
           : [];
       const keys = [toSpansKey(file.name), toFilterKey(file.name)];
       for (const key of keys) await store.remove(key);

@@ -36,7 +36,7 @@ type MessageFromWorker<Source> =
 export interface WorkerClientOptions {
   readonly entryPoint: URL;
   /** Evaluated each time a process starts. */
-  readonly args: () => string[];
+  readonly getArgs: () => string[];
   readonly nodeFlags: readonly string[];
   /** Converts an error that the worker reported, unless faulty files caused it. */
   readonly toRequestError: (code: ErrorCode, message: string) => Error;
@@ -92,8 +92,8 @@ export class WorkerClient<Request, Source = never> {
   }
 
   #start(): ChildProcess {
-    const { entryPoint, args, nodeFlags } = this.#options;
-    const child = fork(entryPoint, args(), {
+    const { entryPoint, getArgs, nodeFlags } = this.#options;
+    const child = fork(entryPoint, getArgs(), {
       serialization: 'advanced',
       execArgv: [`--max-old-space-size=${heapLimitMb}`, ...nodeFlags],
     });

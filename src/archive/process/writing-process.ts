@@ -65,7 +65,7 @@ class WritingProcess implements ArchiveWorker {
     this.#directory = directory;
     this.#worker = new WorkerClient({
       entryPoint: archiveWriterUrl,
-      args: () => [location, directory, ...(this.#isUrgent ? ['urgent'] : [])],
+      getArgs: () => [location, directory, ...(this.#isUrgent ? ['urgent'] : [])],
       nodeFlags: ['--max-semi-space-size=2', '--single-threaded-gc'],
       toRequestError: (_code, message) => new Error(message),
       toExitError: (reason) => new Error(`the process that writes the archive ended (${reason})`),

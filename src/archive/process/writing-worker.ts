@@ -23,7 +23,7 @@ import type { ObjectStore } from './object-store/object-store.ts';
 import { publishState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeRangeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
-import { VerifyingReader } from './object-store/verified-files.ts';
+import { VerifyingReader } from './object-store/verifying-reader.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 import type { BlockStreamSelector, WriterRequest } from './writing-process.ts';
 
@@ -54,12 +54,12 @@ async function* pullBlocks(
 }
 
 /** Each task gets a new instance, so that it never relies on the results of an earlier verification. */
-const createVerifiedFiles = (store: ObjectStore): VerifyingReader =>
+const createVerifyingReader = (store: ObjectStore): VerifyingReader =>
   new VerifyingReader(store, { listener: emitEvent });
 
 async function findIntactFiles(store: ObjectStore, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
   const intactFiles: ArchivedFile[] = [];
-  for (const file of files) if ((await createVerifiedFiles(store).verify(file)).length === 0) intactFiles.push(file);
+  for (const file of files) if ((await createVerifyingReader(store).verify(file)).length === 0) intactFiles.push(file);
   return intactFiles;
 }
 
@@ -78,9 +78,11 @@ function createSweepStore(store: ObjectStore, files: readonly ArchivedFile[]): S
       if (file === undefined) return null;
       try {
         return (
-          await new FileReader({ files: createVerifiedFiles(store), duckdb: null, scratchDirectory }).readFilterPrefix(
-            file,
-          )
+          await new FileReader({
+            verifyingReader: createVerifyingReader(store),
+            duckdb: null,
+            scratchDirectory,
+          }).readFilterPrefix(file)
         ).subarray(start, end);
       } catch (error) {
         if (error instanceof ArchiveFileError) return null;
@@ -106,17 +108,17 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
       });
     }
     case 'clean':
-      return purgeFile(createVerifiedFiles(store), request.task);
+      return purgeFile(createVerifyingReader(store), request.task);
     case 'sweep':
       return sweepOrphans(createSweepStore(store, request.files), request.task);
     case 'remove-ranges':
       return removeRanges(store, request.ranges);
     case 'copy':
-      return copyHeldTraces(createVerifiedFiles(store), realCodec, request.file, request.traceIds);
+      return copyHeldTraces(createVerifyingReader(store), realCodec, request.file, request.traceIds);
     case 'find':
       return findIntactFiles(store, request.files);
     default: {
-      const warning = await removeFiles(createVerifiedFiles(store), request.files, request.copies);
+      const warning = await removeFiles(createVerifyingReader(store), request.files, request.copies);
       return emitEvent({ kind: 'removed', warning });
     }
   }

@@ -9,7 +9,7 @@ import { hourMs, MiB } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../output/terminal-text.ts';
-import type { TimeRangeMs } from './store-adapters.ts';
+import type { SearchPeriod } from './source-adapters.ts';
 import { CheckpointFile } from './checkpoint-file.ts';
 import { type InputRecord, readRecords } from './read-records.ts';
 import { getRemainingPeriods, type SourceReader } from './source-reader.ts';
@@ -152,7 +152,7 @@ export class ImportRun {
 
   async importStore(sourceReader: SourceReader, sourceUrl: string, lookbackMs: number): Promise<void> {
     const { name } = sourceReader;
-    const checkpointFile = this.#openCheckpointFile<Checkpoint<TimeRangeMs>>(sourceUrl);
+    const checkpointFile = this.#openCheckpointFile<Checkpoint<SearchPeriod>>(sourceUrl);
     const checkpoint = checkpointFile.read();
     const nowMs = Date.now();
     // Allow for clocks that run ahead.
@@ -198,7 +198,7 @@ export class ImportRun {
   }
 
   get #hasLosses(): boolean {
-    return this.#hadLosses || this.#problemCount + this.#sender.rejected.size > 0;
+    return this.#hadLosses || this.#problemCount + this.#sender.rejectedSpanCounts.size > 0;
   }
 
   /** Saves the checkpoints and exits. Called on a signal. */
@@ -217,7 +217,7 @@ export class ImportRun {
   finish(): void {
     this.#bar.clear();
     for (const checkpointFile of this.#checkpointFiles) checkpointFile.remove();
-    const { acknowledgedSpanCount, traceCountText, rejected } = this.#sender;
+    const { acknowledgedSpanCount, traceCountText, rejectedSpanCounts } = this.#sender;
     const resumeNote = this.#isResumed ? ' An import that was stopped had sent the others.' : '';
     process.stdout.write(
       acknowledgedSpanCount === 0
@@ -237,7 +237,7 @@ export class ImportRun {
       );
     for (const [warning, spanCount] of this.#warningCounts)
       process.stdout.write(`Warning: ${formatCount(spanCount, 'span')} had ${warning}.\n`);
-    for (const [reason, rejectedSpans] of rejected)
+    for (const [reason, rejectedSpans] of rejectedSpanCounts)
       process.stdout.write(
         `Rejected: ${formatCount(rejectedSpans, 'span')}, because ${sanitizeForTerminal(reason)}.\n`,
       );
@@ -277,7 +277,7 @@ export class ImportRun {
       for (const traceId of truncated)
         reportProblem(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
       for (const [warning, spans] of warnings) incrementCount(this.#warningCounts, warning, spans);
-      for (const [reason, spans] of rejected) incrementCount(this.#sender.rejected, reason, spans);
+      for (const [reason, spans] of rejected) incrementCount(this.#sender.rejectedSpanCounts, reason, spans);
       for (const [signal, exportCount] of otherSignalCounts)
         incrementCount(this.#otherSignalCounts, signal, exportCount);
     }

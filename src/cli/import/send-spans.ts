@@ -47,7 +47,7 @@ export class SpanSender {
   #callbacks: (() => void)[] = [];
   acknowledgedSpanCount = 0;
   /** The number of permanently rejected spans, by reason. */
-  readonly rejected = new Map<string, number>();
+  readonly rejectedSpanCounts = new Map<string, number>();
 
   constructor(options: SenderOptions) {
     this.#options = options;
@@ -105,7 +105,7 @@ export class SpanSender {
       const spanCount = this.#countSpans(request);
       // Bisect the request, so that one invalid span does not cause the others to be lost.
       const halves = runSync(splitTraces(request, request.length / 2));
-      if (spanCount <= 1) incrementCount(this.rejected, rejection, spanCount);
+      if (spanCount <= 1) incrementCount(this.rejectedSpanCounts, rejection, spanCount);
       else
         for (const part of halves.length > 1 ? halves : runSync(splitTraces(request, 1)))
           await this.#deliverExports([part]);
@@ -162,7 +162,7 @@ export class SpanSender {
     if (walkedExport === null) return;
     const { spanCount, spans, rejected } = walkedExport;
     this.acknowledgedSpanCount += spanCount + rejected.count - rejectedSpans;
-    if (rejectedSpans > 0) incrementCount(this.rejected, message.replace(/^span \d+: /, ''), rejectedSpans);
+    if (rejectedSpans > 0) incrementCount(this.rejectedSpanCounts, message.replace(/^span \d+: /, ''), rejectedSpans);
     for (let row = 0; row < spanCount && this.#traceIds.size < maxCountedTraces; row += 1) {
       const offset = spans.traceIdOffset[row] as number;
       this.#traceIds.add(Buffer.from(request.buffer, request.byteOffset + offset, 16).toString('latin1'));

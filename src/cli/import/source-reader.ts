@@ -5,7 +5,7 @@
  */
 import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
-import type { ListedTrace, TimeRangeMs, SourceAdapter } from './store-adapters.ts';
+import type { ListedTrace, SearchPeriod, SourceAdapter } from './source-adapters.ts';
 import type { InputRecord } from './read-records.ts';
 import { RequestRejectedError, type SourceClient } from './source-client.ts';
 
@@ -22,9 +22,9 @@ const maxSeenIds = 200_000;
 
 /** Returns the parts of `fullPeriod` that an interrupted import has not covered, newer part first. */
 export function getRemainingPeriods(
-  fullPeriod: TimeRangeMs,
-  importedPeriod: TimeRangeMs | null,
-): readonly TimeRangeMs[] {
+  fullPeriod: SearchPeriod,
+  importedPeriod: SearchPeriod | null,
+): readonly SearchPeriod[] {
   if (importedPeriod === null) return [fullPeriod];
   const periods = [
     { fromMs: Math.max(fullPeriod.fromMs, importedPeriod.toMs), toMs: fullPeriod.toMs },
@@ -56,7 +56,7 @@ export class SourceReader {
   /** Throws CommandError if the server is not a supported store. */
   static async open(client: SourceClient): Promise<SourceReader> {
     // Loaded on demand, because its schemas would slow the start of every other command.
-    const { detectSource } = await import('./store-adapters.ts');
+    const { detectSource } = await import('./source-adapters.ts');
     const gaps = new Set<string>();
     const adapter = await detectSource(client, (gap) => gaps.add(gap));
     if (adapter !== null) return new SourceReader(adapter, gaps);
@@ -71,7 +71,7 @@ export class SourceReader {
 
   /** Yields all traces of the period. Calls `onProgress` with the time back to which all traces have been yielded. */
   async *readTraces(
-    { fromMs, toMs }: TimeRangeMs,
+    { fromMs, toMs }: SearchPeriod,
     onProgress: (yieldedBackToMs: number) => Promise<void>,
   ): AsyncGenerator<InputRecord, void, undefined> {
     const services = await this.#adapter.listServices();
@@ -98,37 +98,43 @@ export class SourceReader {
    */
   async *#readPeriod(
     service: string | null,
-    period: TimeRangeMs,
+    period: SearchPeriod,
   ): AsyncGenerator<InputRecord, PeriodResult, undefined> {
     const { fromMs, toMs } = period;
     const { minPeriodMs, isPaginated } = this.#adapter;
     const isShortest = toMs - fromMs <= minPeriodMs;
     const { traces, limit } = await this.#search(service, period, isShortest);
     const ids = new Set(traces?.map(({ id }) => id));
-    const count = traces?.length ?? Infinity;
-    const mayBeTruncated = traces === null || (!isPaginated && (count >= limit || count > this.#maxCompleteCount));
+    const listedCount = traces?.length ?? Infinity;
+    const mayBeTruncated =
+      traces === null || (!isPaginated && (listedCount >= limit || listedCount > this.#maxCompleteCount));
     if (mayBeTruncated && !isShortest) {
       const middleMs = toMs - Math.max(minPeriodMs, Math.floor((toMs - fromMs) / 2 / minPeriodMs) * minPeriodMs);
       const newerHalf = yield* this.#readPeriod(service, { fromMs: middleMs, toMs });
       const olderHalf = yield* this.#readPeriod(service, { fromMs, toMs: middleMs });
       for (const id of newerHalf.ids.union(olderHalf.ids)) ids.add(id);
-      if (count < limit && ids.size > count && Math.max(newerHalf.count, olderHalf.count) <= count)
-        this.#maxLimit = Math.min(this.#maxLimit, count);
-      else if (count < limit && Math.max(newerHalf.count, olderHalf.count) < count) this.#maxCompleteCount = count;
-    } else if (mayBeTruncated && count >= limit) {
+      if (
+        listedCount < limit &&
+        ids.size > listedCount &&
+        Math.max(newerHalf.listedCount, olderHalf.listedCount) <= listedCount
+      )
+        this.#maxLimit = Math.min(this.#maxLimit, listedCount);
+      else if (listedCount < limit && Math.max(newerHalf.listedCount, olderHalf.listedCount) < listedCount)
+        this.#maxCompleteCount = listedCount;
+    } else if (mayBeTruncated && listedCount >= limit) {
       const serviceSuffix = service === null ? '' : ` of ${service}`;
       this.gaps.add(
         `returns only ${limit} traces${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`,
       );
     }
     yield* this.#readUnseenTraces(traces ?? []);
-    return { count, ids };
+    return { listedCount, ids };
   }
 
   /** `traces` is null if the store rejected the search, and a shorter period may succeed. */
   async #search(
     service: string | null,
-    period: TimeRangeMs,
+    period: SearchPeriod,
     isShortest: boolean,
   ): Promise<{ readonly traces: readonly ListedTrace[] | null; readonly limit: number }> {
     const limit = Math.min(isShortest ? shortestPeriodLimit : defaultLimit, this.#maxLimit);
@@ -177,6 +183,6 @@ export class SourceReader {
 
 interface PeriodResult {
   /** Infinity if the search was rejected. */
-  readonly count: number;
+  readonly listedCount: number;
   readonly ids: ReadonlySet<string>;
 }

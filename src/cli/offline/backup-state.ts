@@ -18,7 +18,7 @@ export interface BackupStateOptions {
   readonly files: readonly BackupFile[];
   /** The entries after `base`, up to and including `endIndex`, are restored. */
   readonly base: BaseRecord;
-  readonly end: LogIndex;
+  readonly endIndex: LogIndex;
   /** The entries in the backup's `archive` file. */
   readonly journal: readonly Entry[];
   readonly deletions: DeletionList | null;
@@ -50,8 +50,8 @@ export class BackupStateCollector {
    * reported by `archive.hasAllHolds` instead.
    */
   async finish(): Promise<CarriedState & { readonly losses: readonly string[] }> {
-    const { base, end, deletions: deletionList } = this.#options;
-    await this.#scanFiles(({ last }) => last > end);
+    const { base, endIndex, deletions: deletionList } = this.#options;
+    await this.#scanFiles(({ last }) => last > endIndex);
     let archive = await this.#readArchive();
     const tombstonedThrough = base.facts?.erased?.newest.index ?? 0;
     const hasTrimmedTombstones =
@@ -66,7 +66,7 @@ export class BackupStateCollector {
       deletionList ?? { clusterId: base.clusterId, atMs: 0, parts: [] },
       tombstones,
     );
-    const needsNewJournal = (deletionList?.parts.length ?? 0) > 0 || tombstones.some(({ index }) => index > end);
+    const needsNewJournal = (deletionList?.parts.length ?? 0) > 0 || tombstones.some(({ index }) => index > endIndex);
     if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournalMessage);
     return {
       archive: archive && { ...archive, holds: dropHoldsOnDeletedTraces(archive.holds, parts) },
@@ -90,13 +90,13 @@ export class BackupStateCollector {
   }
 
   #readArchive(): Promise<InheritedArchive | null> {
-    const { base, end } = this.#options;
+    const { base, endIndex } = this.#options;
     const baseArchiveState = base.facts?.archive;
     const states = [
       ...[...this.#archiveEntries.values()].map(toArchiveState),
       ...(baseArchiveState === undefined ? [] : [baseArchiveState]),
     ];
     const findEntry: EntryFinder = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
-    return readInheritedArchive(states, { base: base.position.index, end }, findEntry);
+    return readInheritedArchive(states, { base: base.position.index, end: endIndex }, findEntry);
   }
 }

@@ -17,7 +17,7 @@ export interface ExportOptions {
   /** Sends an ExportTraceServiceRequest, and resolves once it is acknowledged. */
   readonly send: (request: Uint8Array) => Promise<void>;
   /** Called after each block. */
-  readonly progress: (index: LogIndex, last: LogIndex) => void;
+  readonly onProgress: (index: LogIndex, last: LogIndex) => void;
 }
 
 export interface ExportedLog {
@@ -27,7 +27,7 @@ export interface ExportedLog {
   readonly corruptBlocks: readonly string[];
 }
 
-export async function exportLocalLog({ platform, send, progress }: ExportOptions): Promise<ExportedLog> {
+export async function exportLocalLog({ platform, send, onProgress }: ExportOptions): Promise<ExportedLog> {
   const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStoreNames.log));
   const corruptBlocks: string[] = [];
   let [spanCount, blockCount] = [0, 0];
@@ -43,7 +43,7 @@ export async function exportLocalLog({ platform, send, progress }: ExportOptions
         if (!(error instanceof CorruptionError)) throw error;
         corruptBlocks.push(error.message);
       }
-      progress(asIndex(index), last.index);
+      onProgress(asIndex(index), last.index);
     }
     return { spans: spanCount, blocks: blockCount, corruptBlocks };
   } finally {

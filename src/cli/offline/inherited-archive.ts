@@ -18,7 +18,7 @@ import {
 import type { TombstoneRecord } from '../../store/log/tombstone-record.ts';
 import { findMissingHolds } from '../../store/log/hold-list.ts';
 import { type EntryFinder, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
-import type { RecoveryEntryBuilder } from './appended-entries.ts';
+import type { RecoveryEntryBuilder } from './recovery-entry-builder.ts';
 
 export interface InheritedArchive extends Pick<ArchiveState, 'to' | 'holdsBack'> {
   /** The journal as of the end of the log, or null if not even its newest entry is available. */

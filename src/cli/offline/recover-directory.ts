@@ -41,7 +41,7 @@ import { encodeEntry, getPosition } from '../../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
 import { toStoredMetadata } from '../../store/log/log-metadata.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/log-keys.ts';
-import { RecoveryEntryBuilder } from './appended-entries.ts';
+import { RecoveryEntryBuilder } from './recovery-entry-builder.ts';
 import { type CarriedState, readComplianceState } from './compliance-state.ts';
 import { appendInheritedArchive } from './inherited-archive.ts';
 import { openVerifiedLog, type RecoverySource, requireBase, buildRecoverySource } from './recovery-source.ts';

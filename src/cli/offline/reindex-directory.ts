@@ -19,7 +19,7 @@ import { readStoredHardState } from './stored-state.ts';
 
 export interface ReindexOptions {
   readonly platform: Platform;
-  readonly progress?: (index: LogIndex, last: LogIndex) => void;
+  readonly onProgress?: (index: LogIndex, last: LogIndex) => void;
   /** Checked between batches. */
   readonly shouldStop: () => boolean;
   /** The maximum number of entries in a batch. */
@@ -67,7 +67,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
 async function replayLog(
   log: BlockLog,
   { incarnation, commit }: HardState,
-  { platform, progress, shouldStop, batchSize = Infinity }: ReindexOptions,
+  { platform, onProgress, shouldStop, batchSize = Infinity }: ReindexOptions,
 ): Promise<ReindexResult> {
   const { disk, clock, executor, codec } = platform;
   if (log.base === null) throw new Error('this data directory has no log, so there is nothing to index');
@@ -92,7 +92,7 @@ async function replayLog(
         traceIndex.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
       await traceIndex.maybeFlush();
-      progress?.(traceIndex.applied, last);
+      onProgress?.(traceIndex.applied, last);
       await executor.nextTurn();
     }
     return { indexedTo: traceIndex.applied, last };

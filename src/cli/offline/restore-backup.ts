@@ -40,7 +40,7 @@ export interface RestoreOptions {
   /** Restores even if legal holds may be missing. */
   readonly acceptLoss?: boolean;
   /** Called after each write. */
-  readonly progress?: (index: LogIndex, last: LogIndex) => void;
+  readonly onProgress?: (index: LogIndex, last: LogIndex) => void;
 }
 
 export interface RestoreResult extends RecoveryResult, CarriedState {
@@ -58,8 +58,8 @@ const missingHoldsMessage = 'the backup lacks the list of legal holds, so held t
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
   const { platform, node, files, journal = [], deletions = null, acceptLoss = false } = options;
   const range = await findRestoreRange(options);
-  const { base, end } = range;
-  const stateCollector = new BackupStateCollector({ files, base, end: end.index, journal, deletions });
+  const { base, endEntry } = range;
+  const stateCollector = new BackupStateCollector({ files, base, endIndex: endEntry.index, journal, deletions });
   const { level: formatLevel, modeEpoch } = await writeLog(options, range, stateCollector);
   const carriedState = await stateCollector.finish();
   const isMissingHolds = carriedState.archive?.hasAllHolds === false;
@@ -72,10 +72,10 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   await hardState.write({
     clusterId: base.clusterId,
     incarnation,
-    term: end.term,
+    term: endEntry.term,
     vote: null,
-    promised: getPosition(end),
-    commit: end.index,
+    promised: getPosition(endEntry),
+    commit: endEntry.index,
     modeEpoch,
     own: null,
     configuration: {
@@ -89,7 +89,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   // `recoverDirectory` reads and verifies the whole log once more.
   const expected = {
     directory: 'the restored directory',
-    end: getPosition(end),
+    end: getPosition(endEntry),
     clusterId: base.clusterId,
     localBlockCount: 0,
   };
@@ -100,13 +100,13 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     ...carriedState,
     losses,
     first: (base.position.index + 1) as LogIndex,
-    endTimeMs: end.timeMs,
+    endTimeMs: endEntry.timeMs,
   };
 }
 
 interface RestoreRange {
   readonly base: BaseRecord;
-  readonly end: Entry;
+  readonly endEntry: Entry;
 }
 
 const isAtOrBefore = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
@@ -121,7 +121,7 @@ async function findRestoreRange({ files, until }: RestoreOptions): Promise<Resto
   const [firstIndex, lastIndex] = [files[0]?.first ?? 0, files.at(-1)?.last ?? 0];
   if (until !== null && 'index' in until && until.index > lastIndex)
     throw new Error(`the backup ends with entry ${lastIndex}: give that one, or an earlier one, to --until`);
-  let end: Entry | null = null;
+  let endEntry: Entry | null = null;
   let base: BaseRecord | null = null;
   let clusterId: string | null = null;
   for (const [fileIndex, file] of [...files.entries()].toReversed()) {
@@ -134,25 +134,25 @@ async function findRestoreRange({ files, until }: RestoreOptions): Promise<Resto
       if (entry.kind === 'trim') trimEntry = entry;
     }
     if (lastEntry === null) continue;
-    end ??= lastEntry;
+    endEntry ??= lastEntry;
     clusterId ??= openedFile.base.clusterId;
     base = { ...openedFile.base, clusterId };
     if (trimEntry === null) continue;
     const trimmedBase = decodeTrim(trimEntry.payload);
     // This base is usable only if the backup has all entries after it, because older files may have been deleted.
-    if (trimmedBase.position.index + 1 >= firstIndex) return { base: { ...trimmedBase, clusterId }, end };
+    if (trimmedBase.position.index + 1 >= firstIndex) return { base: { ...trimmedBase, clusterId }, endEntry };
   }
-  if (end === null || base === null)
+  if (endEntry === null || base === null)
     throw new Error(
       `the backup begins with entry ${firstIndex}, which was written after --until: give a later --until`,
     );
-  return { base, end };
+  return { base, endEntry };
 }
 
 /** Writes the entries first and the base last, because the log is not valid without a base. */
 async function writeLog(
-  { platform: { disk }, files, progress, deletions = null }: RestoreOptions,
-  { base: backupBase, end }: RestoreRange,
+  { platform: { disk }, files, onProgress, deletions = null }: RestoreOptions,
+  { base: backupBase, endEntry }: RestoreRange,
   stateCollector: BackupStateCollector,
 ): Promise<{ level: number; modeEpoch: number }> {
   const hasDeletionList = deletions !== null && deletions.parts.length > 0;
@@ -178,17 +178,17 @@ async function writeLog(
   };
   try {
     for (const [fileIndex, file] of files.entries()) {
-      if (file.last <= base.position.index || file.first > end.index) continue;
+      if (file.last <= base.position.index || file.first > endEntry.index) continue;
       for await (const entry of (await openBackupFile(file, files[fileIndex - 1] ?? null)).entries) {
         if (entry.index <= base.position.index) continue;
-        if (entry.index > end.index) break;
+        if (entry.index > endEntry.index) break;
         metadata.apply(entry);
         formatLevel = Math.max(formatLevel, getRequiredFormatLevel(entry));
         stateCollector.add(entry);
         stageEntry(entry);
         if (batchBytes < limits.logBatchBytesMax) continue;
         await flush();
-        progress?.(entry.index, end.index);
+        onProgress?.(entry.index, endEntry.index);
       }
     }
     batch.push({ type: 'put', key: baseKey, value: encodeBaseRecord(base) });

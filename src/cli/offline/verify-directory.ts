@@ -32,7 +32,7 @@ export interface VerifyOptions {
   readonly codec: Codec;
   readonly onFinding: (finding: Finding) => void;
   /** Called after each entry of the log. */
-  readonly progress?: (index: LogIndex, last: LogIndex) => void;
+  readonly onProgress?: (index: LogIndex, last: LogIndex) => void;
 }
 
 /** A summary of what was checked. The fields are keys of `quorate verify --json`. */
@@ -175,7 +175,7 @@ async function checkEntries(
     tombstones,
     codec,
     onFinding,
-    progress,
+    onProgress,
   }: VerifyOptions & { readonly node: StoredNode; readonly tombstones: TombstoneTable },
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
@@ -196,7 +196,7 @@ async function checkEntries(
     if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
     const isComparable = !isPurging || entry?.rewritten === undefined;
     await indexVerifier?.addEntry(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
-    progress?.(entryIndex, log.last);
+    onProgress?.(entryIndex, log.last);
   }
   if (state === null) {
     onFinding({ part: 'hard state', where: 'the file', what: 'it is empty, although there is a log' });

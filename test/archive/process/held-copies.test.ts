@@ -7,7 +7,7 @@ import { copyHeldTraces, removeOrphanedCopies } from '../../../src/archive/proce
 import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { type BlockEntry, writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
 import { readTraceFromFile } from '../../../src/archive/process/parquet/read-trace.ts';
-import { VerifyingReader } from '../../../src/archive/process/object-store/verified-files.ts';
+import { VerifyingReader } from '../../../src/archive/process/object-store/verifying-reader.ts';
 import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';

@@ -51,16 +51,17 @@ const takeOver = (): Promise<void> => control.fence({ cluster: successor, from: 
 
 beforeEach(async () => {
   rmSync(location, { recursive: true, force: true });
-  claim = { cluster: previous, isNew: true, newest: null, epochs: [epoch] };
+  claim = { cluster: previous, isNew: true, newestFileName: null, epochs: [epoch] };
   file = (await write(4))[0] as ArchivedFile;
-  claim = { ...claim, isNew: false, newest: file.name };
+  claim = { ...claim, isNew: false, newestFileName: file.name };
 });
 
 describe('a fenced cluster changes nothing', () => {
   const changes: Record<string, () => Promise<unknown>> = {
     write: () => write(10),
     purge: () => worker.purge({ file, traceIds: Buffer.from(traceIds[0], 'hex'), cleanTo: asIndex(20) }),
-    sweep: () => worker.sweep({ epoch, to: asIndex(99), newest: asIndex(99), names: new Set() }),
+    sweep: () =>
+      worker.sweep({ epoch, archivedThrough: asIndex(99), latestEntryIndex: asIndex(99), liveNames: new Set() }),
     copyTraces: () => worker.copyTraces(file, traceIds),
     remove: () => worker.remove([file], null),
     removeRanges: () => worker.removeRanges([{ epoch, first: file.first, last: file.last }]),

@@ -55,7 +55,12 @@ test('rewrites a file under a new name, and the sweep deletes the old one', asyn
   expect(await worker.hasFiles(purged === undefined ? [] : [purged])).toBe(true);
   expect(readdirSync(join(location, 'unfinished'))).toEqual([]);
 
-  const sweep = { epoch: '687f40c2', to: asIndex(9), newest: asIndex(21), names: new Set([purged?.name ?? '']) };
+  const sweep = {
+    epoch: '687f40c2',
+    archivedThrough: asIndex(9),
+    latestEntryIndex: asIndex(21),
+    liveNames: new Set([purged?.name ?? '']),
+  };
   // The sweep keeps files of a later range, files of another cluster, and files that the next entry may record.
   const keptNames = [file.name.replace('009', '019'), file.name.replace('687f', '787f'), `${file.name}-c000000000021`];
   for (const name of keptNames) writeFileSync(join(location, `spans/${name}.parquet`), 'x');
@@ -112,7 +117,12 @@ test('the sweep deletes a late copy of a held trace, unless a recorded file cont
   const listHeldCopies = (): string[] => listFiles().filter((name) => name.includes('keep=hold'));
   const before = listHeldCopies();
   expect(before).toHaveLength(4);
-  const sweep = { epoch: range.epoch, to: range.last, newest: asIndex(50), names: new Set([recorded.name]) };
+  const sweep = {
+    epoch: range.epoch,
+    archivedThrough: range.last,
+    latestEntryIndex: asIndex(50),
+    liveNames: new Set([recorded.name]),
+  };
   await worker.sweep(sweep, [recorded]);
   const secondCopy = before.filter((name) => name.includes(toTraceId(2).toString('hex')));
   expect(listHeldCopies()).toEqual(secondCopy);
@@ -128,13 +138,18 @@ test('the sweep deletes stale temporary files, and recent ones only when it comp
   const tempDirectory = join(location, 'unfinished');
   for (const name of ['quorate-draft-left', 'quorate-draft-new']) writeFileSync(join(tempDirectory, name), 'user1');
   utimesSync(join(tempDirectory, 'quorate-draft-left'), 0, 0);
-  await worker.sweep({ epoch: '687f40c2', to: asIndex(0), newest: asIndex(0), names: new Set() });
+  await worker.sweep({
+    epoch: '687f40c2',
+    archivedThrough: asIndex(0),
+    latestEntryIndex: asIndex(0),
+    liveNames: new Set(),
+  });
   expect(readdirSync(tempDirectory)).toEqual(['quorate-draft-new']);
   await worker.sweep({
     epoch: '687f40c2',
-    to: asIndex(0),
-    newest: asIndex(0),
-    names: new Set(),
+    archivedThrough: asIndex(0),
+    latestEntryIndex: asIndex(0),
+    liveNames: new Set(),
     completesDeletion: true,
   });
   expect(readdirSync(tempDirectory)).toEqual([]);

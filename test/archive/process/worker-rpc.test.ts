@@ -5,7 +5,7 @@ import type { Script } from './scripted-worker.ts';
 
 const client = new WorkerClient<Script, string>({
   entryPoint: new URL('scripted-worker.ts', import.meta.url),
-  args: () => [],
+  getArgs: () => [],
   nodeFlags: [],
   toRequestError: (code, message) => new QuorateError(code, message),
   toExitError: (reason) => new Error(`exited: ${reason}`),

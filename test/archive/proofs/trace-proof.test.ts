@@ -8,7 +8,7 @@ import { purgeFile } from '../../../src/archive/process/purge-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
 import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
-import { VerifyingReader } from '../../../src/archive/process/object-store/verified-files.ts';
+import { VerifyingReader } from '../../../src/archive/process/object-store/verifying-reader.ts';
 import {
   initialChainHash,
   extendChainHash,
@@ -29,7 +29,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from '../process/block-fixtures.ts';
 
 const store = openObjectStore(createTestDirectory('trace-proofs', afterAll));
-const files = new FileReader({ files: new VerifyingReader(store), duckdb: null, scratchDirectory: '' });
+const files = new FileReader({ verifyingReader: new VerifyingReader(store), duckdb: null, scratchDirectory: '' });
 const reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'> = {
   locateTrace: async (traceId, candidates) => {
     const locations = candidates.map(async (file) => {

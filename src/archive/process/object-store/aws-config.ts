@@ -7,7 +7,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 export interface AwsConfig {
   readonly profileName: string;
   /** The paths of the profile files, if environment variables override them. */
-  readonly files: { readonly filepath?: string; readonly configFilepath?: string };
+  readonly profilePaths: { readonly filepath?: string; readonly configFilepath?: string };
   readonly getEnv: (name: string) => string | undefined;
   /** A nested setting has a dot in its name: `s3.addressing_style`. */
   readonly getProfileSetting: (name: string) => string | undefined;
@@ -30,17 +30,17 @@ export async function loadAwsConfig(environment: Environment): Promise<AwsConfig
   const getEnv = (name: string): string | undefined => normalizeValue(environment[name]);
   const profileName = getEnv('AWS_PROFILE') ?? 'default';
   const [filepath, configFilepath] = [getEnv('AWS_SHARED_CREDENTIALS_FILE'), getEnv('AWS_CONFIG_FILE')];
-  const files = {
+  const profilePaths = {
     ...(filepath !== undefined && { filepath }),
     ...(configFilepath !== undefined && { configFilepath }),
   };
-  const { configFile, credentialsFile } = await loadSharedConfigFiles({ ignoreCache: true, ...files });
+  const { configFile, credentialsFile } = await loadSharedConfigFiles({ ignoreCache: true, ...profilePaths });
   const settings = { ...configFile[profileName], ...credentialsFile[profileName] };
   const getProfileSetting = (name: string): string | undefined => normalizeValue(settings[name]);
   const servicesSection = configFile[`services.${getProfileSetting('services')}`];
   return {
     profileName,
-    files,
+    profilePaths,
     getEnv,
     getProfileSetting,
     getServiceSetting: (name) => normalizeValue(servicesSection?.[name]),

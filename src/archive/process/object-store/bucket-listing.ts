@@ -17,7 +17,7 @@ export interface ObjectVersion {
 export interface ListingPage<Item> {
   readonly items: readonly Item[];
   /** The parameters that request the next page, or null on the last page. */
-  readonly next: ListingQuery | null;
+  readonly nextPageQuery: ListingQuery | null;
 }
 
 /** `storeName` identifies the archive in errors. */
@@ -29,7 +29,7 @@ export function parseObjectPage(xml: string, storeName: string): ListingPage<Sto
   }));
   const next = readQueryParameters(xml, { 'continuation-token': 'NextContinuationToken' }, { marker: 'NextMarker' });
   if (next === null && isTruncated(xml)) throw createMissingMarkerError(storeName);
-  return { items, next: readText(xml, 'IsTruncated') === 'false' ? null : next };
+  return { items, nextPageQuery: readText(xml, 'IsTruncated') === 'false' ? null : next };
 }
 
 export function parseVersionPage(xml: string, storeName: string): ListingPage<ObjectVersion> {
@@ -37,7 +37,7 @@ export function parseVersionPage(xml: string, storeName: string): ListingPage<Ob
   const readVersions = (name: string): ObjectVersion[] =>
     readElements(xml, name).map((entry) => ({
       key: readText(entry, 'Key'),
-      selector: readQueryParameters(entry, { versionId: 'VersionId' }, { generation: 'Generation' }),
+      versionQuery: readQueryParameters(entry, { versionId: 'VersionId' }, { generation: 'Generation' }),
       isDeleteMarker: name === 'DeleteMarker',
     }));
   const contents = readVersions('Contents');
@@ -48,14 +48,14 @@ export function parseVersionPage(xml: string, storeName: string): ListingPage<Ob
   ];
   // A store without versioning ignores `?versions` and lists its current objects.
   const isPlainListing = items.length === 0 && contents.length > 0;
-  if (isPlainListing || !isTruncated(xml)) return { items, next: null };
-  const next = readQueryParameters(
+  if (isPlainListing || !isTruncated(xml)) return { items, nextPageQuery: null };
+  const nextPageQuery = readQueryParameters(
     xml,
     { 'key-marker': 'NextKeyMarker', 'version-id-marker': 'NextVersionIdMarker' },
     { marker: 'NextMarker', 'generation-marker': 'NextGenerationMarker' },
   );
-  if (next === null) throw createMissingMarkerError(storeName);
-  return { items, next };
+  if (nextPageQuery === null) throw createMissingMarkerError(storeName);
+  return { items, nextPageQuery };
 }
 
 /** Follows the markers through all pages. `fetchPage` returns null to end the listing. */
@@ -71,7 +71,7 @@ export async function* listAllPages<Item>(
     seenMarkers.add(marker);
     const page: ListingPage<Item> | null = await fetchPage(cursor);
     yield* page?.items ?? [];
-    cursor = page?.next ?? null;
+    cursor = page?.nextPageQuery ?? null;
   }
 }
 

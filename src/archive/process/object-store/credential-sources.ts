@@ -26,7 +26,7 @@ export interface CredentialSourceContext {
 
 export interface CredentialSource {
   readonly name: string;
-  /** Rejects with UnreachableError, because no object of the bucket can be used without credentials. */
+  /** Rejects with StoreUnreachableError, because no object of the bucket can be used without credentials. */
   readonly load: () => Promise<Credentials>;
 }
 
@@ -36,7 +36,7 @@ type CredentialLoader = (context: CredentialSourceContext, secrets: string[]) =>
 const requestTimeoutMs = 10_000;
 const profileSourceSettings = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url', 'login_session'];
 
-/** Throws UnreachableError if no source is configured, and instance metadata is disabled. */
+/** Throws StoreUnreachableError if no source is configured, and instance metadata is disabled. */
 export function findCredentialSource(context: CredentialSourceContext): CredentialSource {
   const { location, config } = context;
   const { getEnv, getProfileSetting, profileName } = config;
@@ -89,13 +89,13 @@ async function readToken(path: string, secrets: string[]): Promise<string> {
 
 const loadFromProfile: CredentialLoader = async (context) => {
   const { fromIni } = await import('@aws-sdk/credential-provider-ini');
-  const { profileName: profile, files } = context.config;
+  const { profileName: profile, profilePaths } = context.config;
   const clientConfig = buildClientConfig(context);
   // SSO has its own region, so the bucket's region is only a default.
   const callerClientConfig = { region: async () => clientConfig.region, requestHandler: clientConfig.requestHandler };
   return fromIni({
     profile,
-    ...files,
+    ...profilePaths,
     ignoreCache: true,
     clientConfig: { requestHandler: clientConfig.requestHandler },
   })({ callerClientConfig });

@@ -81,7 +81,7 @@ export async function claimStore(
   store: ObjectStore,
   claim: OwnershipMarker & Pick<OwnerClaim, 'isNew'> & Partial<OwnerClaim>,
 ): Promise<void> {
-  const { cluster, writer, isNew, newest: newestFileName = null, epochs = [getClusterEpoch(cluster)] } = claim;
+  const { cluster, writer, isNew, newestFileName = null, epochs = [getClusterEpoch(cluster)] } = claim;
   const marker = await readMarker(store);
   if (writer === 'nodes' && (await store.read(toFenceKey(getClusterEpoch(cluster)), 0, maxMarkerBytes)) !== null)
     throw new ObjectStoreError(

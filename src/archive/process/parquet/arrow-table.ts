@@ -98,7 +98,7 @@ const toArrowColumns = ({ spans, scopes, form, exact }: FileColumns): Column[] =
   ['ScopeName', toUtf8Data(scopes.name)],
   ['ScopeVersion', toUtf8Data(scopes.version)],
   ['SpanAttributes', toMapData(spans.attributes)],
-  ['Duration', toInt64Data(new BigInt64Array(spans.duration.times.buffer, 0, spans.length))],
+  ['Duration', toInt64Data(new BigInt64Array(spans.duration.valuesNs.buffer, 0, spans.length))],
   ['StatusCode', toUtf8Data(spans.statusCode)],
   ['StatusMessage', toUtf8Data(spans.statusMessage)],
   [

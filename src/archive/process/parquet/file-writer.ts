@@ -105,7 +105,7 @@ class TableBuilder {
   readonly #scopes = new ScopeColumns();
   readonly #formColumn = new ArrowStringColumn();
   readonly #rawBytesColumn = new ArrowStringColumn();
-  readonly #reader = new SpanColumnDecoder(this.#spans);
+  readonly #decoder = new SpanColumnDecoder(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
   constructor(leafBuilder: LeafBuilder | null) {
@@ -125,7 +125,7 @@ class TableBuilder {
   #buildTable(rows: readonly SpanRow[], scopes: readonly ScopeValues[]): Uint8Array {
     const spans = this.#spans;
     for (const column of [spans, this.#scopes, this.#formColumn, this.#rawBytesColumn]) column.clear();
-    const forms = rows.map(({ raw, start, end }) => this.#reader.read(raw, start, end));
+    const forms = rows.map(({ raw, start, end }) => this.#decoder.decode(raw, start, end));
     spans.sanitizeUtf8();
     for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
       const { keys, values } = column;
@@ -137,7 +137,7 @@ class TableBuilder {
     for (const [i, row] of rows.entries()) {
       this.#scopes.add(scopes[row.scope] as ScopeValues);
       this.#addFormOrRawBytes(row, i, forms[i] ?? null);
-      this.#recordStartTime(spans.start.times[i] as bigint);
+      this.#recordStartTime(spans.start.valuesNs[i] as bigint);
     }
     this.#scopes.resource.makeKeysUnique();
     return encodeArrowStream({ spans, scopes: this.#scopes, form: this.#formColumn, exact: this.#rawBytesColumn });

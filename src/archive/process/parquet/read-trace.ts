@@ -69,7 +69,7 @@ export async function readTraceFromFile(
   rowGroups: readonly number[],
 ): Promise<Uint8Array | null> {
   const cachedFile = new PreloadingFileBytes(file);
-  await cachedFile.load(Math.max(0, file.byteLength - tailBytes), file.byteLength);
+  await cachedFile.preload(Math.max(0, file.byteLength - tailBytes), file.byteLength);
   const metadata = disableMapDecoding(await parquetMetadataAsync(cachedFile));
   const hexTraceId = Buffer.from(Buffer.from(traceId).toString('hex'));
   const builder = new TracesDataBuilder();
@@ -78,7 +78,7 @@ export async function readTraceFromFile(
       .slice(0, group)
       .reduce((sum, { num_rows: rowCount }) => sum + Number(rowCount), 0);
     const rowEnd = rowStart + Number(metadata.row_groups[group]?.num_rows ?? 0);
-    await cachedFile.load(...getRowGroupRange(metadata, group));
+    await cachedFile.preload(...getRowGroupRange(metadata, group));
     const options = { file: cachedFile, metadata, compressors, parsers, utf8: false, useOffsetIndex: true };
     const ids = await parquetReadObjects({ ...options, columns: ['TraceId'], rowStart, rowEnd });
     const isTraceRow = ({ TraceId: rowTraceId }: Record<string, unknown>): boolean =>
@@ -178,7 +178,7 @@ class PreloadingFileBytes implements FileBytes {
   }
 
   /** Preloads a range. Two ranges are cached: the file's tail, and the most recent row group. */
-  async load(start: number, end: number): Promise<void> {
+  async preload(start: number, end: number): Promise<void> {
     const range = { start, bytes: await this.slice(start, end) };
     if (end === this.byteLength) this.#tailRange = range;
     else this.#rowGroupRange = range;

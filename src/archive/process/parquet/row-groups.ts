@@ -43,12 +43,12 @@ class RowGroupBuilder {
     this.#fields = fields;
   }
 
-  get length(): number {
+  get rowCount(): number {
     return this.#rows.length;
   }
 
   /** The total size of the spans and of their distinct scopes. */
-  get bytes(): number {
+  get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
@@ -148,13 +148,13 @@ export async function* buildRowGroups(
     for (const { raw, start, end, scope, scopes } of batch) {
       scopeIndexes[scope] ??= group.internScope(getScope(scopes, scope));
       group.add(raw, start, end, scopeIndexes[scope]);
-      if (group.length < maxGroupSpans && group.bytes < maxGroupBytes) continue;
+      if (group.rowCount < maxGroupSpans && group.sizeBytes < maxGroupBytes) continue;
       yield group.finish();
       group = new RowGroupBuilder(fields);
       scopeIndexes = [];
     }
   }
-  if (group.length > 0) yield group.finish();
+  if (group.rowCount > 0) yield group.finish();
 }
 
 export interface BlockSpanOptions {

@@ -90,7 +90,7 @@ export class SpanColumnDecoder {
    * Adds the span in bytes[start, end) to the columns. Returns its form, or null if the span contains data that a form
    * cannot describe.
    */
-  read(bytes: Uint8Array, start: number, end: number): string | null {
+  decode(bytes: Uint8Array, start: number, end: number): string | null {
     if (this.#reader.bytes !== bytes) this.#reader = new WireReader(bytes);
     const [reader, columns] = [this.#reader, this.#columns];
     reader.offset = start;

@@ -14,16 +14,16 @@ const maxDurationNs = 2n ** 63n - 1n;
 
 /** A column of unsigned nanosecond values. */
 class TimeColumn {
-  times = new BigUint64Array(256);
+  valuesNs = new BigUint64Array(256);
   length = 0;
 
   add(ns: bigint): void {
-    if (this.length === this.times.length) {
+    if (this.length === this.valuesNs.length) {
       const grownValues = new BigUint64Array(2 * this.length);
-      grownValues.set(this.times);
-      this.times = grownValues;
+      grownValues.set(this.valuesNs);
+      this.valuesNs = grownValues;
     }
-    this.times[this.length] = ns;
+    this.valuesNs[this.length] = ns;
     this.length += 1;
   }
 
@@ -33,12 +33,12 @@ class TimeColumn {
 
   /** The values in microseconds, because Spark rejects nanoseconds. */
   get micros(): BigInt64Array<ArrayBuffer> {
-    return BigInt64Array.from(this.times.subarray(0, this.length), (ns) => ns / nsPerUs);
+    return BigInt64Array.from(this.valuesNs.subarray(0, this.length), (ns) => ns / nsPerUs);
   }
 
   /** The sub-microsecond remainders that `micros` drops. */
   get remainderNanos(): Int32Array<ArrayBuffer> {
-    return Int32Array.from(this.times.subarray(0, this.length), (ns) => Number(ns % nsPerUs));
+    return Int32Array.from(this.valuesNs.subarray(0, this.length), (ns) => Number(ns % nsPerUs));
   }
 }
 

@@ -84,11 +84,11 @@ export class SpanRebuilder {
       case 6:
         return this.#writeVarint(fieldNumber, parseEnum(kindNames, columns.kind, row));
       case 7:
-        return this.#writeTime(fieldNumber, columns.start.times[row] as bigint);
+        return this.#writeTime(fieldNumber, columns.start.valuesNs[row] as bigint);
       case 8:
         return this.#writeTime(
           fieldNumber,
-          (columns.start.times[row] as bigint) + (columns.duration.times[row] as bigint),
+          (columns.start.valuesNs[row] as bigint) + (columns.duration.valuesNs[row] as bigint),
         );
       case 15:
         return this.#writeStatus(statusLetters, columns, row);

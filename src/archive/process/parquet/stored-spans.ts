@@ -71,10 +71,10 @@ class StoredBatch {
       BigInt64Array,
       Int32Array,
     ];
-    columns.start.times = BigUint64Array.from(micros, (us, row) =>
+    columns.start.valuesNs = BigUint64Array.from(micros, (us, row) =>
       BigInt.asUintN(64, us * nsPerUs + BigInt(nanos[row] ?? 0)),
     );
-    columns.duration.times = BigUint64Array.from(this.#getColumn('Duration').values as BigInt64Array);
+    columns.duration.valuesNs = BigUint64Array.from(this.#getColumn('Duration').values as BigInt64Array);
   }
 
   #getColumn(name: string): Data {

@@ -26,8 +26,8 @@ export interface CertificateWithKey {
 }
 
 export interface ValidityPeriod {
-  readonly from: Date;
-  readonly to: Date;
+  readonly notBefore: Date;
+  readonly notAfter: Date;
 }
 
 export interface CertificateRequest {
@@ -46,13 +46,13 @@ const generateKeys = (): Promise<webcrypto.CryptoKeyPair> =>
 const exportPem = (key: webcrypto.CryptoKey): string =>
   KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString();
 
-export async function createAuthority({ from, to }: ValidityPeriod): Promise<CertificateWithKey> {
+export async function createAuthority({ notBefore, notAfter }: ValidityPeriod): Promise<CertificateWithKey> {
   const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
     name: [{ CN: ['Quorate CA'] }],
     keys,
-    notBefore: from,
-    notAfter: to,
+    notBefore,
+    notAfter,
     signingAlgorithm: algorithm,
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
@@ -76,8 +76,8 @@ export async function issueCertificate(
     issuer: issuer.subjectName,
     publicKey: keys.publicKey,
     signingKey: createPrivateKey(authority.key).toCryptoKey(algorithm, false, ['sign']),
-    notBefore: validity.from,
-    notAfter: validity.to,
+    notBefore: validity.notBefore,
+    notAfter: validity.notAfter,
     signingAlgorithm: algorithm,
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),

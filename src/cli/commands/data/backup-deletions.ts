@@ -101,7 +101,7 @@ export interface BackupPurgeOptions {
   readonly url: string;
   /** The last index through which the backup is known to be purged, as returned by `markBackupDirty`. */
   readonly purgedThrough: LogIndex | null;
-  readonly progress: (done: number, total: number) => void;
+  readonly onProgress: (done: number, total: number) => void;
 }
 
 /**
@@ -126,7 +126,7 @@ export async function purgeDiscontinuedBackup(directory: string, options: Backup
 async function purgeFiles(
   directory: string,
   fetchedList: DeletionList | null,
-  { purgedThrough, progress }: BackupPurgeOptions,
+  { purgedThrough, onProgress }: BackupPurgeOptions,
 ): Promise<number> {
   const existingList = await readBackupDeletions(directory);
   // The node may lack a deletion that the backup has, for example after a restore.
@@ -140,7 +140,7 @@ async function purgeFiles(
   let rewrittenFileCount = 0;
   let corruptionError: CorruptionError | null = null;
   for (const [index, file] of files.entries()) {
-    progress(index, files.length);
+    onProgress(index, files.length);
     if (!hasNewDeletions && purgedThrough !== null && file.last <= purgedThrough) continue;
     try {
       if (await purgeBackupFile(directory, purger, file, files[index - 1] ?? null)) rewrittenFileCount += 1;

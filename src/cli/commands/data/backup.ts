@@ -87,7 +87,7 @@ export const backupCommand = defineCommand({
     const bar = new ProgressBar();
     let [addedFileCount, bytes, endTimeMs, mode] = [0, 0, 0, ''];
     const onProgress = (done: number, total: number): void => bar.show('files', done, total);
-    const purgeOptions = { url, purgedThrough: await markBackupDirty(directory), progress: onProgress };
+    const purgeOptions = { url, purgedThrough: await markBackupDirty(directory), onProgress };
     // Operators keep a discontinued backup, so deleted traces must be purged from it, too.
     const purgeOnGap = async (failure: unknown): Promise<never> => {
       if (failure instanceof BackupGapError)
@@ -150,7 +150,7 @@ async function downloadNextFile(
       const { headers, bytes } = await downloadLogEntries(url, {
         afterIndex: previousRange?.last ?? null,
         file,
-        progress: onProgress,
+        onProgress,
         directory,
       });
       addedFile = {
@@ -187,14 +187,14 @@ async function downloadNextFile(
 interface DownloadOptions {
   readonly afterIndex: number | null;
   readonly file: FileHandle;
-  readonly progress: (bytes: number) => void;
+  readonly onProgress: (bytes: number) => void;
   readonly directory: string;
 }
 
 /** Streams the log entries that follow `afterIndex` into `file`. */
 async function downloadLogEntries(
   url: string,
-  { afterIndex, file, progress: onProgress, directory }: DownloadOptions,
+  { afterIndex, file, onProgress, directory }: DownloadOptions,
 ): Promise<{ headers: Headers; bytes: number }> {
   const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
   let [headers, bytes] = [new Headers(), 0];

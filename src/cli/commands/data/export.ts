@@ -26,7 +26,7 @@ export const exportSpans = defineCommand({
       exportLocalLog({
         platform: await openRealPlatform({ dataDir: path }),
         send: (request) => sendExport(url, request),
-        progress: (index, last) => bar.show('blocks', index, last),
+        onProgress: (index, last) => bar.show('blocks', index, last),
       }),
     ).finally(() => bar.clear());
     for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);

@@ -18,7 +18,7 @@ export const reindexCommand = defineCommand({
     const bar = new ProgressBar();
     const { indexedTo, last } = await reindexDirectory({
       platform: await openRealPlatform({ dataDir }),
-      progress: (index, end) => bar.show('entries', index, end),
+      onProgress: (index, end) => bar.show('entries', index, end),
       shouldStop: () => isInterrupted,
     }).finally(() => bar.clear());
     if (indexedTo < last) {

@@ -38,7 +38,7 @@ export const restoreCommand = defineCommand({
         deletions,
         journal,
         acceptLoss,
-        progress: (index, last) => bar.show('entries', index, last),
+        onProgress: (index, last) => bar.show('entries', index, last),
       }),
     ).finally(() => bar.clear());
     const { clusterId, first, lastRetained, endTimeMs, archive, losses } = restoreResult;

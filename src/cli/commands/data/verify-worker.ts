@@ -23,7 +23,7 @@ try {
     disk,
     codec,
     onFinding: (finding) => sendToParent({ kind: 'finding', finding }),
-    progress: (index, last) => {
+    onProgress: (index, last) => {
       if (index % entriesPerProgressMessage === 0) sendToParent({ kind: 'progress', index, last });
     },
   });

@@ -3,7 +3,7 @@ import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { toFilterKey, toSpansKey } from '../../../../src/archive/file-name.ts';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { removeFiles } from '../../../../src/archive/process/remove-files.ts';
-import { VerifyingReader } from '../../../../src/archive/process/object-store/verified-files.ts';
+import { VerifyingReader } from '../../../../src/archive/process/object-store/verifying-reader.ts';
 import type { ArchivedFile } from '../../../../src/store/log/archive-record.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { createErrorResponse, MockBucket, type MockRequest, type MockResponse } from './mock-bucket.ts';

@@ -30,7 +30,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
   );
   const keys = ['SpanAttributes', 'Events[1].Attributes'].map((column) => `array_to_string(map_keys(${column}), ' ')`);
   const sql = `SELECT ${[...keys, ...predicates].join(', ')} FROM '${path}'`;
-  expect(await runDuckDbQuery({ program: null, sql, directory, signal: new AbortController().signal })).toEqual([
+  expect(await runDuckDbQuery({ executablePath: null, sql, directory, signal: new AbortController().signal })).toEqual([
     ['"user user#3 user#2"', '"user user#2"', 'true', 'true', 'true', 'false'],
   ]);
 
@@ -45,7 +45,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
 
 test('an error of the bundled DuckDB is reported with its reason', async () => {
   const query = {
-    program: null,
+    executablePath: null,
     sql: 'SELECT no_such_column',
     directory: createTestDirectory('duckdb'),
     signal: new AbortController().signal,

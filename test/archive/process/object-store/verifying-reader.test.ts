@@ -16,7 +16,7 @@ import { FileReader } from '../../../../src/archive/process/file-reader.ts';
 import { writeParquetFile, type WrittenFile } from '../../../../src/archive/process/parquet/file-writer.ts';
 import { copyHeldTraces } from '../../../../src/archive/process/held-copies.ts';
 import { storeFile, writeRangeFiles } from '../../../../src/archive/process/range-writer.ts';
-import { type RecordedObject, VerifyingReader } from '../../../../src/archive/process/object-store/verified-files.ts';
+import { type RecordedObject, VerifyingReader } from '../../../../src/archive/process/object-store/verifying-reader.ts';
 import { fullSha256 } from '../../../../src/platform/digest.ts';
 import { realCodec } from '../../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../../src/raft/types.ts';
@@ -73,8 +73,8 @@ beforeEach(() => {
 
 const open = (digestDirectory?: string): VerifyingReader =>
   new VerifyingReader(store, { listener: (event) => events.push(event), ...(digestDirectory && { digestDirectory }) });
-const createReader = (files: VerifyingReader): FileReader =>
-  new FileReader({ files, duckdb, scratchDirectory: scratch });
+const createReader = (verifyingReader: VerifyingReader): FileReader =>
+  new FileReader({ verifyingReader, duckdb, scratchDirectory: scratch });
 const listReportedFaults = (): unknown[] =>
   events.flatMap((event) => (event.kind === 'checked' ? (event.fault ?? []) : []));
 const getStored = (key: string): Buffer => bucket.get(key) ?? Buffer.alloc(0);

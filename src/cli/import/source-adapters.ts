@@ -7,7 +7,7 @@ import { tryParseJson, type SourceClient } from './source-client.ts';
 import { tryWalkExport } from './to-otlp.ts';
 
 /** A time range in Unix milliseconds. */
-export interface TimeRangeMs {
+export interface SearchPeriod {
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -23,7 +23,7 @@ export interface SourceAdapter {
   /** Returns the services that must be searched separately. A null element stands for all services. */
   readonly listServices: () => Promise<readonly (string | null)[]>;
   /** Returns traces with spans in the period: at most `limit`, unless the store paginates. */
-  readonly search: (service: string | null, period: TimeRangeMs, limit: number) => Promise<readonly ListedTrace[]>;
+  readonly search: (service: string | null, period: SearchPeriod, limit: number) => Promise<readonly ListedTrace[]>;
   readonly isPaginated: boolean;
   /** The shortest period that can be searched. */
   readonly minPeriodMs: number;
