@@ -223,7 +223,7 @@ async function copyWindows(
       stats: original.stored.stats,
       times: { near: shift(original.times.near), far: shift(original.times.far) },
       summary: async (limiter) => {
-        const summary = await reader.summary({ number: windowNumber }, limiter);
+        const summary = await reader.readSummary({ number: windowNumber }, limiter);
         if (!shiftedSummaries.has(summary))
           for (const [position, block] of summary.blocks.entries())
             summary.blocks[position] = {

@@ -109,7 +109,7 @@ export const decodeAttributeValue = (bytes: Uint8Array, start: number, end: numb
   toAttributeValue(getObject(readObject(keyValue, new WireReader(bytes, start, end)), 'value'));
 
 /** Decodes the span message in bytes[start, end). Throws WireError if it is malformed. */
-export function readSpan(
+export function decodeSpanMessage(
   { resource, scope }: Pick<DecodedSpan, 'resource' | 'scope'>,
   bytes: Uint8Array,
   start: number,

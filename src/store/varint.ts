@@ -98,7 +98,7 @@ export class VarintReader {
     return !this.isValid || this.offset >= this.#bytes.length;
   }
 
-  next(): number {
+  readVarint(): number {
     let value = 0;
     for (let scale = 1; scale <= 0x1000_0000; scale *= 0x80) {
       const byte = this.#bytes[this.offset];
@@ -140,7 +140,7 @@ export class VarintReader {
           offset += 1;
         } else {
           this.offset = offset - 1;
-          value = this.next();
+          value = this.readVarint();
           ({ offset } = this);
         }
       }
@@ -166,15 +166,15 @@ export class VarintReader {
 
   /** Reads strings written by `ByteWriter.writeStrings`. */
   readStrings(): string[] {
-    const count = this.next();
+    const count = this.readVarint();
     const lengths: number[] = [];
-    while (lengths.length < count && this.isValid) lengths.push(this.next());
+    while (lengths.length < count && this.isValid) lengths.push(this.readVarint());
     return lengths.map((length) => Buffer.from(this.readBytes(length)).toString('utf8'));
   }
 
   /** Like `readStrings`, but leaves the strings encoded. */
   readStringColumn(): StringColumn {
-    const ends = this.readUint32Array(this.next());
+    const ends = this.readUint32Array(this.readVarint());
     let end = 0;
     for (let i = 0; i < ends.length; i += 1) {
       end += ends[i] as number;

@@ -94,7 +94,7 @@ function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[]): R
   const summary = new WindowSummary();
   const summarizer = new Summarizer();
   for (const { index, payload, timeMs } of entries)
-    summary.add(index, new BlockReader(payload, realCodec).summary(summarizer, timeMs));
+    summary.add(index, new BlockReader(payload, realCodec).getSummary(summarizer, timeMs));
   return {
     log: '',
     first: first.index,

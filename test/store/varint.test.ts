@@ -21,7 +21,7 @@ test('round-trips any sequence of values', () => {
       }
       const reader = new VarintReader(writer.bytes);
       for (const { kind, value } of items) {
-        if (kind === 'varint') expect(reader.next()).toBe(value);
+        if (kind === 'varint') expect(reader.readVarint()).toBe(value);
         else if (kind === 'byte') expect(reader.readByte()).toBe(value);
         else if (kind === 'put') expect(Buffer.compare(reader.readBytes(value.length), value)).toBe(0);
         else expect(reader.readStrings()).toEqual(value);
@@ -33,7 +33,7 @@ test('round-trips any sequence of values', () => {
 
 test('a reader reports truncated input', () => {
   for (const read of [
-    (reader: VarintReader) => reader.next(),
+    (reader: VarintReader) => reader.readVarint(),
     (reader: VarintReader) => reader.readByte() + reader.readByte(),
     (reader: VarintReader) => reader.readBytes(2),
     (reader: VarintReader) => reader.readStrings(),

@@ -134,7 +134,11 @@ class JsonExportDecoder {
     let hasNullDouble = false;
     /** Keyed by field number. */
     let diagnostics: Map<number, Diagnostic> | null = null;
-    for (let hasMore = reader.enterContainer(ascii.closeBrace); hasMore; hasMore = reader.next(ascii.closeBrace)) {
+    for (
+      let hasMore = reader.enterContainer(ascii.closeBrace);
+      hasMore;
+      hasMore = reader.consumeSeparator(ascii.closeBrace)
+    ) {
       const field = this.#readKey(message, previousField);
       if (field === null) {
         if (envelopeSchemas.has(message.schema)) ignoredKey ??= this.#formatIgnoredKey();
@@ -204,7 +208,7 @@ class JsonExportDecoder {
     for (
       let hasMore = reader.enterContainer(ascii.closeBracket);
       hasMore;
-      hasMore = reader.next(ascii.closeBracket), index += 1
+      hasMore = reader.consumeSeparator(ascii.closeBracket), index += 1
     ) {
       // An invalid element makes the whole list invalid, so the remaining elements are skipped.
       if (worstDiagnostic?.isError) {

@@ -111,7 +111,7 @@ export class JsonReader {
   }
 
   /** Consumes the comma or the closing byte after a member or element. Returns whether another one follows. */
-  next(closeByte: number): boolean {
+  consumeSeparator(closeByte: number): boolean {
     const byte = this.peek();
     if (byte !== ascii.comma && byte !== closeByte)
       throw this.#createSyntaxError(`"," or "${String.fromCharCode(closeByte)}"`);
@@ -183,7 +183,7 @@ export class JsonReader {
           continue;
         }
       } else this.#skipScalar(byte);
-      while (depth > 0 && !this.next(closeByte)) {
+      while (depth > 0 && !this.consumeSeparator(closeByte)) {
         depth -= 1;
         closeByte = this.#isObjectAt(depth) ? ascii.closeBrace : ascii.closeBracket;
       }

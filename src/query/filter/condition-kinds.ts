@@ -5,7 +5,7 @@
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { containsMessageText } from '../../otlp/agents/message-search.ts';
-import { decodeResourceAndScope, readSpan } from '../../otlp/read-trace.ts';
+import { decodeResourceAndScope, decodeSpanMessage } from '../../otlp/read-trace.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
 import { type AttributeRanges, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
@@ -155,7 +155,7 @@ export const conditionKinds: {
       requiredSubstring,
       matches: (bytes, { start, end }) =>
         fullTextMatcher.matches(span, bytes, start, end) &&
-        (speaker === undefined || containsMessageText(readSpan(emptyScope, bytes, start, end), text, speaker)),
+        (speaker === undefined || containsMessageText(decodeSpanMessage(emptyScope, bytes, start, end), text, speaker)),
     };
     return {
       format: () =>

@@ -1,5 +1,5 @@
 /** Decodes stored spans completely, for TraceQL conditions that have no native equivalent and for responses. */
-import { decodeResourceAndScope, readSpan, type DecodedSpan } from '../../otlp/read-trace.ts';
+import { decodeResourceAndScope, decodeSpanMessage, type DecodedSpan } from '../../otlp/read-trace.ts';
 import { WireReader } from '../../otlp/wire.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 
@@ -18,7 +18,7 @@ let lastDecoded: { readonly bytes: Uint8Array; readonly start: number; readonly 
 
 export function decodeStoredSpan({ scope, bytes, start, end }: EncodedSpan): DecodedSpan {
   if (lastDecoded !== null && lastDecoded.bytes === bytes && lastDecoded.start === start) return lastDecoded.span;
-  lastDecoded = { bytes, start, span: readSpan(decodeScopeCached(scope), bytes, start, end) };
+  lastDecoded = { bytes, start, span: decodeSpanMessage(decodeScopeCached(scope), bytes, start, end) };
   return lastDecoded.span;
 }
 
@@ -42,5 +42,5 @@ export function decodeShortFields(stored: EncodedSpan): DecodedSpan {
     if (reader.offset - fieldStart <= maxShortFieldBytes) shortFields.push(bytes.subarray(fieldStart, reader.offset));
   }
   const trimmed = Buffer.concat(shortFields);
-  return readSpan(decodeScopeCached(scope), trimmed, 0, trimmed.length);
+  return decodeSpanMessage(decodeScopeCached(scope), trimmed, 0, trimmed.length);
 }

@@ -144,7 +144,10 @@ export class BlockReader {
     const reader = new VarintReader(this.#getRawFrame(frame), frame.sliceBytes);
     const scopes = [];
     while (!reader.isAtEnd) {
-      scopes.push({ resourceBytes: reader.readBytes(reader.next()), scopeBytes: reader.readBytes(reader.next()) });
+      scopes.push({
+        resourceBytes: reader.readBytes(reader.readVarint()),
+        scopeBytes: reader.readBytes(reader.readVarint()),
+      });
     }
     if (!reader.isValid) this.#throwCorrupt('its parts are cut');
     this.#scopes = scopes;
@@ -211,7 +214,7 @@ export class BlockReader {
   }
 
   /** Returns the stored summary, or computes one from the spans with the entry time `timeMs` as its block time. */
-  summary(summarizer: Summarizer, timeMs: number): BlockSummary {
+  getSummary(summarizer: Summarizer, timeMs: number): BlockSummary {
     return this.storedSummary ?? this.summarize(summarizer, timeMs);
   }
 
@@ -300,7 +303,7 @@ export class BlockReader {
   #readLengths(section: Uint8Array): Uint32Array {
     const lengths = new Uint32Array(this.#fingerprints.byteLength / fingerprintBytes);
     const reader = new VarintReader(section);
-    for (let slice = 0; slice < lengths.length; slice += 1) lengths[slice] = reader.next();
+    for (let slice = 0; slice < lengths.length; slice += 1) lengths[slice] = reader.readVarint();
     if (!reader.isValid || reader.offset !== section.length)
       this.#throwCorrupt('its slice lengths do not match its list of traces');
     return lengths;

@@ -37,7 +37,7 @@ export function readIndexedBlock(
   const shouldSummarize = alwaysSummarize || reader.hasSummary || reader.frameCount === 1;
   return {
     fingerprints: reader.fingerprints(),
-    summary: shouldSummarize ? reader.summary(summarizer, entry.timeMs) : 'unknown',
+    summary: shouldSummarize ? reader.getSummary(summarizer, entry.timeMs) : 'unknown',
     exportList: reader.exportList,
   };
 }

@@ -80,12 +80,12 @@ export const getBucketsStart = (bucketsEnd: Uint32Array, row: number): number =>
 
 /** The inverse of `writeRollupColumns`. Check the result with `validateRollupColumns`. */
 export function readRollupColumns(reader: VarintReader, blockTimeMs: number): SummaryRollupColumns {
-  const deploymentCount = reader.next();
+  const deploymentCount = reader.readVarint();
   const [deploymentService, deploymentVersion] = [
     reader.readUint32Array(deploymentCount),
     reader.readUint32Array(deploymentCount),
   ];
-  const seriesCount = reader.next();
+  const seriesCount = reader.readVarint();
   const [deployment, operation, address] = [
     reader.readUint32Array(seriesCount),
     reader.readUint32Array(seriesCount),
@@ -96,7 +96,7 @@ export function readRollupColumns(reader: VarintReader, blockTimeMs: number): Su
     reader.readBytes(seriesCount),
     reader.readBytes(seriesCount),
   ];
-  const rowCount = reader.next();
+  const rowCount = reader.readVarint();
   const [series, minute] = [reader.readUint32Array(rowCount), reader.readUint32Array(rowCount)];
   const [longestLow, longestHigh, bucketsEnd] = [
     reader.readUint32Array(rowCount),

@@ -82,7 +82,7 @@ export function writeSeries(table: ByteWriter, source: SeriesSource): void {
 
 /** The inverse of `writeSeries`. */
 export function readSeries(reader: VarintReader): SeriesWithCounts {
-  const seriesCount = reader.next();
+  const seriesCount = reader.readVarint();
   const [service, operation] = [reader.readUint16Array(seriesCount), reader.readUint16Array(seriesCount)];
   const [bits, longest, frames] = [
     reader.readBytes(seriesCount),
@@ -95,6 +95,6 @@ export function readSeries(reader: VarintReader): SeriesWithCounts {
   const spanCounts = new Uint32Array(endBucket.length);
   for (let series = 0; series < endBucket.length && reader.isValid; series += 1)
     for (let bucket = firstBucket[series] as number; bucket < (endBucket[series] as number); bucket += 1)
-      spanCounts[series] = (spanCounts[series] as number) + reader.next();
+      spanCounts[series] = (spanCounts[series] as number) + reader.readVarint();
   return { series: { service, operation, bits, longest, frames }, countSpans: () => spanCounts };
 }

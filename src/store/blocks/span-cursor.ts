@@ -26,8 +26,8 @@ export class SpanCursor {
     if (this.end >= this.#slicesEnd) return false;
     const reader = this.#reader;
     reader.offset = this.end;
-    this.scope = reader.next();
-    const length = reader.next();
+    this.scope = reader.readVarint();
+    const length = reader.readVarint();
     this.start = reader.offset;
     this.end = this.start + length;
     if (!reader.isValid || this.end > this.#slicesEnd)

@@ -52,11 +52,11 @@ export function decodePostings(bytes: Uint8Array, bucket: number, firstIndex: Lo
     if (reader.offset + keyBytes > bytes.length) return null;
     const key = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
     reader.offset += keyBytes;
-    const count = reader.next();
+    const count = reader.readVarint();
     const indices: LogIndex[] = [];
     let index: number = firstIndex;
     for (let reference = 0; reference < count && reader.isValid; reference += 1) {
-      index += reader.next();
+      index += reader.readVarint();
       indices.push(asIndex(index));
     }
     postings.push({ fingerprint: (key * postingBucketCount + bucket) as Fingerprint, indices });
@@ -81,11 +81,11 @@ export function findPosting(
     if (reader.offset + keyBytes > bucketBytes.length) return null;
     const key = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
     reader.offset += keyBytes;
-    const count = reader.next();
+    const count = reader.readVarint();
     const indices: LogIndex[] = [];
     let index: number = firstIndex;
     for (let reference = 0; reference < count && reader.isValid; reference += 1) {
-      index += reader.next();
+      index += reader.readVarint();
       if (key === targetKey) indices.push(asIndex(index));
     }
     if (key === targetKey) result = indices;

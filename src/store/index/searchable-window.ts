@@ -105,7 +105,7 @@ export function toSearchableStoredWindows(
       hasAllRollups ? readIfPresent(window, () => summaries.readRollups(window, limiter)) : null;
     if (times === null) return { ...toUnsummarizedWindow(window), rollups, hour };
     const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
-      readIfPresent(window, () => summaries.summary(window, limiter));
+      readIfPresent(window, () => summaries.readSummary(window, limiter));
     const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
       readIfPresent(window, async () => {
         const filters = await summaries.readFilterShard(window, shard, limiter);

@@ -28,7 +28,7 @@ export interface SummaryBackfillOptions {
   /** A read of a corrupt entry waits for its repair. */
   readonly entries: Pick<BlockLog, 'readRange'>;
   /** Returns the log's base index. All entries through that index have expired. */
-  readonly base: () => LogIndex;
+  readonly getBaseIndex: () => LogIndex;
   readonly logger: Logger;
 }
 
@@ -100,12 +100,12 @@ export class SummaryBackfill {
   }
 
   async #summarizeWindow(window: WindowInfo): Promise<void> {
-    const { entries, platform, base, index } = this.#options;
+    const { entries, platform, getBaseIndex, index } = this.#options;
     const summary = new WindowSummary();
     const accumulator = new RollupAccumulator();
     for (let entryIndex = window.first; entryIndex <= window.last; entryIndex = asIndex(entryIndex + 1)) {
       if (this.#isStopped) return;
-      if (entryIndex <= base()) continue;
+      if (entryIndex <= getBaseIndex()) continue;
       const [entry] = await entries.readRange(entryIndex, entryIndex, 1);
       if (entry?.kind !== 'block') continue;
       const block = await loadBlockAggregates(entry, this.#summarizer, platform);

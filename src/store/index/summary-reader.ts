@@ -62,7 +62,7 @@ export class SummaryReader {
   }
 
   /** Returns the window's summary, without its Bloom filters. */
-  summary({ number }: WindowRef, limiter: Limiter): Promise<WindowSummary> {
+  readSummary({ number }: WindowRef, limiter: Limiter): Promise<WindowSummary> {
     return this.#summaries.get(number, limiter);
   }
 

@@ -82,7 +82,7 @@ export class TraceIndexer {
     this.#sleeper = new Sleeper(options.platform.clock);
     this.#appliedIndex = applied;
     this.#partialRollups = new PartialRollupCache(options);
-    this.#backfill = new SummaryBackfill({ ...options, index, base: () => this.#base.index });
+    this.#backfill = new SummaryBackfill({ ...options, index, getBaseIndex: () => this.#base.index });
   }
 
   /**

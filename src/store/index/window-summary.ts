@@ -239,8 +239,8 @@ export class WindowSummary {
   #readColumns(reader: VarintReader): void {
     this.labels.push(...readLabels(reader));
     this.names.push(...reader.readStrings());
-    const blockCount = reader.next();
-    const readVarint = (): number => reader.next();
+    const blockCount = reader.readVarint();
+    const readVarint = (): number => reader.readVarint();
     const readByte = (): number => reader.readByte();
     const readUint64 = (): number => reader.readUint64();
     /** Reads the lists of all blocks into one backing array, because a window has thousands of them. */
@@ -327,7 +327,7 @@ function writeLabels(writer: ByteWriter, labels: readonly SeriesLabels[]): void 
 function readLabels(reader: VarintReader): SeriesLabels[] {
   const services = reader.readStrings();
   const operations = reader.readStrings();
-  const serviceIds = readColumn(operations.length, reader, () => reader.next());
+  const serviceIds = readColumn(operations.length, reader, () => reader.readVarint());
   return operations.map((operation, i) => {
     const bits = reader.readByte();
     return {

@@ -47,7 +47,7 @@ test("keeps a service's overflow series as a candidate for any operation, but no
   const request = messageField(1, [resource, messageField(2, spanMessages)]);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   builder.add(request, walkExportSync(request, limits));
-  const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0);
+  const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).getSummary(new Summarizer(), 0);
   const window = new WindowSummary();
   window.add(asIndex(1), block);
   const overflowLabels = block.rollups?.labels.findLast((labels) => labels?.isOverflow === true) ?? null;

@@ -20,7 +20,7 @@ test('does not list the overflow series of a block with too many operations', as
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   builder.add(request, walkExportSync(request, limits));
   const summary = new WindowSummary();
-  summary.add(asIndex(1), new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0));
+  summary.add(asIndex(1), new BlockReader(builder.seal(1, 0, 2).payload, realCodec).getSummary(new Summarizer(), 0));
   const window = { times: summary, summary: async () => summary, hasDeletedSpans: async () => false };
   const options = { ...createTestView([]), windows: () => [window as unknown as ScanWindow] };
   const values = await listTagValues(

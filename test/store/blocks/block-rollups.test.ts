@@ -38,7 +38,7 @@ function buildBlock(requests: readonly Uint8Array[], frameRawBytesTarget = limit
 }
 
 function readRollups(payload: Uint8Array): Rollups {
-  const { rollups } = new BlockReader(payload, realCodec).summary(summarizer, nowMs);
+  const { rollups } = new BlockReader(payload, realCodec).getSummary(summarizer, nowMs);
   if (rollups === null) throw new Error('the summary has no rows');
   return rollups;
 }
@@ -189,7 +189,7 @@ describe('series limits', () => {
       { to: 'host-69' },
     ]);
     // Searches can still filter all these spans by operation.
-    const { columns } = new BlockReader(payload, realCodec).summary(summarizer, nowMs);
+    const { columns } = new BlockReader(payload, realCodec).getSummary(summarizer, nowMs);
     expect([1, 2].map((series) => getSeriesLabels(columns, series)?.operation)).toEqual(['GET', 'GET']);
     expect(columns.frames).toHaveLength(3);
   });
@@ -226,7 +226,7 @@ describe('series limits', () => {
 test('a corrupt table is either rejected or structurally valid', () => {
   const random = new SeededRandom(4);
   const requests = [randomExport(random, 12, lowCardinality)];
-  const { table, filter } = new BlockReader(buildBlock(requests), realCodec).summary(summarizer, nowMs);
+  const { table, filter } = new BlockReader(buildBlock(requests), realCodec).getSummary(summarizer, nowMs);
   let rejected = 0;
   for (let offset = 40; offset < table.length; offset += 1)
     for (const mask of [1, random.below(256)]) {

@@ -65,8 +65,8 @@ class RecordingSummarizer extends Summarizer {
     super.add(raw, end, scopes);
     const reader = new VarintReader(raw);
     while (reader.offset < end) {
-      const { resourceBytes, scopeBytes } = scopes[reader.next()] as BlockScope;
-      const stored = bytesField(2, reader.readBytes(reader.next()));
+      const { resourceBytes, scopeBytes } = scopes[reader.readVarint()] as BlockScope;
+      const stored = bytesField(2, reader.readBytes(reader.readVarint()));
       const traces = messageField(1, [Buffer.from(resourceBytes), messageField(2, [Buffer.from(scopeBytes), stored])]);
       this.spans.push(...parseNaiveSpans(tracesToJson(traces)).map((span) => ({ frame: this.#frame, span })));
     }

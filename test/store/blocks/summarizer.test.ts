@@ -16,7 +16,7 @@ test('the builder and the index compute identical summaries', () => {
     if (kind !== 'block') continue;
     const reader = new BlockReader(payload, simCodec);
     if (!reader.hasSummary) continue;
-    const stored = reader.summary(summarizer, timeMs);
+    const stored = reader.getSummary(summarizer, timeMs);
     formats.add(stored.format);
     const job = reader.summarizeIncrementally(summarizer, timeMs, stored.format);
     let step = job.next();

@@ -90,7 +90,7 @@ test('also removes resources and scopes that only the removed traces used', () =
   const raw = Array.from({ length: reader.frameCount }, (_, frame) => Buffer.from(reader.frame(frame).raw));
   expect(Buffer.concat(raw).includes('gone')).toBe(false);
   expect(Buffer.concat(raw).includes('kept')).toBe(true);
-  const summary = reader.summary(new Summarizer(), 0);
+  const summary = reader.getSummary(new Summarizer(), 0);
   expect(summary.spanCounts.reduce((sum, spans) => sum + spans, 0)).toBe(2);
 });
 

@@ -25,14 +25,14 @@ const window = { number: 7 };
 
 test('concurrent requests share one read', async () => {
   const { reader, getReadCount } = createFailingReader({ failures: 0 });
-  const [first, ...others] = await Promise.all([1, 2, 3, 4].map(() => reader.summary(window, unlimited)));
+  const [first, ...others] = await Promise.all([1, 2, 3, 4].map(() => reader.readSummary(window, unlimited)));
   expect(getReadCount()).toBe(1);
   for (const other of others) expect(other).toBe(first);
 });
 
 test('a failed read fails only the request that started it', async () => {
   const { reader, getReadCount } = createFailingReader({ failures: 1 });
-  const results = await Promise.allSettled([1, 2, 3].map(() => reader.summary(window, unlimited)));
+  const results = await Promise.allSettled([1, 2, 3].map(() => reader.readSummary(window, unlimited)));
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled']);
   expect(getReadCount()).toBe(2);
 });
@@ -59,7 +59,7 @@ function createCachingReader({ cachedWindows }: { readonly cachedWindows: number
 test('a repeated scan that exceeds the cache still hits it for most windows', async () => {
   const { reader, readWindows } = createCachingReader({ cachedWindows: 3 });
   const search = async (): Promise<void> => {
-    for (const number of [4, 3, 2, 1]) await reader.summary({ number }, unlimited);
+    for (const number of [4, 3, 2, 1]) await reader.readSummary({ number }, unlimited);
   };
   await search();
   readWindows.length = 0;
@@ -69,8 +69,8 @@ test('a repeated scan that exceeds the cache still hits it for most windows', as
 
 test('concurrent requests share one read, even if the summary is not cached', async () => {
   const { reader, readWindows } = createCachingReader({ cachedWindows: 1 });
-  await reader.summary({ number: 2 }, unlimited);
-  await Promise.all([1, 1, 1].map((number) => reader.summary({ number }, unlimited)));
+  await reader.readSummary({ number: 2 }, unlimited);
+  await Promise.all([1, 1, 1].map((number) => reader.readSummary({ number }, unlimited)));
   expect(readWindows).toEqual([2, 1]);
 });
 
