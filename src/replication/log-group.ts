@@ -258,7 +258,7 @@ export class LogGroup {
       ...options,
       consumers,
       metadata,
-      getLocalLogEnd: () => localWrites.localLogEnd,
+      getLocalLogEnd: () => localWrites.end,
       onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
       // Reconnect, so that peers that cannot read the new level are rejected even if they are already connected.

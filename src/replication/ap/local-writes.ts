@@ -108,7 +108,7 @@ export class LocalWriteService implements LogConsumer {
   }
 
   /** The durable end of the local log, for the hard state (rule H12). */
-  get localLogEnd(): LogPosition | null {
+  get end(): LogPosition | null {
     return this.#localLog?.end ?? null;
   }
 

@@ -78,7 +78,7 @@ class FakeLeader {
     return this.#newest;
   }
 
-  readonly control = {
+  readonly controlProposer = {
     proposeTrim: (base: LogBase): ProposeResult => {
       if (this.proposeResult === 'appended') this.proposed.push(base);
       return this.proposeResult;

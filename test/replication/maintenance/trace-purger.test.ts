@@ -71,7 +71,7 @@ async function openNode(dataDir: string) {
   const common = { platform, log, logger: silentLogger, clock: platform.clock };
   const reader = new LogReader({ ...common, peers: () => [], sendFetch: () => false, fatal });
   const index = await TraceIndexer.open({ ...common, entries: reader, incarnation: 'i1' });
-  return { ...common, entries: reader, index };
+  return { ...common, logReader: reader, index };
 }
 
 /**
