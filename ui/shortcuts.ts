@@ -82,7 +82,7 @@ export const traceShortcuts = {
   trace: {
     nextMatch: { keys: ['n'], description: 'next match' },
     previousMatch: { keys: ['N'], description: 'match before' },
-    nextError: { keys: ['e'], description: 'what made the trace fail, then the next error' },
+    selectNextError: { keys: ['e'], description: 'what made the trace fail, then the next error' },
     previousError: { keys: ['E'], description: 'error before' },
     criticalPath: { keys: ['c'], description: 'show only where the time went' },
     groups: { keys: ['g'], description: 'fold or unfold repeated calls' },

@@ -113,7 +113,7 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
           <button
             class="bare error"
             title="Go to what made the trace fail, then to the next error"
-            onClick={() => state.nextError(1)}
+            onClick={() => state.selectNextError(1)}
           >
             ✕ {pluralize(errorCount, 'error')} <kbd aria-hidden="true">e</kbd>
           </button>

@@ -245,7 +245,7 @@ export class TraceState {
   }
 
   /** Selects the cause of the trace's failure first, and then each error in order. */
-  nextError(direction: 1 | -1): void {
+  selectNextError(direction: 1 | -1): void {
     const loaded = this.loaded.peek();
     const isError = (span: number): boolean => loaded?.trace.isError[span] === 1;
     if (direction === 1 && loaded?.failure != null && !isError(this.selectedSpan.peek()))

@@ -64,12 +64,12 @@ test('lets a filter hide the selected span, but reveals a span that is selected 
 
 test('jumps to the root cause first, and then through the other errors', () => {
   open(order, bank, debit, mail);
-  state.nextError(1);
+  state.selectNextError(1);
   expect(state.selectedSpan.value).toBe(2);
-  state.nextError(1);
+  state.selectNextError(1);
   expect(state.selectedSpan.value).toBe(1);
   state.select(3);
-  state.nextError(1);
+  state.selectNextError(1);
   expect(state.selectedSpan.value).toBe(2);
 });
 

@@ -93,8 +93,8 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
     open: () => toggleStep(currentStep),
     nextMatch: () => selectNextMatch(1),
     previousMatch: () => selectNextMatch(-1),
-    nextError: () => state.nextError(1),
-    previousError: () => state.nextError(-1),
+    selectNextError: () => state.selectNextError(1),
+    previousError: () => state.selectNextError(-1),
     back: () => (selectedSpan === noIndex ? onLeave() : state.select(noIndex)),
   });
 
