@@ -33,12 +33,12 @@ let archive: FakeArchive;
 /** Creates an archive with files for the entries 1 to 9, 10 to 19 and so on. Each file has one span of trace A. */
 const createArchive = (...files: readonly Uint8Array[]): FakeArchive =>
   new FakeArchive(
-    files.map((stored, index) => ({
+    files.map((message, index) => ({
       first: 10 * index || 1,
       last: 10 * index + 9,
       firstMs: index,
       lastMs: index,
-      stored: [stored],
+      messages: [message],
     })),
   );
 

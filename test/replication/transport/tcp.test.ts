@@ -32,10 +32,10 @@ testTransportContract('TCP on the loopback', () => {
 testTransportContract('TCP on simulated pipes', createSimSubject);
 
 const createPeer = (
-  subject: { make: SimSubject['createTransport'] },
+  subject: { createTransport: SimSubject['createTransport'] },
   node: string,
   peers?: Parameters<SimSubject['createTransport']>[1],
-): TestPeer => new TestPeer(subject.make(asNodeId(node), peers), makeHello(node));
+): TestPeer => new TestPeer(subject.createTransport(asNodeId(node), peers), makeHello(node));
 
 async function connectPair(subject: SimSubject): Promise<[TestPeer, TestPeer]> {
   const both: [TestPeer, TestPeer] = [createPeer(subject, 'n1'), createPeer(subject, 'n2')];
