@@ -66,7 +66,7 @@ export class StatisticsService {
   ): Promise<
     AggregationResult<
       RollupCoverage & {
-        readonly listOperations: readonly { readonly name: string; readonly kind: string | undefined }[];
+        readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[];
       }
     >
   > {
