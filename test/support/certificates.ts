@@ -12,7 +12,7 @@ import {
 const hourMs = 3_600_000;
 const hoursFromNow = (hours: number): Date => new Date(Date.now() + hours * hourMs);
 const currentValidity = { notBefore: hoursFromNow(-48), notAfter: hoursFromNow(24) };
-export const expiredValidity = { from: hoursFromNow(-48), to: hoursFromNow(-24) };
+export const expiredValidity = { notBefore: hoursFromNow(-48), notAfter: hoursFromNow(-24) };
 
 export class TestAuthority {
   readonly #keyPair: CertificateWithKey;

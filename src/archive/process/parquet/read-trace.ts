@@ -21,7 +21,7 @@ export interface FileBytes {
 const tailBytes = 512 * KiB;
 
 type Bytes = Uint8Array;
-interface SpanRow {
+interface ParquetRow {
   readonly Timestamp: bigint;
   readonly StartNanos: number;
   readonly Duration: bigint;
@@ -88,7 +88,7 @@ export async function readTraceFromFile(
     const range = { rowStart: rowStart + firstMatch, rowEnd: rowStart + ids.findLastIndex(isTraceRow) + 1 };
     const columns = [...stringColumnNames, ...otherColumnNames];
     for (const row of await parquetReadObjects({ ...options, ...range, columns }))
-      builder.add(row as unknown as SpanRow);
+      builder.add(row as unknown as ParquetRow);
   }
   return builder.finish();
 }
@@ -110,11 +110,11 @@ export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
 }
 
 class TracesDataBuilder {
-  readonly #scopes = new Map<string, { readonly row: SpanRow; readonly spans: Uint8Array[] }>();
+  readonly #scopes = new Map<string, { readonly row: ParquetRow; readonly spans: Uint8Array[] }>();
   readonly #columns = new SpanColumns();
   readonly #rebuilder = new SpanRebuilder();
 
-  add(row: SpanRow): void {
+  add(row: ParquetRow): void {
     const key = [row.ResourcePart, row.ScopePart].map((part) => Buffer.from(part).toString('latin1')).join('\n\n');
     const scope = this.#scopes.get(key) ?? { row, spans: [] };
     this.#scopes.set(key, scope);
@@ -128,7 +128,7 @@ class TracesDataBuilder {
     return scopes.length === 0 ? null : Buffer.concat(scopes);
   }
 
-  #rebuild(row: SpanRow): Uint8Array {
+  #rebuild(row: ParquetRow): Uint8Array {
     const columns = this.#columns;
     columns.clear();
     const appendValue = (value: Uint8Array, column: ArrowStringColumn): void => column.addBytes(value, 0, value.length);

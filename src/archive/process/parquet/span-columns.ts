@@ -1,6 +1,6 @@
 /**
  * The queryable columns for a batch of spans, as stored in an archive file. They are filled from encoded spans
- * (span-reader.ts) or from a file (stored-spans.ts). `SpanRebuilder` (span-form.ts) reconstructs the encoded spans from
+ * (span-column-decoder.ts) or from a file (stored-spans.ts). `SpanRebuilder` (span-form.ts) reconstructs the encoded spans from
  * them.
  */
 import { nsPerUs } from '../../../common/units.ts';

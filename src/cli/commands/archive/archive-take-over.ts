@@ -9,7 +9,7 @@ import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
-import { formatCount } from '../data/inherited-state.ts';
+import { formatCountWithNoun } from '../data/inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
 const takeOverPath = '/api/v1/cluster/archive/take-over';
@@ -42,7 +42,7 @@ export const archiveTakeOver = defineCommand({
     const { last: lastTakeOver } = await fetchPreview();
     const problems = formatProblems(lastTakeOver?.skippedFiles ?? [], lastTakeOver?.warnings ?? []);
     process.stdout.write(
-      `${[`This cluster now owns the archive, which has ${formatCount(fileCount, 'file')}.`, ...problems].join('\n')}\n`,
+      `${[`This cluster now owns the archive, which has ${formatCountWithNoun(fileCount, 'file')}.`, ...problems].join('\n')}\n`,
     );
     if (problems.length > 0)
       throw new CommandError('The take-over is incomplete. Resolve the problems above, and run this command again.');
@@ -55,7 +55,7 @@ async function waitUntilOwned(url: string): Promise<ArchiveStatus> {
     for (let lastHealthyAtMs = performance.now(); ; await sleep(pollIntervalMs)) {
       const status = (await fetchArchiveStatus(url)) as (ArchiveStatus & OwnershipStatus) | null;
       if (status?.ownership === 'owned') return status;
-      bar.showStatus(`taking over: ${formatCount(status?.files ?? 0, 'file')}`);
+      bar.showStatus(`taking over: ${formatCountWithNoun(status?.files ?? 0, 'file')}`);
       if (status?.failure == null) lastHealthyAtMs = performance.now();
       else if (performance.now() - lastHealthyAtMs > failureTimeoutMs)
         throw new CommandError(
@@ -106,15 +106,15 @@ function formatPreview(preview: TakeOverPreview): string {
     ),
     ...lineIf(
       deletedTraces > 0,
-      `${formatCount(deletedTraces, 'trace')} that the previous cluster deleted will be deleted here, too.`,
+      `${formatCountWithNoun(deletedTraces, 'trace')} that the previous cluster deleted will be deleted here, too.`,
     ),
     ...lineIf(
       renamedFiles > 0,
-      `${formatCount(renamedFiles, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
+      `${formatCountWithNoun(renamedFiles, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
     ),
     ...lineIf(
       unverifiedFiles > 0,
-      `No checksum is recorded for ${formatCount(unverifiedFiles, 'file')}, so the current content will be trusted.`,
+      `No checksum is recorded for ${formatCountWithNoun(unverifiedFiles, 'file')}, so the current content will be trusted.`,
     ),
     ...lineIf(
       !hasState && !isOwner,
