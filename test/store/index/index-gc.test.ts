@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { summaryKey, windowKey } from '../../../src/store/index/index-records.ts';
+import { storeViews } from '../../sim/platform/key-value-state.ts';
+import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { IndexedNode } from './indexed-node.ts';
 
 /** Returns a node with one window per entry, whose first two windows have expired but are not dropped yet. */
@@ -25,7 +27,10 @@ async function poll({ machine, indexer }: IndexedNode, durationMs: number): Prom
 
 test('rebuilds the index if an expired window is unreadable, so that a deletion can complete', async () => {
   const node = await startWithExpiredWindows();
-  expect(node.machine.disk.failReads('index', { gte: summaryKey(0), lt: windowKey(1) })).not.toBeNull();
+  // Only scans fail, and only the garbage collector scans these keys.
+  const range = { gte: toByteKey(summaryKey(0)), lt: toByteKey(windowKey(1)) };
+  for (const view of storeViews.filter((name) => name !== 'get'))
+    node.machine.disk.keyValue('index').readFaults.push({ view, ...range, misses: 'unreadable' });
   await poll(node, 3_000);
   expect(await node.machine.wait(node.indexer.compactDroppedWindows())).toBe(true);
   expect(await node.readCounts()).toEqual(node.expectedCounts);
