@@ -175,7 +175,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
     name: 'exact duplicates are not removed from a trace',
     target: 'merge',
     file: 'src/otlp/trace-merge.ts',
-    find: 'return distinctRows.length === 1 ? distinctRows : yield* deduplicateReordered(collection, distinctRows, sortedScopes);',
+    find: 'return distinctRows.length === 1\n    ? distinctRows\n    : yield* deduplicateIgnoringAttributeOrder(collection, distinctRows, sortedScopes);',
     replace: 'return [...rows];',
     inputs: 5_000,
     caughtBy: /mismatch/,

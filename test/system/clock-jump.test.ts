@@ -16,7 +16,7 @@ import { FakeClocks } from './fake-clocks.ts';
 
 const withoutClockGuard = {
   file: 'src/replication/maintenance/clock-guard.ts',
-  find: 'const trustedMs = isTrusted ? Math.min(now.wallMs, bounds.lower) : null;',
+  find: 'const trustedMs = isTrusted ? Math.min(now.wallMs, bounds.lowerMs) : null;',
   replace: 'const trustedMs = now.wallMs;',
 };
 

@@ -109,8 +109,8 @@ const syncRemovals: [string, Plant][] = [
     'the index',
     {
       file: 'src/store/index/trace-index.ts',
-      find: '(await this.#store.keyValue).batch(operations, { sync: true })',
-      replace: '(await this.#store.keyValue).batch(operations, { sync: false })',
+      find: '(await this.#store.kvStore).batch(operations, { sync: true })',
+      replace: '(await this.#store.kvStore).batch(operations, { sync: false })',
     },
   ],
   [

@@ -11,8 +11,8 @@ test('ordinary traffic detects nodes that serve reads without consulting the lea
   const cluster = await startTestCluster({
     plant: {
       file: 'src/replication/replica/read-index-queue.ts',
-      find: 'this.#queued.add(reader);',
-      replace: 'reader.cancelDeadline(); resolve(this.#applied); return;',
+      find: 'this.#readersAwaitingRequest.add(reader);',
+      replace: 'reader.cancelDeadline(); resolve(this.#appliedIndex); return;',
     },
   });
   const traffic = new TrafficGenerator(cluster, 10);
