@@ -105,7 +105,7 @@ test.each(cases)('opens a trace with %s', async (_label, spans, rows) => {
   const page = await browser.open(`${node.url}/ui/trace/${id}?groups=off`);
   const items = page.getByRole('treeitem');
   await items.first().waitFor();
-  expect(await items.count()).toBeGreaterThanOrEqual(rows);
+  await expect.poll(() => items.count()).toBeGreaterThanOrEqual(rows);
   // Move down, then try the critical path, grouping, next error, aligned times and zoom to fit.
   for (const key of ['j', 'j', 'c', 'g', 'e', 't', 'f', 'k']) await page.keyboard.press(key);
   expect(await page.getByRole('heading', { level: 1 }).innerText()).not.toBe('');
