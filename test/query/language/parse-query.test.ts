@@ -390,7 +390,7 @@ const trees = ((): fc.Arbitrary<Query> => {
       fc.record({ kind: fc.constant('text' as const), text: text.filter((value) => value !== '') }),
       fc.record({
         ...{ kind: fc.constant('text' as const), text: text.filter((value) => value !== '') },
-        by: fc.constantFrom(null, ...speakers),
+        speaker: fc.constantFrom(null, ...speakers),
       }),
       duration,
       fc.record({ kind: fc.constant('attribute' as const), key: fc.option(text), test: valueTest }),
