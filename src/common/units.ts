@@ -10,8 +10,8 @@ export const dayMs = 24 * hourMs;
 export const nsPerUs = 1_000n;
 export const nsPerMs = 1_000_000n;
 export const nsPerSecond = 1_000_000_000n;
-export const nsPerMinute = 60n * nsPerSecond;
-export const nsPerHour = 60n * nsPerMinute;
+export const nsPerMinute = 60_000_000_000n;
+export const nsPerHour = 3_600_000_000_000n;
 
 /** The same factors as numbers, for durations, which are not bigints. */
 export const nsPerUsNumber = 1_000;

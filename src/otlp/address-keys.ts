@@ -9,8 +9,14 @@ const serverAddressKey = 'server.address';
 
 /** In order of preference. An IP address in `server.address` ranks below all of them. */
 export const addressKeys = [
-  ...['server.service.name', 'service.peer.name', 'peer.service', serverAddressKey, destinationKey],
-  ...['rpc.service', 'net.peer.name', 'http.host'],
+  'server.service.name',
+  'service.peer.name',
+  'peer.service',
+  serverAddressKey,
+  destinationKey,
+  'rpc.service',
+  'net.peer.name',
+  'http.host',
 ] as const;
 const rankByKey: ReadonlyMap<string, number> = new Map(addressKeys.map((key, rank) => [key, rank]));
 const keyLengths: ReadonlySet<number> = new Set(addressKeys.map((key) => key.length));

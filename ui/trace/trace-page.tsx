@@ -178,7 +178,7 @@ function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
               <button
                 aria-pressed={state.isSkewAdjusted.value}
                 title={`${pluralize(skew.callCount, 'call')} did not fit into the time of the parent, by up to ${formatDuration(skew.maxNs)}`}
-                onClick={() => state.toggleSkewAdjustment()}
+                onClick={() => state.toggleSkew()}
               >
                 clocks differ: align the times <kbd aria-hidden="true">t</kbd>
               </button>

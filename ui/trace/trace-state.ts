@@ -282,7 +282,7 @@ export class TraceState {
     this.toggleRow(groupRow, false);
   }
 
-  toggleSkewAdjustment(): void {
+  toggleSkew(): void {
     if (this.skew.peek()?.callCount === 0) showToast('The times fit together as they were sent.');
     // Reset the zoom, because the same range would show different spans on the other time axis.
     else replaceParameters({ times: this.isSkewAdjusted.peek() ? 'sent' : null, from: null, to: null });

@@ -93,10 +93,10 @@ export function summarizeCompleteness(
     lacksArchive: isArchiveUnavailable = false,
   } = source;
   const hasExpired = source.hasExpired || isArchiveUnavailable;
-  const { missingParentCount } = trace;
+  const { orphanCount } = trace;
   const time = formatTime(requestedAtMs, zone, { fraction: false });
   const isFullyComplete =
-    isLinearizable && !hasExpired && !isArchiveUnavailable && undrainedMembers === '' && missingParentCount === 0;
+    isLinearizable && !hasExpired && !isArchiveUnavailable && undrainedMembers === '' && orphanCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`What ${node} had at ${time}. Other nodes may have more.`);
   else if (!hasExpired && !isArchiveUnavailable)
@@ -104,9 +104,9 @@ export function summarizeCompleteness(
   if (isArchiveUnavailable) sentences.push('Older parts are in the archive, which cannot be read now.');
   else if (hasExpired) sentences.push('Older parts have expired.');
   if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that the others still lack.`);
-  if (missingParentCount > 0) {
-    const isSingular = missingParentCount === 1;
-    const parentsLabel = pluralize(missingParentCount, 'parent span');
+  if (orphanCount > 0) {
+    const isSingular = orphanCount === 1;
+    const parentsLabel = pluralize(orphanCount, 'parent span');
     const explanation = isSingular
       ? 'it was lost, or its sender still has it'
       : 'they were lost, or their senders still have them';

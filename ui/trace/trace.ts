@@ -51,7 +51,7 @@ export interface Trace {
   /** 1 if the span's parent is missing from the trace. */
   readonly isOrphan: Uint8Array;
   /** Number of distinct missing parents. */
-  readonly missingParentCount: number;
+  readonly orphanCount: number;
 }
 
 const twoPow32 = 2 ** 32;
@@ -62,7 +62,7 @@ export function buildTrace(columns: SpanColumnTable): Trace {
     name: 'envelope' | 'name' | 'address' | 'kind' | 'status' | 'idHigh' | 'idLow',
   ): Uint32Array<ArrayBuffer> => columns.arrays[name].slice(0, count);
   const times = computeTimes(columns);
-  const { parent, isOrphan, missingParentCount } = resolveParents(columns);
+  const { parent, isOrphan, orphanCount } = resolveParents(columns);
   const spans = sortByStart(times);
   breakCycles(parent, spans);
   const links = buildTreeLinks(parent, spans);
@@ -98,7 +98,7 @@ export function buildTrace(columns: SpanColumnTable): Trace {
     ...links,
     descendantErrors,
     isOrphan,
-    missingParentCount,
+    orphanCount,
   };
 }
 
@@ -196,7 +196,7 @@ function computeTimes(columns: SpanColumnTable): TraceTimes {
   return { originNs: (BigInt(originHigh) << 32n) | BigInt(originLow), extentNs, startNs, durationNs };
 }
 
-function resolveParents(columns: SpanColumnTable): Pick<Trace, 'parent' | 'isOrphan' | 'missingParentCount'> {
+function resolveParents(columns: SpanColumnTable): Pick<Trace, 'parent' | 'isOrphan' | 'orphanCount'> {
   const { count } = columns;
   const { parentHigh, parentLow } = columns.arrays;
   const parent = new Int32Array(count).fill(noIndex);
@@ -213,7 +213,7 @@ function resolveParents(columns: SpanColumnTable): Pick<Trace, 'parent' | 'isOrp
       missingParentIds.add(`${high} ${low}`);
     }
   }
-  return { parent, isOrphan, missingParentCount: missingParentIds.size };
+  return { parent, isOrphan, orphanCount: missingParentIds.size };
 }
 
 /** Breaks each cycle of parent links by making one of its spans a root. */

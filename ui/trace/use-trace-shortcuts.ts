@@ -28,7 +28,7 @@ export function useTraceShortcuts(state: TraceState, { getRowsPerPage, onLeave }
     criticalPath: () => state.toggleFilter('path'),
     onlyMatches: () => state.toggleFilter('matches'),
     groups: () => state.toggleGroups(),
-    times: () => state.toggleSkewAdjustment(),
+    times: () => state.toggleSkew(),
     expandAll: () => state.toggleFilter('all'),
     fit: () => state.zoomToSelection(),
     resetZoom: () => state.showRange(state.fullRange),

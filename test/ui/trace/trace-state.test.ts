@@ -111,9 +111,9 @@ test('refits the time axis when clock skew correction is toggled', () => {
   open({ ...order, kind: 3 }, { id: 9, parent: 1, from: 9_000, to: 9_050, service: 'ahead', kind: 2 });
   expect(state.range.value).toEqual({ from: 0, to: 100e6 });
   state.showRange({ from: 0, to: 10e6 });
-  state.toggleSkewAdjustment();
+  state.toggleSkew();
   expect(state.range.value).toEqual({ from: 0, to: 9_050e6 });
-  state.toggleSkewAdjustment();
+  state.toggleSkew();
   expect(state.range.value).toEqual({ from: 0, to: 100e6 });
 });
 

@@ -30,7 +30,7 @@ test('nests spans under their parents, ordered by start time', () => {
     count: 4,
     originNs: BigInt(originMs) * 1_000_000n,
     extentNs: 100e6,
-    missingParentCount: 0,
+    orphanCount: 0,
   });
   const root = findSpanById(trace, '0000000000000001');
   expect([getServiceName(trace, 0), getSpanName(trace, 1), trace.descendantErrors[root]]).toEqual(['cart', 'first', 1]);
