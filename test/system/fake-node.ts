@@ -10,7 +10,7 @@ import type { RunningNode } from '../../src/node.ts';
 
 registerHooks({
   resolve: (specifier, context, next) =>
-    specifier === '../node.ts' ? { url: import.meta.url, shortCircuit: true } : next(specifier, context),
+    specifier.endsWith('../node.ts') ? { url: import.meta.url, shortCircuit: true } : next(specifier, context),
 });
 
 // Simulate slow module loading, during which Node.js cannot handle signals.
